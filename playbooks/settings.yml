@@ -9,3 +9,5 @@
       scaler_bundle:
         receipt: "{{ scaler_receipt | default('/var/lib/scaler/worker.json') }}"
         files: "{{ scaler_files | default([]) }}"
+        units: "{{ scaler_units | default([]) }}"
+        store: "{{ scaler_store | default('/nonexistent') }}"

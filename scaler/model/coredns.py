@@ -69,6 +69,11 @@ class DnsDeployment(ApiObject):
             return PreviousDns.model_validate_json(self.metadata.annotations[PREVIOUS_ANNOTATION])
         return None
 
+    def for_rollback(self) -> PreviousDns:
+        """Return the state to which a failed rollout returns."""
+        strategy = None if self.keeps_a_pod else self.strategy
+        return self.previous or PreviousDns(image=self.image, strategy=strategy)
+
     def why_behind(self, listed: str) -> str:
         """Return why it needs an upgrade to the image ``listed`` in the inventory; empty if it does not."""
         if self.previous:

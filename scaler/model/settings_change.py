@@ -22,6 +22,15 @@ class FileChange(Value):
     lines: tuple[str, ...] = ()
     # A short and slow hash of the user's file that is copied, so that --expect notices another content.
     fingerprint: str = ""
+    # The path in the store of an image archive or a CNI plugin. Its fingerprint is its SHA-256.
+    binary: str = ""
+
+
+class ForwardChange(Value):
+    """The name servers to which CoreDNS forwards."""
+
+    before: str
+    after: str
 
 
 class HostChange(Value):
@@ -40,6 +49,8 @@ class HostChange(Value):
     drain_reason: str = ""
     # Files with the kubelet's state that it would refuse with the new settings, or after a rollback.
     stale_state_files: tuple[str, ...] = ()
+    # One master has the change of the cluster's CoreDNS.
+    dns: ForwardChange | None = None
 
     @property
     def rolling(self) -> list[ServiceGroup]:

@@ -12,13 +12,14 @@ from pydantic import Field, ValidationError
 
 from scaler.model.machine_pools import POOL_LABEL, labels_and_taints
 from scaler.model.node_marks import Marks, MarksChange, all_marks, marks_of
-from scaler.model.state import ApiObject, Taint
+from scaler.model.state import MASTER_ROLES, ApiObject, Taint
 from scaler.model.summaries import host_list, shown
+from scaler.model.versions import minor
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.model.inventory import Cluster, Host
+    from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.machine_pools import Carried
     from scaler.model.state import ClusterState, Node
 
@@ -36,6 +37,8 @@ class _MarksRecord(ApiObject):
     version: Literal[1]
     labels: dict[str, str] = Field(default={})
     taints: tuple[Taint, ...] = ()
+    # The value that a master has followed last. A taint that contradicts it was set or removed by hand.
+    master_is_worker: bool | None = None
 
 
 def as_marks(carried: Carried) -> Marks:
@@ -44,10 +47,11 @@ def as_marks(carried: Carried) -> Marks:
     return Marks(labels=carried.labels) | Marks(taints=taints)
 
 
-def with_record(carried: Carried) -> Marks:
+def with_record(carried: Carried, settings: Settings, *, master: bool) -> Marks:
     """Return the inventory's labels and taints for a new Node, with the annotation that records them."""
     marks = as_marks(carried)
-    record = _record_of(_lasting(marks))
+    master_is_worker = settings.master_is_worker if master and not settings.adopted else None
+    record = _record_of(_lasting(marks), master_is_worker=master_is_worker)
     return marks | Marks(annotations={ANNOTATION: record}) if record else marks
 
 
@@ -70,12 +74,47 @@ def change_of(cluster: Cluster, host: Host, node: Node, *, master: bool = False)
     wanted = _lasting(as_marks(cluster.carried_by(host, master=master)))
     before = all_marks(node)
     after = (before - _from_inventory(cluster, node)) | wanted
+    master_is_worker = None
+    if master and not cluster.settings.adopted:
+        after, master_is_worker = _follow_master_is_worker(cluster.settings, node, after)
     return MarksChange(
         removed=before - after,
-        added=wanted - before,
+        added=after - before,
         old_record=node.metadata.annotations.get(ANNOTATION, ""),
-        new_record=_record_of(wanted),
+        new_record=_record_of(wanted, master_is_worker=master_is_worker),
     )
+
+
+def _follow_master_is_worker(settings: Settings, node: Node, marks: Marks) -> tuple[Marks, bool | None]:
+    """Return a master's ``marks``, whose taint follows only a changed ``master_is_worker``, and the value to record."""
+    wanted = settings.master_is_worker
+    taints = master_taints(node)
+    if not node.is_master or bool(taints) != wanted:
+        return marks, wanted
+    recorded = recorded_master_is_worker(node)
+    if recorded in {None, wanted}:
+        return marks, recorded
+    if wanted:
+        return marks - Marks(taints=taints), wanted
+    return marks | Marks(taints=(master_taint(settings),)), wanted
+
+
+def master_taint(settings: Settings) -> Taint:
+    """Return the taint that keeps ordinary pods off a master in the cluster's version."""
+    role = "master" if minor(settings.kubernetes_version) <= (1, 24) else "control-plane"
+    return Taint(key=f"node-role.kubernetes.io/{role}", effect="NoSchedule")
+
+
+def master_taints(node: Node) -> tuple[Taint, ...]:
+    """Return the taints of ``node`` that masters get in any version."""
+    keys = {f"node-role.kubernetes.io/{role}" for role in MASTER_ROLES}
+    return tuple(taint for taint in node.spec.taints if taint.key in keys and taint.effect == "NoSchedule")
+
+
+def recorded_master_is_worker(node: Node) -> bool | None:
+    """Return the value of ``master_is_worker`` that ``node`` has followed last; None without a record."""
+    record = _read_record(node)
+    return record.master_is_worker if record else None
 
 
 def without_outdated(cluster: Cluster, host: Host, node: Node, *, master: bool = False) -> Node:
@@ -107,27 +146,27 @@ def _from_inventory(cluster: Cluster, node: Node) -> Marks:
     """Return what ``node`` got from the inventory; without a record, what the pool in its label has today."""
     recorded = _read_record(node)
     if recorded is not None:
-        return recorded
+        return Marks(labels=recorded.labels, taints=recorded.taints)
     pool = node.metadata.labels.get(POOL_LABEL)
     return _lasting(as_marks(labels_and_taints(cluster.settings.pools, pool, None)))
 
 
-def _read_record(node: Node) -> Marks | None:
-    """Return the labels and taints in the annotation of ``node``; None if it is missing or cannot be read."""
+def _read_record(node: Node) -> _MarksRecord | None:
+    """Return the annotation of ``node``; None if it is missing or cannot be read."""
     try:
-        record = _MarksRecord.model_validate_json(node.metadata.annotations.get(ANNOTATION, ""))
+        return _MarksRecord.model_validate_json(node.metadata.annotations.get(ANNOTATION, ""))
     except ValidationError:
         return None
-    return Marks(labels=record.labels, taints=record.taints)
 
 
-def _record_of(marks: Marks) -> str:
+def _record_of(marks: Marks, *, master_is_worker: bool | None) -> str:
     """Return the annotation for ``marks``, whatever their order; empty if there are none."""
-    if not marks.keys:
+    if not marks.keys and master_is_worker is None:
         return ""
     labels = dict(sorted(marks.labels.items()))
     taints = sorted(marks.taints, key=lambda taint: (taint.key, taint.effect))
-    return _MarksRecord(version=1, labels=labels, taints=tuple(taints)).model_dump_json(exclude_defaults=True)
+    record = _MarksRecord(version=1, labels=labels, taints=tuple(taints), master_is_worker=master_is_worker)
+    return record.model_dump_json(exclude_defaults=True)
 
 
 def _lasting(marks: Marks) -> Marks:

@@ -19,7 +19,7 @@ from scaler.model.etcd import Database
 from scaler.model.etcd_data import Restore
 from scaler.model.inventory import Cluster, Host
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
-from scaler.model.settings_change import HostChange, SettingsChange
+from scaler.model.settings_change import ForwardChange, HostChange, SettingsChange
 from scaler.model.upgrade import COMPONENTS, NODE, DnsUpgrade, HostUpgrade, Upgrade
 from scaler.plan.drain.forecast import Forecast
 from scaler.plan.endpoint_change import EndpointChange
@@ -121,7 +121,9 @@ def _upgrade(before: Cluster) -> Plan:
 
 
 def _apply_settings(before: Cluster) -> Plan:
-    master = HostChange(restarts=dict.fromkeys(new_settings.CONTROL_PLANE_STEPS, ()))
+    master = HostChange(
+        restarts=dict.fromkeys(new_settings.CONTROL_PLANE_STEPS, ()), dns=ForwardChange(before="", after="192.0.2.53")
+    )
     not_ready = HostChange(restarts={"node": ()}, unhealthy=("node",))
     change = SettingsChange(hosts={"m1": master, "w1": HostChange(restarts={"node": ()}), "w2": not_ready})
     work = new_settings.NodeWork(drained={"w1"}, configured={"w1"}, labelled={"w1"}, uncordoned={"w1"})

@@ -89,6 +89,9 @@ class VerifiedStore:
         pass
 
     def digest(self, binary: Binary) -> str:
+        if binary.component == "cni-plugins" or binary.name.endswith(".tar"):
+            # apply compares these with the files on fake hosts, each of which contains its path in the store.
+            return hashlib.sha256(binary.path.encode()).hexdigest()
         return f"sha-of-{binary.name}"
 
     def url_for_hosts(self, _binary: Binary) -> str:

@@ -20,8 +20,9 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from tests.fakes.control_plane import FakeControlPlane
 
+_UPGRADED = set(VARIABLES.values()) - {"cni_plugins_version"}
 # Other commands change these settings in the inventory and on the hosts together.
-_FOLLOWED_SETTINGS = (*VARIABLES.values(), "api_endpoint", "vip", "loadbalancer", "runtime_source")
+_FOLLOWED_SETTINGS = (*_UPGRADED, "api_endpoint", "vip", "loadbalancer", "runtime_source")
 _RESTARTED_BY_OTHER_FAKES = {ETCD, APISERVER, "kubelet.service", "kube-proxy.service"}
 
 
@@ -138,6 +139,9 @@ class FilesOnHosts:
             "kube_apiserver_etcd_servers": list(plane.machines[name].lists),
         }
         rendered = role_files.render(inventory, host, bundle, own)
+        for path, binary in rendered.binaries.items():
+            if binary.startswith("cni-plugins/") or binary.endswith(".tar"):
+                rendered.files.append(role_files.RoleFile(path, binary.encode(), ""))
         if bundle == "master":
             rendered.files.append(self._encryption)
         return {file.path: PlacedFile(file, bundle, inventory) for file in rendered.files}
@@ -173,8 +177,10 @@ class FilesOnHosts:
         for entry in variables["scaler_files"]:
             (kept,) = [kept for kept in self.kept[host.name].values() if entry["dest"] in kept.files]
             kept.may_be_in_use = True
-            attributes = {key: entry[key] for key in ("mode", "owner", "group", "secret", "units")}
-            file = role_files.RoleFile(entry["dest"], Path(entry["src"]).read_bytes(), "", **attributes)
+            attributes = {key: entry[key] for key in entry.keys() & {"mode", "owner", "group", "secret", "units"}}
+            # A file of the fake store contains its own path.
+            content = entry["binary"].encode() if "binary" in entry else Path(entry["src"]).read_bytes()
+            file = role_files.RoleFile(entry["dest"], content, "", **attributes)
             bundle = Path(variables["scaler_receipt"]).stem
             self._files[host.name][file.path] = PlacedFile(file, bundle, self._plane.context.cluster)
         self._notify()

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from scaler import assets
+from scaler.gateways.local.files import sha256
 from scaler.gateways.local.process import run
 from scaler.install.role_files import RoleFile
 from scaler.lab import pythons
@@ -110,6 +111,31 @@ def test_worker_send_takes_the_variable_of_earlier_releases(tmp_path: Path) -> N
     assert re.search(r"n1 +: ok=1 +changed=1 +unreachable=0 +failed=0", run(argv, env=env).out)
 
 
+def play_settings(host: Sandbox, **variables: object) -> None:
+    variables["ansible_connection"] = "local"
+    inventory = host.write("hosts.yml", json.dumps({"workers": {"hosts": {"n1": variables}}}))
+    program = str(Path(sys.executable).with_name("ansible-playbook"))
+    env = {"PYTHONPATH": str(assets.PLAYBOOKS.parent), "ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg")}
+    run([program, "-i", str(inventory), str(assets.PLAYBOOKS / "settings.yml")], env=env)
+
+
+def test_a_plugin_of_new_settings_comes_from_the_store_and_is_restored(tmp_path: Path) -> None:
+    host = Sandbox(tmp_path)
+    host.stand_in("systemctl")
+    plugin = host.write("cni/bridge", "\0old")
+    plugin.chmod(0o755)
+    receipt = host.write("records/worker.json", json.dumps({"files": {}, "units": [], "directories": []}))
+    digest = sha256(host.write("store/bridge", "\0new"))
+    group = {"group": "node", "records": str(receipt.parent)}
+    host.change("settings.keep", **group, digests={str(plugin): digest}, units=[], state_files=[])
+    files = [{"dest": str(plugin), "binary": "bridge", "sha256": digest}]
+    play_settings(host, scaler_receipt=str(receipt), scaler_files=files, scaler_store=str(tmp_path / "store"))
+    assert plugin.read_text() == "\0new"
+
+    assert host.change("settings.restore", **group)["saved"] == {}
+    assert (plugin.read_text(), plugin.stat().st_mode & 0o777) == ("\0old", 0o755)
+
+
 def test_a_host_is_reset_completely_after_new_settings(tmp_path: Path) -> None:
     host = Sandbox(tmp_path)
     host.stand_in("systemctl")
@@ -127,11 +153,7 @@ def test_a_host_is_reset_completely_after_new_settings(tmp_path: Path) -> None:
     kept = host.change("settings.keep", **group, digests=digests, units=[], state_files=[])
     source = host.write("rendered", "{{ new }}")
     files = [RoleFile(str(path), b"", "kubelet").as_entry(source) for path in (changed, created)]
-    variables = {"ansible_connection": "local", "scaler_receipt": kept["receipt"], "scaler_files": files}
-    inventory = host.write("hosts.yml", json.dumps({"workers": {"hosts": {"n1": variables}}}))
-    program = str(Path(sys.executable).with_name("ansible-playbook"))
-    env = {"PYTHONPATH": str(assets.PLAYBOOKS.parent), "ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg")}
-    run([program, "-i", str(inventory), str(assets.PLAYBOOKS / "settings.yml")], env=env)
+    play_settings(host, scaler_receipt=kept["receipt"], scaler_files=files)
     host.change("settings.activate", **group, deleted=[str(deleted)])
     assert [path.read_text() for path in (changed, created, deleted)] == ["{{ new }}", "{{ new }}", "packaged"]
 

@@ -12,11 +12,12 @@ import pytest
 
 from scaler import assets
 from scaler.gateways.local.process import run
-from scaler.lab import images, lab
+from scaler.lab import lab
 from scaler.lab.network import address6
 from scaler.lab.tools import within
 from tests.lab.conftest import create_hosts
 from tests.lab.judge import assert_cluster_works
+from tests.lab.name_server import NAME_SERVER, start_client, succeeds_in_client
 from tests.lab.networks import PAIRS
 from tests.lab.releases import extract, start
 from tests.messages import naming
@@ -29,17 +30,6 @@ if TYPE_CHECKING:
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "apps"
-# Answers each query with one address.
-NAME_SERVER = r"""
-import socket, sys
-server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-server.bind(("", 53))
-while True:
-    query, client = server.recvfrom(4096)
-    question = query[12 : query.index(0, 12) + 5]
-    answer = bytes.fromhex("c00c 0001 0001 00000001 0004") + socket.inet_aton(sys.argv[1])
-    server.sendto(query[:2] + bytes.fromhex("8180 0001 0001 0000 0000") + question + answer, client)
-"""
 
 
 @pytest.fixture(autouse=True)
@@ -57,18 +47,6 @@ def must(cluster: Cluster, *argv: str) -> None:
 def problems(cluster: Cluster) -> list[str]:
     done = cluster.scaler("status", "--cluster", NAME, "--output", "json", "--wait", "1m")
     return [each["message"] for each in json.loads(done.out)["data"]["problems"]]
-
-
-def start_client(cluster: Cluster) -> None:
-    spec = json.dumps({"spec": {"nodeName": "n1", "terminationGracePeriodSeconds": 0}})
-    cluster.kubectl("run", "client", f"--image={images.BUSYBOX_TAG}", f"--overrides={spec}", "--", "sleep", "3600")
-    cluster.kubectl("wait", "--for=condition=Ready", "pod/client", "--timeout=50s")
-
-
-def succeeds_in_client(cluster: Cluster, script: str) -> bool:
-    """Run ``script`` in the client's namespaces, without the API."""
-    enter = 'nsenter --target "$(pgrep -fx "sleep 3600")" --mount --net sh -ec "$0"'
-    return cluster.hosts["n1"].exec(["sh", "-c", enter, script], check=False).status == 0
 
 
 def reserved_cpu(cluster: Cluster) -> dict[str, int]:

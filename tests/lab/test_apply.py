@@ -5,14 +5,18 @@ The cluster is built once; the tests run in the order of this file.
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import re
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
+import yaml
 
-from scaler.lab import lab
+from scaler.gateways.local.store import add_digests
+from scaler.lab import images, lab
 from scaler.lab.layout import Lab
 from scaler.lab.tools import within
 from tests.lab.conftest import Cluster, create_hosts, keep_labs
@@ -20,6 +24,7 @@ from tests.lab.controllers import LEASE_SECONDS
 from tests.lab.inventory_edits import move_host, set_variables
 from tests.lab.judge import assert_cluster_works, taints
 from tests.lab.masters import differences, must_have_written, voters
+from tests.lab.name_server import NAME_SERVER, start_client, succeeds_in_client
 from tests.lab.reboots import MASTERS, cordoned, is_ready
 from tests.lab.releases import extract, start, unfinished
 from tests.lab.writing import FULL, writing
@@ -238,4 +243,39 @@ def test_hosts_on_standby_leave_only_with_prune(cluster: Cluster) -> None:
 
     assert (voters(cluster), cluster.inventory.read_text(), check(cluster)) == ({"m1"}, inventory, 0)
     assert [name for name in leaving if cluster.processes(name)] == []
+    assert_cluster_works(cluster)
+
+
+def add_pause_archive(cluster: Cluster, store: Path, tag: str) -> None:
+    """Use a ``store`` with the lab's files, and with its pause image under a ``tag`` of the same length."""
+    variables = yaml.safe_load(cluster.variables.read_text())
+    for component in Path(variables["binaries"]).iterdir():
+        (store / component.name).symlink_to(component)
+    (original,) = [path for path in variables["images"] if path.endswith("/pause.tar")]
+    content = (store / original).read_bytes().replace(images.PAUSE_TAG.encode(), tag.encode())
+    archive = f"new-{original}"
+    (store / archive).parent.mkdir(parents=True)
+    (store / archive).write_bytes(content)
+    add_digests(cluster.where.inventory / "binaries.sha256", {archive: hashlib.sha256(content).hexdigest()})
+    set_variables(cluster, binaries=str(store), images=[*variables["images"], archive])
+
+
+@pytest.mark.usefixtures("variables_restored")
+def test_a_new_pause_image_and_name_server_reach_the_running_cluster(cluster: Cluster, tmp_path: Path) -> None:
+    tag = images.PAUSE_TAG.replace(":1", ":2")
+    add_pause_archive(cluster, tmp_path, tag)
+    site = str(cluster.hosts["lb1"].address)
+    cluster.hosts["lb1"].exec(["systemd-run", "python3", "-c", NAME_SERVER, site])
+    set_variables(cluster, pause_image=tag, coredns_forward=site)
+    assert check(cluster) == DIFFERS
+
+    cluster.does("apply")
+
+    for name in ("m1", "n1", "n2"):
+        assert tag in cluster.hosts[name].exec(["ctr", "-n", "k8s.io", "images", "list", "-q"]).out.split()
+    start_client(cluster)
+    assert tag in cluster.hosts["n1"].exec(["ctr", "-n", "k8s.io", "containers", "list"]).out.split()
+    assert succeeds_in_client(cluster, f"timeout 5 nslookup -type=a db.site.test. | grep -w {site}")
+    cluster.kubectl("delete", "pod", "client")
+    assert check(cluster) == 0
     assert_cluster_works(cluster)

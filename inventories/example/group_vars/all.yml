@@ -86,7 +86,7 @@ api_endpoint: 192.0.2.10:6443
 # Domain of Services. Change it before scaler init only.
 # cluster_domain: cluster.local
 
-# Whether the first master also takes ordinary pods. With false its Node gets a NoSchedule taint.
+# Whether the masters also take ordinary pods. With false their Nodes get a NoSchedule taint.
 # Change it for a cluster of one host.
 # master_is_worker: false
 
@@ -395,8 +395,8 @@ runc_version: "1.4.5"
 # {/etc/multipath.conf: {src: files/multipath.conf, mode: "0644", units: [multipathd.service]}}
 # worker_files: {}
 
-# More DNS names and IP addresses for the certificates of new API servers and etcd members. They also get the names that
-# the running ones have.
+# More DNS names and IP addresses for the certificates of API servers and etcd members. Running ones get them with
+# scaler certs renew --all. New ones also get the names that the running ones have.
 # kube_apiserver_cert_sans: []
 # etcd_cert_sans: []
 

@@ -30,6 +30,7 @@ from scaler.host.read.units import is_active
 
 SYSCTLS = "/proc/sys"
 _KUBELET = "kubelet.service"
+_IMAGES = "scaler-images.service"
 _SYSCTL_NAME = re.compile(r"(?m)^-?(\w[\w./-]*) *=")
 _UNIT_FILE = re.compile(r"/etc/systemd/system/([^/]+\.service)$")
 # These apply a new configuration without closing their connections.
@@ -125,12 +126,26 @@ class _KeptGroup:
 
     def restore(self, path: str) -> None:
         was_missing = not os.path.exists(path)
+        if os.path.basename(path) == _IMAGES and "receipt" not in self.record["files"][path]:
+            self._uninstall_unit(_IMAGES)
         if _version_of(path) != _version_of(copy_of(path, self.directory)):
             kept_files.restore_file(path, self.directory, files.copy)
         self._set_entries(path, self.record["files"][path])
         if was_missing:
             for unit in _UNIT_FILE.findall(path):
                 run_job("enable --now", unit)
+
+    def _uninstall_unit(self, name: str) -> None:
+        """Disable a unit that came with the new settings, and remove it from the receipt."""
+        run_job("disable --now", name)
+        systemctl("reset-failed", name)
+        receipt = load(self.receipt)
+        receipt["units"] = [unit for unit in receipt["units"] if unit["name"] != name]
+        self._store_receipt(receipt)
+
+    def _store_receipt(self, receipt: Json) -> None:
+        # The receipt's time shows which files of an earlier release are edited. Its keys keep their order.
+        files.write(self.receipt, json.dumps(receipt, indent=1).encode(), keep_time=True)
 
     def _set_entries(self, path: str, kept: Json) -> None:
         """Give ``path`` its ``kept`` entries in the receipt and in the record of written files; without any, none."""
@@ -139,8 +154,7 @@ class _KeptGroup:
             receipt["files"][path] = kept["receipt"]
         else:
             receipt["files"].pop(path, None)
-        # The receipt's time shows which files of an earlier release are edited. Its keys keep their order.
-        files.write(self.receipt, json.dumps(receipt, indent=1).encode(), keep_time=True)
+        self._store_receipt(receipt)
         entries = written_entries(self.records)
         if path in listed_files(self.records):
             entries[path] = kept.get("written", {"sha256": digest(path)})

@@ -7,6 +7,7 @@ import grp
 import os
 import pwd
 import re
+import socket
 import stat
 import sys
 from typing import Dict, Iterable, List, Optional
@@ -27,6 +28,8 @@ from scaler.host.read.records import (
 
 _PYTHON = "/usr/bin/python3"
 _ETCD_DATABASE = "/var/lib/etcd/data/member/snap/db"
+# The query with which CoreDNS checks a name server: the NS records of the root. Any response counts.
+_ROOT_QUERY = bytes.fromhex("5343 0000 0001 0000 0000 0000 00 0002 0001")
 # Programs, private keys and kubeconfigs do not leave the host.
 _NOT_SENT = re.compile(rb"\x00|PRIVATE KEY-----|(?:^|\n)kind: Config\b")
 
@@ -43,6 +46,7 @@ def read(profile: str, records: str = RECORDS) -> Json:
         "machine_id": read_text("/etc/machine-id").strip(),
         "profile": output("sh", "-c", profile).strip(),
         "python": _PYTHON if os.path.exists(_PYTHON) else sys.executable,
+        "architecture": os.uname().machine,
         "cni_files": sorted(glob.glob("/etc/cni/net.d/*.conflist")),
         "etcd_bytes": os.path.getsize(_ETCD_DATABASE) if os.path.isfile(_ETCD_DATABASE) else 0,
         **read_records(records),
@@ -61,7 +65,7 @@ def read_records(records: str) -> Json:
     missing = [path for path in entries if not os.path.exists(path)]
     return {
         "receipts": paths_by_bundle,
-        "digests": {path: entry.get("sha256", "") for path, entry in entries.items()},
+        "digests": {path: entry.get("sha256", "") for path, entry in entries.items() if path not in missing},
         "deleted": {path: _recorded_text(entries[path]) for path in missing if "text" in entries[path]},
         "upgrading": sorted(os.path.dirname(path).rpartition("/upgrade-")[2] for path in upgrades),
         "unfinished": unfinished_settings(records),
@@ -84,6 +88,23 @@ def read_files(paths: List[str], records: str = RECORDS) -> Json:
             file.update(edited=True, last_sha256=entry.get("sha256", ""), last_text=_recorded_text(entry))
         files[path] = file
     return {"files": files}
+
+
+def read_name_servers(addresses: List[str], port: int = 53) -> Json:
+    """Return an ``error`` unless one of the name servers answers; each is queried up to twice."""
+    errors = {}
+    for address in addresses * 2:
+        try:
+            with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as client:
+                client.settimeout(2)
+                client.connect((address, port))
+                client.send(_ROOT_QUERY)
+                client.recv(512)
+        except OSError as error:
+            errors[address] = "%s: %s" % (address, error.strerror or error)
+        else:
+            return {"error": ""}
+    return {"error": ", ".join(errors.values())}
 
 
 def _describe(path: str) -> Json:

@@ -46,7 +46,9 @@ def _describe(name: str, result: HostComparison | ScalerError) -> str:
     """Return how the files of the host ``name`` differ from the inventory; empty if they do not."""
     if isinstance(result, ScalerError):
         return "not compared: " + result.with_hint.removeprefix(f"{name}: ")
-    reasons = list(result.conflicts)
+    reasons = [*result.conflicts, *result.left_to_operator]
+    if result.change.dns:
+        reasons.append("coredns_forward is not rolled out to CoreDNS")
     if result.change.files:
         reasons.append("its settings differ in " + ", ".join(file.path for file in result.change.files))
     elif result.change.restarts:

@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app.certs.listing import choose_hosts
 from scaler.drivers import lb
 from scaler.engine.journal import state_dir
-from scaler.errors import GuardError, InputError, PartialError, PreflightError, UnreachableError
+from scaler.errors import GuardError, InputError, PartialError, PreflightError, ScalerError, UnreachableError
 from scaler.facts.certificates import needs_restart
 from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import node_metadata
 from scaler.host.common import CONTROL_PLANE
 from scaler.host.read.certificates import SERVICES
 from scaler.install.certificates import etcd_and_masters, signer_for, survey
@@ -20,7 +21,7 @@ from scaler.maintenance.certs import recipe
 from scaler.model.certificates import HERE, DueCertificate, Renewal
 from scaler.model.summaries import by_host, host_list, shown
 from scaler.pki.certificates import BACKDATE, LEAF_LIFE
-from scaler.plan import may_stop
+from scaler.plan import may_stop, standby_nodes
 from scaler.steps.etcd.health import peer_url
 
 if TYPE_CHECKING:
@@ -28,7 +29,6 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from scaler.app.session import Session
-    from scaler.errors import ScalerError
     from scaler.facts.certificates import FoundCertificate
     from scaler.install.certificates import Survey
     from scaler.model.inventory import Cluster, Host
@@ -123,6 +123,8 @@ def _plan(
         *runtimes.values(),
     ]
     warnings += _network_warnings(selection)
+    if cluster.standby and not named and not without_api:
+        warnings += _standby_warnings(session)
     plan = recipe.plan(
         cluster, planned, renewal, here=HERE in changed, broken=broken, without_api=without_api, warnings=warnings
     )
@@ -326,6 +328,15 @@ def _why_not_renewed(certificates: Iterable[DueCertificate]) -> Iterator[str]:
         hosts = shown(host_list(certificate.host for certificate in group))
         first_end = min(certificate.ends for certificate in group)
         yield f"not renewed, first end {first_end:%Y-%m-%d}: {named} on {hosts}: {reason}"
+
+
+def _standby_warnings(session: Session) -> list[str]:
+    """Return the warning about nodes on standby; none if the API does not answer, which a renewal does not need."""
+    try:
+        nodes = node_metadata(session.kube.within(_API_SECONDS))
+    except ScalerError:
+        return []
+    return standby_nodes.warnings(standby_nodes.find(session.cluster, nodes))
 
 
 def _network_warnings(selection: _Selection) -> Iterator[str]:

@@ -11,6 +11,7 @@ from scaler.engine.pod_evictions import read_workload
 from scaler.errors import ScalerError
 from scaler.gateways import kube
 from scaler.install import settings_record
+from scaler.install.binaries import binaries_for, worker_binaries
 from scaler.maintenance.reboot import workloads
 from scaler.maintenance.reboot.checks import why_not_joined
 from scaler.maintenance.settings import checks, recipe
@@ -55,12 +56,6 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
     others = session.cluster.hosts().keys() - {host.name for host in plan.hosts}
     request = SettingsRequest(plan.drain or Drain(), settings_in(plan).max_unavailable, leaving=others)
     return prepare(session, request, progress=progress)
-
-
-def differs(plan: Plan) -> bool:
-    """Return whether ``plan`` does more than record in annotations what the Nodes have already."""
-    changes_marks = any(change.lines() for change in plan.marks_changes.values())
-    return bool(settings_in(plan).hosts) or changes_marks or plan.has_step("awaits-evicted-pods")
 
 
 class _Planner:
@@ -116,6 +111,9 @@ class _Planner:
             steps += run.begun.get(name, ())
         return any(has_tag(step, *tags) for step in steps)
 
+    def _is_in_rollout(self, name: str) -> bool:
+        return self._has_begun(name, "cordons-for-maintenance", "configures-node")
+
     def _resumed_run(self) -> str:
         """Return the last unfinished rollout, unless this plan leaves out a host that it has changed."""
         runs: list[history.Run] = []
@@ -153,6 +151,15 @@ class _Planner:
         for name in order:
             self._add_comparison(name, comparisons[name], unsafe_restarts)
         self.warnings += checks.inspect_restarts(self.context, self.changes)
+        self._fetch_binaries(progress)
+
+    def _fetch_binaries(self, progress: Callable[[str], None]) -> None:
+        """Ensure that this machine has the new image archives and CNI plugins, and that they match the manifest."""
+        paths: set[str] = set()
+        for change in self.changes.values():
+            paths.update(file.binary for file in change.files)
+        binaries = binaries_for(self.cluster.settings, self.hosts.values(), worker_binaries)
+        self.session.store.verify([binary for binary in binaries if binary.path in paths], progress)
 
     def _with_unhealthy(self, name: str, change: HostChange) -> HostChange:
         down = tuple(group for group in unhealthy.GROUPS if self._is_unhealthy(name, change, group))
@@ -165,8 +172,7 @@ class _Planner:
             return False
         if group == "node":
             node = self.state.node(name)
-            is_in_rollout = self._has_begun(name, "cordons-for-maintenance", "configures-node")
-            return node is not None and not node.ready and not is_in_rollout
+            return node is not None and not node.ready and not self._is_in_rollout(name)
         was_down_before = self._has_begun(name, "configures-unhealthy") and not self._has_begun(
             name, "disables-backend"
         )
@@ -184,7 +190,7 @@ class _Planner:
             if reason := fault or unsafe_restarts.get(group):
                 reasons.append(reason)
                 change = _without_group(change, group)
-        if change.restarts:
+        if change.restarts or change.dns:
             self.changes[name] = change
         if reasons:
             self.skipped[name] = "; ".join(dict.fromkeys(reasons))
@@ -212,8 +218,7 @@ class _Planner:
             if name not in self.hosts or name in self.unavailable:
                 continue
             # The pods of a node that is not Ready do not terminate, so it cannot be drained.
-            is_in_rollout = self._has_begun(name, "cordons-for-maintenance", "configures-node")
-            if change.evicts_pods and not is_in_rollout and (fault := self._fault_of(name, "node")):
+            if change.evicts_pods and not self._is_in_rollout(name) and (fault := self._fault_of(name, "node")):
                 self.skipped[name] = fault
             else:
                 self.marks[name] = change
@@ -271,7 +276,7 @@ class _Planner:
         """Return the plan for the differences that were found."""
         drain = self.request.drain.model_copy(update={"nodes_return": True})
         work = self._node_work()
-        begun = self._begun("cordons-for-maintenance") | self._begun("configures-node")
+        begun = set(filter(self._is_in_rollout, self._available()))
         begun |= {name for name, change in self.changes.items() if "node" in change.unfinished}
         forecast = self._forecast(work, begun, drain)
 
@@ -303,7 +308,8 @@ class _Planner:
             resumes=self._resumed_run(),
             skipped=self.skipped,
         )
-        return dns_spread.add_to_maintenance(self.session, self.state, plan)
+        plan = dns_spread.add_to_maintenance(self.session, self.state, plan)
+        return dns_spread.add_to_new_image(self.session, self.state, plan) if plan.has_step("restarts-dns") else plan
 
 
 def _without_group(change: HostChange, group: ServiceGroup) -> HostChange:

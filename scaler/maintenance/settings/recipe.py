@@ -1,7 +1,7 @@
 """Roll out the settings of the inventory.
 
     services that are down → each load balancer → each etcd member → each API server → each master's controllers
-    → the node of each master → one worker for each distinct change → the other workers in batches
+    → CoreDNS → the node of each master → one worker for each distinct change → the other workers in batches
 
 A node is [cordoned, drained,] configured, smoke tested, labelled [and uncordoned]. It keeps its previous files until
 all of that has succeeded.
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 CHANGE = "apply"
 UNHEALTHY_STEP = "unhealthy_configured"
+DNS_STEP = "dns_configured"
 CONTROL_PLANE_STEPS: dict[ServiceGroup, str] = {
     "loadbalancer": "balancer_configured",
     "etcd": "member_configured",
@@ -54,12 +55,13 @@ def control_plane_turns(changes: Mapping[str, HostChange]) -> list[tuple[str, Se
 
 
 def steps_before_nodes(changes: Mapping[str, HostChange]) -> list[StepSpec]:
-    """Return the steps for the services that are down, and for the control plane."""
+    """Return the steps for the services that are down, for the control plane, and for CoreDNS."""
     specs = list(together([name for name, change in changes.items() if change.unhealthy], UNHEALTHY_STEP))
     resumed: list[StepSpec] = []
     for name, group in control_plane_turns(changes):
         part = resumed if group in changes[name].unfinished else specs
         part.extend(together([name], CONTROL_PLANE_STEPS[group]))
+    specs += together([name for name, change in changes.items() if change.dns], DNS_STEP)
     return resumed + specs
 
 

@@ -50,6 +50,10 @@ class SettingsView(ChangeView):
         for (subject, changed_lines), names in hosts_by_difference.items():
             lines.append(f"{self.format_hosts(names)}: {subject}")
             lines += [f"  {line}" for line in changed_lines]
+        for change in settings_in(self.plan).hosts.values():
+            if change.dns:
+                lines.append("CoreDNS: change the name servers in its Corefile")
+                lines += [f"  -{change.dns.before or '(none)'}", f"  +{change.dns.after or '(none)'}"]
         return section("Settings:", lines)
 
     def hosts_in_warnings(self) -> Collection[str]:
@@ -61,7 +65,7 @@ class SettingsView(ChangeView):
         lines = []
         node_steps: list[StepSpec] = []
         for step, specs in groupby(self.plan.steps, lambda spec: spec.step):
-            if step == recipe.UNHEALTHY_STEP:
+            if step in {recipe.UNHEALTHY_STEP, recipe.DNS_STEP}:
                 lines += [f"{self.format_hosts(spec.hosts)}: {self.plan.kind.words_for(step)}" for spec in specs]
                 continue
             if step not in recipe.CONTROL_PLANE_STEPS.values():
@@ -80,6 +84,8 @@ class SettingsView(ChangeView):
         for name in self.plan.hosts_of("drains"):
             hosts_by_text[f"drain: {self._drain_reason(name)}"].append(name)
         for name, change in settings.hosts.items():
+            if change.dns:
+                hosts_by_text["replace its pods in turn"].append("CoreDNS")
             if change.stale_state_files and "node" in change.restarts:
                 hosts_by_text[f"delete {', '.join(change.stale_state_files)}"].append(name)
             for group, units in change.restarts.items():
@@ -103,7 +109,7 @@ class SettingsView(ChangeView):
             return change.drain_reason
         if marks and marks.evicts_pods:
             return "a new taint would evict its pods all at once"
-        return "an interrupted run has begun that"
+        return "an interrupted run has cordoned it"
 
     def rollback(self) -> str:
         """Return what a failure leaves."""

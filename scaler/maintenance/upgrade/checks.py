@@ -18,7 +18,7 @@ from scaler.model import versions
 from scaler.model.clouds import CloudCluster
 from scaler.model.summaries import by_host
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER
-from scaler.plan import quorum, skew
+from scaler.plan import quorum, skew, standby_nodes
 from scaler.steps.control_plane.api_servers import client_for
 
 if TYPE_CHECKING:
@@ -60,16 +60,24 @@ def must_be_own(cluster: Cluster | CloudCluster) -> None:
         )
 
 
-def must_keep_skew(state: ClusterState, found: Mapping[str, HostComponents], upgrade: Upgrade) -> None:
-    """Refuse new API servers that do not support a component, also on a node that is not in the inventory."""
+def must_keep_skew(
+    state: ClusterState, found: Mapping[str, HostComponents], upgrade: Upgrade, on_standby: Sequence[str]
+) -> None:
+    """Refuse new API servers that do not support a component, also on a node on standby or outside the inventory."""
     present = {(node.name, "kubelet"): node.status.info.kubelet_version.lstrip("v") for node in state.nodes}
     for name, each in found.items():
         present |= {(name, c): own[0] for c in (*CONTROLLERS, "kube-proxy") if (own := each.versions_of(c))}
+    for node in state.nodes:
+        if node.is_master and node.name in on_standby:
+            # Such a host is not read. Its controllers are at least as new as its kubelet.
+            present[node.name, "kube-controller-manager"] = present[node.name, "kubelet"]
     target = [upgrade.versions["kubernetes"]]
     lines = [(n, f"{n}: {why}") for (n, c), v in present.items() for why in skew.beside_apiservers(c, v, target)]
     if lines and upgrade.with_any(API_SERVER):
         first = f"scaler upgrade --to {min(found_versions(found, 'kube-apiserver'), key=versions.parts)}"
-        raise PreflightError(by_host(lines), hint=f"upgrade these nodes first: {first}; nothing was changed")
+        skipped = standby_nodes.warnings([name for name in on_standby if name in dict(lines)])
+        hints = [f"upgrade these nodes first: {first}", *skipped, "nothing was changed"]
+        raise PreflightError(by_host(lines), hint="; ".join(hints))
 
 
 def found_versions(found: Mapping[str, HostComponents], *components: str) -> list[str]:

@@ -34,6 +34,7 @@ from scaler.model.upgrade import (
     Upgrade,
     project_of,
 )
+from scaler.plan import standby_nodes
 from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.drain import obstacles
 from scaler.plan.plan import Drain, Plan
@@ -109,7 +110,8 @@ class _Planner:
         }
         upgrade = self._with_pending(upgrade, host_checks)
         self._skip_or_refuse(upgrade)
-        checks.must_keep_skew(self.state, self.found, upgrade)
+        on_standby = standby_nodes.find(cluster, self.state.nodes)
+        checks.must_keep_skew(self.state, self.found, upgrade, on_standby)
         write_versions(cluster, upgrade.applied_to(cluster.settings), write=False)
         upgrade, dns_warnings = self._with_dns(upgrade)
         upgrade, host_warnings = self._with_files(self._with_binaries(upgrade), host_checks)
@@ -117,7 +119,7 @@ class _Planner:
         upgrade = self._without_refused(upgrade)
         allow = self.request.allow_removed_apis
         warnings = [*checks.inspect_control_plane(self.session, upgrade, allow_removed_apis=allow)]
-        warnings += [*host_warnings, *dns_warnings]
+        warnings += [*host_warnings, *dns_warnings, *standby_nodes.warnings(on_standby)]
         warnings += [f"{name} is not upgraded: {why}" for name, reasons in self.refused.items() for why in reasons]
         return self._with_steps(upgrade, [*warnings, *self._etcd_advice(upgrade)])
 

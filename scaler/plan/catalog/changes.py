@@ -333,6 +333,7 @@ HOST_CHANGES = {
             "member_configured",
             "apiserver_configured",
             "controllers_configured",
+            "dns_configured",
             "nodes_cordoned_for_reboot",
             *_DRAIN,
             "node_configured",

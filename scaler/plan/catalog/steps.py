@@ -24,6 +24,7 @@ Tag = Literal[
     "upgrades-node",
     "configures-node",
     "configures-unhealthy",
+    "restarts-dns",
     "sets-marks",
     "resets",
     "powers-on",
@@ -430,7 +431,7 @@ STEPS = {
         {"writes-versions"},
     ),
     "dns_upgraded": StepEntry(
-        "maintenance.upgrade.steps.dns:UPGRADE_DNS", "Upgrade", "upgrade CoreDNS", {"writes-versions"}
+        "maintenance.upgrade.steps.dns:UPGRADE_DNS", "Upgrade", "upgrade CoreDNS", {"writes-versions", "restarts-dns"}
     ),
     "upgrade_recovered": StepEntry(
         "maintenance.upgrade.steps.control_plane:RECOVER_UPGRADE", "Recover", "bring the API back"
@@ -464,6 +465,9 @@ STEPS = {
         "maintenance.settings.steps.control_plane:CONFIGURE_CONTROLLERS",
         "Configure",
         "configure the controller manager or the scheduler",
+    ),
+    "dns_configured": StepEntry(
+        "maintenance.settings.steps.dns:CONFIGURE_DNS", "Configure", "configure CoreDNS", {"restarts-dns"}
     ),
     "settings_recovered": StepEntry(
         "maintenance.settings.steps.control_plane:RECOVER_SETTINGS", "Recover", "bring the API back"

@@ -30,8 +30,8 @@ def after_drains(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
 
 
 def after_upgrade(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
-    """Add the step after the upgrade of CoreDNS, which is the last step that writes a version."""
-    position = max(_positions_after(plan, "writes-versions"))
+    """Add the step after the one that replaces the pods of CoreDNS."""
+    position = max(_positions_after(plan, "restarts-dns"))
     return _insert(plan, position, evicts_on)
 
 

@@ -281,7 +281,9 @@ def _build_node(context: StepContext, host: Host, *, tainted: bool) -> dict[str,
     planned_cidrs = _split_cidrs(comma_separated_cidrs)
     # A host that joins again may keep its old CIDRs. If both are empty, the Node is created without any.
     cidrs = _kept_cidrs(context.plan, host) or planned_cidrs
-    marks = _all_marks(context, host) | pool_marks.with_record(_carried(context.plan, context.cluster.settings, host))
+    settings = context.cluster.settings
+    marks = _all_marks(context, host)
+    marks |= pool_marks.with_record(_carried(context.plan, settings, host), settings, master=context.is_master(host))
     if host.name in context.plan.rejoins:
         # The host was a node before, but its Node object is missing. A rollback needs to know that earlier state.
         marks |= Marks(annotations={BEFORE_ANNOTATION: ABSENT})

@@ -17,6 +17,7 @@ from tests.certificates import with_end
 from tests.fakes.certificates import CertifiedCluster, certificates_of
 from tests.fakes.kubelets import serving_spec
 from tests.messages import naming
+from tests.unit.cli.applying import move
 from tests.unit.cli.commands import invoke_cli, opened, run_json
 from tests.unit.cli.renewals import must_be_renewed, renew, run
 from tests.unit.engine.faults import KilledError
@@ -384,3 +385,8 @@ def test_a_renewed_certificate_gets_the_new_names_of_the_inventory(
     monkeypatch.setattr("scaler.maintenance.certs.steps.files.extra_sans_by_path", lambda _: {str(path): added})
     renew("--all", "m1")
     assert names_in(path.read_bytes()) == {*before, *added}
+
+
+def test_a_node_on_standby_is_named(build: Build) -> None:
+    move(build(masters=1), w2="standby")
+    assert invoke_cli("certs", "renew", "--yes").output == naming("standby", "w2")

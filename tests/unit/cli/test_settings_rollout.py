@@ -10,14 +10,14 @@ import pytest
 
 from scaler.cli.output.progress import ProgressPrinter
 from scaler.install import settings_record
-from scaler.model.inventory import Settings
 from scaler.steps.cluster.objects import CREATE_CLUSTER_OBJECTS
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.kube import all_well
 from tests.fakes.whole_cluster import WholeCluster
 from tests.life.life import living
 from tests.messages import naming
-from tests.unit.cli.commands import invoke_cli, opened, run_json, unfinished
+from tests.unit.cli.applying import apply, change_settings, failure, printed_plan
+from tests.unit.cli.commands import opened, run_json, unfinished
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -48,25 +48,6 @@ def build(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPa
         return cluster
 
     return build_cluster
-
-
-def apply(*options: str, succeeds: bool = True) -> dict[str, Any]:
-    ended = run_json("apply", *options, "--yes")
-    assert (ended["exit_code"] == 0) == succeeds, ended.get("error")
-    return ended
-
-
-def failure() -> str:
-    return " ".join(apply(succeeds=False)["error"]["message"].split())
-
-
-def printed_plan() -> str:
-    return " ".join(invoke_cli("apply", "--plan").output.split())
-
-
-def change_settings(cluster: WholeCluster, **values: object) -> None:
-    settings = Settings.model_validate(cluster.settings.model_dump(exclude_unset=True) | values)
-    cluster.context.cluster = cluster.context.cluster.model_copy(update={"settings": settings})
 
 
 def annotated(cluster: WholeCluster) -> set[str]:
@@ -213,7 +194,7 @@ def test_a_master_that_is_off_blocks_only_the_restarts_of_etcd(build: Build) -> 
     cluster.power_off("m3")
     cluster.role_variables["all"] = {**ETCD, **API_SERVER, **KUBELET}
     assert failure() == naming("m1", "quorum", "m3 is down")
-    assert cluster.files_on_hosts.hosts_with("snapshot-count: 4321") == set()
+    assert [entry for entry in cluster.files_on_hosts.log if entry.endswith(" etcd")] == []
     assert cluster.files_on_hosts.hosts_running("inflight=4321") == {"m1", "m2"}
     assert_settled(cluster, "m1", "m2", *WORKERS)
     assert cluster.outages == []

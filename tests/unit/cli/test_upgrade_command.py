@@ -18,6 +18,7 @@ from tests.fakes.controllers import PowerCutError
 from tests.fakes.managed import Managed
 from tests.fakes.upgrades import VERSIONS, UpgradingCluster
 from tests.messages import naming
+from tests.unit.cli.applying import move
 from tests.unit.cli.commands import opened, run_json, unfinished
 from tests.unit.cli.reboots import MASTERS, WORKERS
 from tests.unit.cli.upgrades import NEXT, OLD, PATCH, WITH_ETCD, failures, printed, refusal, upgrade
@@ -316,6 +317,13 @@ def test_apis_that_clients_request_and_the_new_version_removes_are_refused(clust
     error = refusal(cluster, "--to", NEXT)
     assert error["message"] == "clients request csistoragecapacities of storage.k8s.io/v1beta1, which 1.27 removes"
     assert upgrade("--to", NEXT, "--allow-removed-apis")["data"]["plan"]["warnings"][0] == error["message"]
+
+
+def test_a_node_on_standby_is_named_and_counts_for_the_skew(cluster: UpgradingCluster) -> None:
+    move(cluster, w2="standby")
+    assert printed("--to", NEXT) == naming("w2", "scaler apply --prune")
+    cluster.kube.of("Node")["w2"]["status"]["nodeInfo"]["kubeletVersion"] = "v1.24.1"
+    assert refusal(cluster, "--to", NEXT)["hint"] == naming("w2", "scaler apply --prune")
 
 
 def test_a_node_outside_the_inventory_that_would_be_too_old_is_refused(cluster: UpgradingCluster) -> None:

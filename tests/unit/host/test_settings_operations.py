@@ -3,6 +3,8 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import socket
+import threading
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -200,3 +202,23 @@ def test_a_kubelet_that_stopped_with_containerd_is_started_again(worker: Worker)
     assert worker.call("activate", deleted=[])["units"] == ["containerd.service"]
     worker.stand_in("systemctl", "*kubelet.service) exit 3;;")
     assert worker.call("restore")["units"] == ["containerd.service", KUBELET]
+
+
+def test_the_unit_that_came_with_the_first_archive_is_uninstalled(worker: Worker) -> None:
+    unit = worker.root / "etc/scaler-images.service"
+    worker.keep({unit: "new"})
+    worker.install(unit, "new")
+    units = [{"name": KUBELET}, {"name": unit.name}]
+    worker.receipt.write_text(json.dumps(records.load(str(worker.receipt)) | {"units": units}))
+    worker.call("restore")
+    assert f"disable --now {unit.name}" in worker.calls()
+    assert (unit.exists(), records.load(str(worker.receipt))["units"]) == (False, units[:1])
+
+
+def test_one_name_server_that_answers_is_enough(worker: Worker) -> None:
+    with socket.socket(type=socket.SOCK_DGRAM) as server:
+        server.bind(("127.0.0.1", 0))
+        request = {"addresses": ["127.0.0.2", "127.0.0.1"], "port": server.getsockname()[1]}
+        threading.Thread(target=lambda: server.sendto(*server.recvfrom(512)), daemon=True).start()
+        assert worker.read("settings.read_name_servers", **request) == {"error": ""}
+    assert "127.0.0.1" in worker.read("settings.read_name_servers", **request)["error"]

@@ -40,7 +40,7 @@ def build(context: StepContext, survey: NodeSurvey, host: Host) -> JsonObject:
     else:
         stays_cordoned = was_cordoned(old)
     carried = context.cluster.carried_by(host, master=context.is_master(host))
-    marks |= pool_marks.with_record(carried)
+    marks |= pool_marks.with_record(carried, context.cluster.settings, master=context.is_master(host))
     marks |= Marks(annotations={BEFORE_ANNOTATION: CORDONED if stays_cordoned else SCHEDULABLE})
     manifest = joining_node_manifest(context, host, marks, (), cordoned=True)
     if previous := context.kube.find(resources.NODES, host.name):

@@ -31,6 +31,8 @@ CONFIGURATIONS = {
 }
 ENVIRONMENT_FILES = {"etcd": "/etc/etcd/etcd.conf", "kube-apiserver": "/etc/kubernetes/kube-apiserver.env"}
 CNI_CONFIGURATION = "/etc/cni/net.d/10-routed.conflist"
+IMAGES = "/var/lib/scaler/images/"
+IMAGES_SERVICE = "scaler-images"
 ENCRYPTION = "/etc/kubernetes/encryption.yaml"
 
 
@@ -66,6 +68,7 @@ class InstalledHost(_Files):
     profile: str
     receipts: dict[str, tuple[str, ...]]
     python: str = DEFAULT_PYTHON
+    architecture: str = ""
     cni_files: tuple[str, ...] = ()
     etcd_bytes: int = 0
     # The recorded SHA-256 of each file, also of programs.

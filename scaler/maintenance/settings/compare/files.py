@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import PreflightError, ScalerError
 from scaler.install import role_files
+from scaler.install.binaries import worker_binaries
 from scaler.install.role_files import BundleName, RoleFile
 from scaler.maintenance.settings.compare import facts, lines
 from scaler.maintenance.settings.compare.own_values import OwnValues
 from scaler.model import edited_files
+from scaler.model.names import ARCHITECTURES
 from scaler.model.settings_change import FileChange, ServiceGroup
 from scaler.model.upgrade import CONTROLLERS
 from scaler.pki import bundles
@@ -21,6 +23,7 @@ from scaler.pki import bundles
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from scaler.gateways.local.store import Store
     from scaler.gateways.ssh import Ssh
     from scaler.maintenance.settings.compare.facts import InstalledFile, InstalledHost
     from scaler.model.inventory import Cluster, Host
@@ -63,7 +66,9 @@ class HostFiles:
         self.warnings: list[str] = []
         self.conflicts: list[str] = []
         self.changes: dict[str, FileChange] = {}
+        self.left_to_operator: list[str] = []
         self._restarted: set[str] = set()
+        self._conflicting_roles: set[str] = set()
 
         installed = facts.read(ssh, host)
         own = OwnValues(cluster, host, installed)
@@ -81,15 +86,57 @@ class HostFiles:
             self.services += [unit["name"].removesuffix(".service") for unit in bundle.units]
         self._add_encryption()
         obsolete = self._obsolete_paths(installed)
-        # Without a record, only its digest shows the version of a CNI plugin.
-        plugins = [path for path in self.binaries if path.endswith("/bridge") and path not in installed.digests]
-        self.installed = facts.with_files(ssh, host, installed, [*self.wanted, *obsolete, *plugins])
+        self.installed = facts.with_files(ssh, host, installed, [*self.wanted, *obsolete])
 
         wanted_texts = {path: _text_of(file) for path, file in self.wanted.items() if not file.source}
         # If the host lacks one of scaler's own files, there are no old values to compare with.
         self.old_texts = wanted_texts | self.installed.texts()
         self.new_texts = dict(self.old_texts)
         self._decide([path for path in obsolete if path in self.installed.files])
+
+    def compare_binaries(self, ssh: Ssh, store: Store) -> None:
+        """Add the changes of image archives and CNI plugins. The host hashes only those whose record differs."""
+        settings = self.cluster.settings.for_host(self.host)
+        architecture = ARCHITECTURES.get(self.installed.architecture, settings.kubernetes_arch)
+        if self.binaries and architecture != settings.kubernetes_arch:
+            self.conflicts.append(f"it is no {settings.kubernetes_arch} host; give it kubernetes_arch: {architecture}")
+            return
+        in_store = {binary.path: binary for binary in worker_binaries(settings)}
+        digests = {}
+        for path, name in self.binaries.items():
+            is_imported = path.startswith(facts.IMAGES) and "images" not in self._conflicting_roles
+            if is_imported or name.startswith("cni-plugins/"):
+                digests[path] = store.digest(in_store[name])
+        unconfirmed = [path for path in digests if self.installed.digests.get(path) != digests[path]]
+        self.installed = facts.with_files(ssh, self.host, self.installed, unconfirmed)
+        for path in unconfirmed:
+            self._compare_binary(path, digests[path])
+
+    def _compare_binary(self, path: str, digest: str) -> None:
+        found = self.installed.files.get(path)
+        name = self.binaries[path]
+        if found and found.sha256 == digest:
+            return
+        if found and self._keeps_edit(path):
+            # Calico's pods, for example, install their own builds of some plugins.
+            advice = _overwrite_advice(path)
+            self.warnings.append(f"{path} was replaced on the host, and is kept; to get {name}, {advice}")
+            return
+        self.changes[path] = FileChange(
+            path=path,
+            group="node",
+            action="change" if found else "create",
+            lines=(f"+({name})",),
+            fingerprint=digest,
+            binary=name,
+        )
+        if path.startswith(facts.IMAGES):
+            self._restarted.add(facts.IMAGES_SERVICE)
+
+    def leave_to_operator(self, difference: str) -> None:
+        """Warn of a difference that apply does not remove, and that counts for ``--check``."""
+        self.warnings.append(difference)
+        self.left_to_operator.append(difference)
 
     def restarts(self) -> dict[ServiceGroup, tuple[str, ...]]:
         """Return each group with changes, or with an interrupted run, and its units to restart in order."""
@@ -157,20 +204,19 @@ class HostFiles:
 
     def _decide(self, obsolete: list[str]) -> None:
         """Fill ``changes``. A role with a conflict keeps all its files, since they may depend on each other."""
-        conflicting_roles = set()
         differing = []
         for file in self.wanted.values():
             found = self.installed.files.get(file.path)
             if conflict := self._conflict(file, found):
                 self.conflicts.append(conflict)
-                conflicting_roles.add(file.role)
+                self._conflicting_roles.add(file.role)
             elif found is None or self._must_replace(file, found):
                 differing.append(file)
-        written = [file for file in differing if file.role not in conflicting_roles]
+        written = [file for file in differing if file.role not in self._conflicting_roles]
         self.new_texts |= {file.path: _text_of(file) for file in written}
         for file in written:
             self._write(file)
-        deleted = [path for path in obsolete if self._former_role(path) not in conflicting_roles]
+        deleted = [path for path in obsolete if self._former_role(path) not in self._conflicting_roles]
         for path in deleted:
             if not self._keeps_edit(path):
                 self.new_texts[path] = ""
@@ -185,10 +231,6 @@ class HostFiles:
         """Return why ``file`` can be neither written nor left as it is; empty if it can."""
         if not self.has_other_content(file.path):
             return ""
-        if file.role == "images":
-            archives = [path for path in self.binaries if path.startswith("/var/lib/scaler/images/")]
-            if lacking := [self.binaries[path] for path in archives if path not in self.installed.listed]:
-                return f"it lacks {', '.join(lacking)}, since only a join copies images; replace the node to get them"
         if found is None or not self._keeps_edit(file.path) or _edit_has_all_changes(file, found):
             return ""
         before_edit = found.model_copy(update={"text": found.last_text or found.text})
@@ -196,7 +238,7 @@ class HostFiles:
         return (
             f"{file.path} was changed by hand, and the inventory changes it too ({changed_lines}), "
             f"so {file.role} keeps its files; "
-            f"make the change there, or {_overwrite(file.path)}"
+            f"make the change there, or {_overwrite_advice(file.path)}"
         )
 
     def _must_replace(self, file: RoleFile, found: InstalledFile) -> bool:
@@ -208,7 +250,7 @@ class HostFiles:
             self.warnings.append(f"{file.path} was changed by hand, and is kept")
             return False
         if file.source and _was_renewed(file, found):
-            self.warnings.append(f"{file.path} was renewed on the host, and is kept; copy it to {file.source}")
+            self.leave_to_operator(f"{file.path} was renewed on the host, and is kept; copy it to {file.source}")
             return False
         return True
 
@@ -240,18 +282,19 @@ class HostFiles:
             group=group,
             action="change" if found else "create",
             lines=changed_lines,
-            fingerprint=_fingerprint(file.content, self.cluster.name + file.path) if _is_users(file) else "",
+            fingerprint=_fingerprint(file.content, self.cluster.name + file.path) if _has_users_content(file) else "",
         )
 
     def _delete(self, path: str) -> None:
         if self._keeps_edit(path):
             self.conflicts.append(
-                f"{path} was changed by hand, and the inventory no longer has it; delete it, or {_overwrite(path)}"
+                f"{path} was changed by hand, and the inventory no longer has it; "
+                f"delete it, or {_overwrite_advice(path)}"
             )
             return
         if readers := self._readers(path, self.new_texts):
             users = ", ".join(sorted(readers))
-            self.warnings.append(f"{path} is kept, since {users} uses it; the inventory lacks it for new hosts")
+            self.leave_to_operator(f"{path} is kept, since {users} uses it; the inventory lacks it for new hosts")
             self.new_texts[path] = self.old_texts.get(path, "")
             return
         group = group_of(self._former_role(path))
@@ -330,14 +373,14 @@ def _was_renewed(file: RoleFile, found: InstalledFile) -> bool:
     return any(new.not_valid_before_utc > old.not_valid_before_utc for old, new in zip(wanted, present, strict=True))
 
 
-def _is_users(file: RoleFile) -> bool:
+def _has_users_content(file: RoleFile) -> bool:
     """Return whether ``file`` has the content of a user's file; the CA of a registry has no ``source``."""
     return file.source is not None or file.path.endswith(".crt")
 
 
 def _content_lines(file: RoleFile, found: InstalledFile | None, *, by_hand: bool) -> tuple[str, ...]:
     old_text = found.text if found else ""
-    if file.secret or _is_users(file) or old_text is None or (found and found.secret):
+    if file.secret or _has_users_content(file) or old_text is None or (found and found.secret):
         return (lines.NOT_SHOWN,)
     return lines.changed_lines(file.path, old_text, _text_of(file), by_hand=by_hand)
 
@@ -373,5 +416,5 @@ def _text_of(file: RoleFile) -> str:
     return "" if b"\0" in file.content else file.content.decode(errors="replace")
 
 
-def _overwrite(path: str) -> str:
+def _overwrite_advice(path: str) -> str:
     return f"set overwrite_files: [{path}] in the inventory, which keeps a copy"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.errors import InputError, PreflightError, ScalerError, StepError
+from scaler.errors import InputError, IntegrityError, PreflightError, ScalerError, StepError
 from scaler.facts.etcd_data import QUOTA_BYTES
 from scaler.gateways.kube import kubeconfig, pods
 from scaler.gateways.ssh import on_each
@@ -39,6 +39,8 @@ class HostComparison(NamedTuple):
     warnings: tuple[str, ...]
     conflicts: tuple[str, ...]
     machine_id: str
+    # The warnings that are differences from the inventory.
+    left_to_operator: tuple[str, ...] = ()
 
 
 def compare_hosts(
@@ -52,6 +54,7 @@ def compare_hosts(
         pod_cidrs = node.spec.pod_cidrs if node else ()
         files = HostFiles(cluster, session.ssh, host, {"node_pod_cidr": ",".join(pod_cidrs)})
         _must_not_be_left_behind(files)
+        files.compare_binaries(session.ssh, session.store)
         return files
 
     for refusal in installation.other_version(cluster.settings, "kube-apiserver", state.server_version):
@@ -61,7 +64,7 @@ def compare_hosts(
     results: dict[str, HostComparison | ScalerError] = {}
     compared: dict[str, HostFiles] = {}
     for name, outcome in outcomes.items():
-        if isinstance(outcome, InputError):
+        if isinstance(outcome, InputError | IntegrityError):
             raise outcome
         if isinstance(outcome, ScalerError):
             results[name] = outcome
@@ -74,21 +77,25 @@ def compare_hosts(
     masters = [files for files in compared.values() if "master" in files.bundles]
     _refuse(cluster, {name: list(_file_refusals(files, masters, validator)) for name, files in compared.items()})
 
+    changes = _changes(session, state, compared)
     if masters:
-        masters[0].warnings += objects.dns_warnings(session.kube, cluster.settings)
-    for name, change in _changes(session, state, compared).items():
+        first = masters[0].host.name
+        changes[first] = changes[first].model_copy(update={"dns": objects.compare_dns(masters[0], session.kube)})
+    for name, change in changes.items():
         files = compared[name]
         if node := state.node(name):
-            files.warnings += objects.node_warnings(cluster, files.host, node)
+            objects.compare_node(files, node)
         conflicts = (*files.conflicts, *installation.other_programs(files, session.store))
-        results[name] = HostComparison(change, tuple(files.warnings), conflicts, files.installed.machine_id)
+        results[name] = HostComparison(
+            change, tuple(files.warnings), conflicts, files.installed.machine_id, tuple(files.left_to_operator)
+        )
     return {host.name: results[host.name] for host in hosts}
 
 
 def files_to_write(cluster: Cluster, ssh: Ssh, host: Host, change: HostChange, group: ServiceGroup) -> list[RoleFile]:
     """Return the created and changed files of ``group``; raises StepError unless each is as planned, or is written."""
     files = HostFiles(cluster, ssh, host, change.own_variables)
-    planned = {file.path: file for file in change.files if file.group == group}
+    planned = {file.path: file for file in change.files if file.group == group and not file.binary}
     pending = {path: file for path, file in files.changes.items() if file.group == group or path in planned}
     unplanned = [path for path, file in pending.items() if file != planned.get(path)]
     unplanned += [path for path, file in planned.items() if path not in pending and not files.is_done(file)]

@@ -72,11 +72,10 @@ def other_versions(files: HostFiles) -> Iterator[SettingsRefusal]:
 
 
 def other_programs(files: HostFiles, store: Store) -> Iterator[str]:
-    """Yield a conflict for each of the store's files that only a join installs, and that the node lacks."""
+    """Yield a conflict if the node has another build of containerd, like a static one."""
     paths = {name: path for path, name in files.binaries.items()}
     for binary in worker_binaries(files.cluster.settings.for_host(files.host)):
-        # One program stands for its project. The digest also shows another architecture, or a static build.
-        if binary.name not in {"bridge", "containerd"} or binary.path not in paths:
+        if binary.name != "containerd" or binary.path not in paths:
             continue
         path = paths[binary.path]
         file = files.installed.files.get(path)
@@ -86,7 +85,7 @@ def other_programs(files: HostFiles, store: Store) -> Iterator[str]:
         except IntegrityError:
             differs = True
         if differs:
-            yield f"{path} is not {binary.path}, and apply installs no programs; replace the node to get it"
+            yield f"{path} is not {binary.path}, and apply does not replace the runtime; replace the node to get it"
 
 
 def other_services(files: HostFiles) -> Iterator[SettingsRefusal]:

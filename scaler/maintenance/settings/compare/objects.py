@@ -1,56 +1,95 @@
-"""Name the variables that scaler sets once in objects of the API, and that differ there; apply leaves these objects."""
+"""Compare the variables that take effect in objects of the API: in a Node, and in scaler's CoreDNS."""
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
-from scaler.gateways.kube import resources
+from scaler.maintenance.settings import corefile
 from scaler.maintenance.upgrade.steps.dns import read_own
 from scaler.model import coredns
 from scaler.model.network import REFLECTOR_LABEL
-from scaler.model.state import MASTER_ROLES
+from scaler.model.settings_change import ForwardChange
+from scaler.plan import pool_marks
 from scaler.verify.dns_placement import KUBECTL
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from scaler.gateways.kube import Kube
-    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.maintenance.settings.compare.files import HostFiles
+    from scaler.model.inventory import Settings
     from scaler.model.state import Node
 
-_MASTER_TAINTS = [f"node-role.kubernetes.io/{role}" for role in MASTER_ROLES]
 
-
-def node_warnings(cluster: Cluster, host: Host, node: Node) -> Iterator[str]:
-    """Yield a warning if the Node contradicts ``master_is_worker`` or ``cni_reflector``."""
-    settings = cluster.settings
-    taints = [taint.key for taint in node.spec.taints if taint.key in _MASTER_TAINTS]
-    if node.is_master and bool(taints) == settings.master_is_worker:
-        change = f"{taints[0]}-" if taints else f"{_MASTER_TAINTS[0]}:NoSchedule"
-        yield f"its taint contradicts master_is_worker; run: scaler kubectl -- taint node {node.name} {change}"
-    is_reflector = settings.cni_routing == "bgp-reflector" and host.variables.get("cni_reflector")
+def compare_node(files: HostFiles, node: Node) -> None:
+    """Add to ``files`` where the Node will still contradict ``master_is_worker`` or ``cni_reflector`` after apply."""
+    settings = files.cluster.settings
+    taints = pool_marks.master_taints(node)
+    if "master" in files.bundles and node.is_master and bool(taints) == settings.master_is_worker:
+        change = f"{taints[0].key}-" if taints else f"{pool_marks.master_taint(settings).key}:NoSchedule"
+        advice = f"to follow master_is_worker, run: scaler kubectl -- taint node {node.name} {change}"
+        recorded = pool_marks.recorded_master_is_worker(node)
+        if recorded is None:
+            files.leave_to_operator(f"no record shows whether its taint was changed by hand; {advice}")
+        elif recorded == settings.master_is_worker:
+            files.warnings.append(f"its taint was changed by hand, and that is kept; {advice}")
+    is_reflector = settings.cni_routing == "bgp-reflector" and files.host.variables.get("cni_reflector")
     if is_reflector and REFLECTOR_LABEL not in node.metadata.labels:
-        yield f"it is no route reflector yet; run: scaler kubectl -- label node {node.name} {REFLECTOR_LABEL}=true"
+        command = f"scaler kubectl -- label node {node.name} {REFLECTOR_LABEL}=true"
+        files.leave_to_operator(f"it is no route reflector yet; run: {command}")
 
 
-def dns_warnings(kube: Kube, settings: Settings) -> Iterator[str]:
-    """Yield a warning if scaler's CoreDNS has another image or other forwarders than the inventory."""
+def compare_dns(master: HostFiles, kube: Kube) -> ForwardChange | None:
+    """Return the change of CoreDNS's name servers, and add its other differences to those of ``master``."""
+    settings = master.cluster.settings
     if not coredns.is_installed_by_scaler(settings):
-        return
+        return None
     try:
         deployment = read_own(kube, settings)
-        config_maps = list(kube.get(resources.CONFIG_MAPS, [coredns.NAME], namespace=coredns.NAMESPACE))
+        present = corefile.read(kube)
     except ScalerError as error:
-        yield f"CoreDNS is not compared: {error.message}"
-        return
+        master.leave_to_operator(f"CoreDNS is not compared: {error.message}")
+        return None
     if deployment is None:
-        return
-    if deployment.image != settings.coredns_image:
-        command = f"{KUBECTL} set image deployment/coredns coredns={settings.coredns_image}"
-        yield f"CoreDNS runs {deployment.image}, which is not coredns_image; run: {command}"
-    for config_map in config_maps:
-        forwards = re.findall(r"(?m)^\s*forward \. ([^{\n]*)", config_map.get("data", {}).get("Corefile", ""))
-        if settings.coredns_forward.split() not in [servers.split() for servers in forwards or [""]]:
-            yield f"CoreDNS does not forward as coredns_forward says; run: {KUBECTL} edit configmap/coredns"
+        return None
+    is_upgrading = deployment.previous is not None and deployment.previous.image != deployment.image
+    if why := deployment.why_behind(settings.coredns_image):
+        # An interrupted change of the Corefile leaves the same annotation as an upgrade.
+        if is_upgrading or present.previous_forward is None:
+            master.leave_to_operator(f"CoreDNS needs an upgrade: {why}; run: {_upgrade_command(settings)}")
+    elif deployment.image != settings.coredns_image:
+        master.leave_to_operator(
+            f"CoreDNS runs {deployment.image}, which is no older version of coredns_image; correct the inventory, "
+            f"or run: {KUBECTL} set image deployment/coredns coredns={settings.coredns_image}"
+        )
+    change = _forward_change(master, present)
+    if change and (is_upgrading or deployment.paused):
+        command = f"{KUBECTL} rollout resume deployment/coredns" if deployment.paused else _upgrade_command(settings)
+        master.conflicts.append(f"CoreDNS cannot restart for coredns_forward now; first run: {command}")
+        return None
+    return change
+
+
+def _upgrade_command(settings: Settings) -> str:
+    command = f"scaler upgrade --to {settings.kubernetes_version}"
+    # Without --with, the upgrade may choose a newer image than the inventory's.
+    version = coredns.version_of(settings.coredns_image)
+    return f"{command} --with coredns={version}" if version else command
+
+
+def _forward_change(master: HostFiles, present: corefile.Corefile) -> ForwardChange | None:
+    settings = master.cluster.settings
+    wanted = " ".join(settings.coredns_forward.split())
+    if not present.is_as_written(settings):
+        if wanted not in present.forwards:
+            master.warnings.append(
+                "the Corefile was changed by hand, and is kept, although it does not forward as coredns_forward says; "
+                f"to change it: {KUBECTL} edit configmap/coredns"
+            )
+        return None
+    before = present.verified_forward
+    if before != wanted and "coredns_forward" not in settings.model_fields_set:
+        master.warnings.append(f"CoreDNS keeps forwarding to {before or 'no server'}, since coredns_forward is not set")
+        wanted = before
+    if before == wanted and present.previous_forward is None:
+        return None
+    return ForwardChange(before=before, after=wanted)

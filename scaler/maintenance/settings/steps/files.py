@@ -9,6 +9,7 @@ from pydantic import Field
 
 from scaler.errors import StepError
 from scaler.gateways.ssh import host_script
+from scaler.maintenance.settings.compare.facts import IMAGES, IMAGES_SERVICE, unit_path
 from scaler.maintenance.settings.compare.hosts import files_to_write
 from scaler.model.base import Value
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
@@ -58,11 +59,22 @@ def keep(context: StepContext, host: Host, group: ServiceGroup) -> dict[str, Any
         source.write_bytes(file.content)
         entries.append(file.as_entry(source))
         digests[file.path] = hashlib.sha256(file.content).hexdigest()
+    for planned in change.files:
+        if planned.binary and planned.group == group:
+            mode = "0644" if planned.path.startswith(IMAGES) else "0755"
+            entries.append(
+                {"dest": planned.path, "binary": planned.binary, "sha256": planned.fingerprint, "mode": mode}
+            )
+            digests[planned.path] = planned.fingerprint
     state_files = change.stale_state_files if group == "node" else ()
     kept = _call(context, host, "keep", group, digests=digests, units=change.restarts[group], state_files=state_files)
-    # files_to_write returns an edited file only if it may be replaced.
-    paths = [file.path for file in new_files]
-    return {"scaler_receipt": kept.receipt, "scaler_files": entries, "overwrite_files": paths}
+    # The plan has an edited file only if it may be replaced.
+    paths = [entry["dest"] for entry in entries]
+    variables: dict[str, Any] = {"scaler_receipt": kept.receipt, "scaler_files": entries, "overwrite_files": paths}
+    if unit_path(IMAGES_SERVICE) in paths:
+        # With the first archive, this unit is new: enable it, and add it to the receipt.
+        variables["scaler_units"] = [{"name": f"{IMAGES_SERVICE}.service", "state": "placed"}]
+    return variables
 
 
 def write(context: StepContext, hosts: Sequence[Host], variables: dict[str, dict[str, Any]]) -> Failures:

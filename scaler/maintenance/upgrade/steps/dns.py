@@ -47,23 +47,22 @@ class UpgradeDns(FixedDescription, NoUndo):
         change = upgrade_in(context.plan).dns
         if change is None:
             raise StepError("the plan has no image for CoreDNS")
-        deployment = _read(context)
-        strategy = None if deployment.keeps_a_pod else deployment.strategy
-        previous = deployment.previous or PreviousDns(image=deployment.image, strategy=strategy)
+        deployment = read_deployment(context)
+        previous = deployment.for_rollback()
 
         if _roll_out(context, change.image, previous):
             use_versions(context, context.cluster.settings.model_copy(update={"coredns_image": change.image}))
-            _update(context, change.image, previous.strategy, None)
+            end_rollout(context, change.image, previous)
             return {}
 
-        failure = f"CoreDNS is not Ready with {change.image} after {limit_text(_timeout(deployment))}"
-        failure += _why_pods_wait(context)
+        failure = f"CoreDNS is not Ready with {change.image} after {limit_text(rollout_timeout(deployment))}"
+        failure += why_pods_wait(context)
         if not _roll_out(context, previous.image, previous):
             raise StepError(
                 f"{failure}\nnot all of its pods are Ready with {previous.image} either",
                 hint=f"see why: {KUBECTL} describe pods --selector k8s-app=kube-dns",
             )
-        _update(context, previous.image, previous.strategy, None)
+        end_rollout(context, previous.image, previous)
         raise StepError(
             f"{failure}\nit runs {previous.image} again",
             hint="check that the nodes can pull the new image, and that it accepts the Corefile; to keep the old one, "
@@ -71,23 +70,35 @@ class UpgradeDns(FixedDescription, NoUndo):
         )
 
 
-def _read(context: StepContext) -> DnsDeployment:
+def read_deployment(context: StepContext) -> DnsDeployment:
+    """Return scaler's Deployment of CoreDNS; raises StepError without one."""
     deployment = read_own(context.kube, context.cluster.settings)
     if deployment is None:
         raise StepError("the Deployment coredns was deleted or replaced", hint="run the same command again")
     return deployment
 
 
-def _timeout(deployment: DnsDeployment) -> float:
+def rollout_timeout(deployment: DnsDeployment) -> float:
+    """Return the seconds in which all pods must be replaced."""
     return SECONDS_PER_POD * max(deployment.replicas, 1)
 
 
 def _roll_out(context: StepContext, image: str, previous: PreviousDns) -> bool:
     """Set ``image``, and return whether all pods get Ready with it."""
     context.say(f"rolling out {image}")
+    begin_rollout(context, image, previous)
+    timeout = rollout_timeout(read_deployment(context))
+    return not wait_while(context.clock, lambda: not read_deployment(context).is_rolled_out, timeout=timeout, every=1.0)
+
+
+def begin_rollout(context: StepContext, image: str, previous: PreviousDns) -> None:
+    """Set ``image`` and a strategy that keeps an old pod, and record the ``previous`` ones."""
     _update(context, image, _NEW_POD_FIRST if previous.strategy else None, previous)
-    timeout = _timeout(_read(context))
-    return not wait_while(context.clock, lambda: not _read(context).is_rolled_out, timeout=timeout, every=1.0)
+
+
+def end_rollout(context: StepContext, image: str, previous: PreviousDns) -> None:
+    """Restore the ``previous`` strategy, and delete its record."""
+    _update(context, image, previous.strategy, None)
 
 
 def _update(context: StepContext, image: str, strategy: JsonObject | None, previous: PreviousDns | None) -> None:
@@ -109,7 +120,7 @@ def _update(context: StepContext, image: str, strategy: JsonObject | None, previ
     context.kube.retry_on_conflict(attempt)
 
 
-def _why_pods_wait(context: StepContext) -> str:
+def why_pods_wait(context: StepContext) -> str:
     """Return the reason of the first container that does not run: the rollback deletes its pod."""
     for pod in context.kube.get(resources.PODS, namespace=NAMESPACE, labels="k8s-app=kube-dns"):
         for container in pod.get("status", {}).get("containerStatuses", ()):

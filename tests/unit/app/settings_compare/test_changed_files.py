@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.errors import StepError
+from scaler.drivers.cni import PLUGINS
+from scaler.errors import IntegrityError, StepError
 from tests.messages import naming
 from tests.unit.app.settings_compare.installed import KUBELET, InstalledCluster
 
@@ -184,11 +185,31 @@ def test_a_drop_in_with_a_command_line_is_named(cluster: InstalledCluster) -> No
     assert cluster.compare(kubelet_extra_args={"v": 3})["w1"].warnings == (naming(drop_in["path"]),)
 
 
-def test_images_and_plugins_that_a_node_lacks_are_differences(cluster: InstalledCluster) -> None:
-    cluster.write("w1", "/opt/cni/bin/bridge", "older")
-    cluster.local_file("manifest", f"{'1' * 64}  cni-plugins/v1.5.0/linux-amd64/bridge\n")
-    result = cluster.compare(images=["a/v1.0/linux-amd64/a.tar"], cni_plugins_version="1.5.0")["w1"]
-    assert (result.change.files, result.conflicts) == ((), (naming("a.tar"), naming("/opt/cni/bin/bridge")))
+def test_plugins_follow_unless_others_have_replaced_them(tmp_path: Path) -> None:
+    cluster = InstalledCluster(tmp_path, cni_plugins_version="1.4.0")
+    with pytest.raises(IntegrityError, match="bridge"):
+        cluster.compare(cni_plugins_version="1.5.0")
+    cluster.local_file("manifest", "".join(f"{'1' * 64}  cni-plugins/v1.5.0/linux-amd64/{name}\n" for name in PLUGINS))
+    cluster.write("w1", "/opt/cni/bin/portmap", "Calico's", edited=True)
+    cluster.hosts["m1"]["architecture"] = "aarch64"
+    planned = cluster.compare(cni_plugins_version="1.5.0")
+    assert {file.path.rpartition("/")[2] for file in planned["w1"].change.files} == {*PLUGINS} - {"portmap"}
+    assert (planned["w1"].warnings, planned["w1"].left_to_operator) == ((naming("/opt/cni/bin/portmap"),), ())
+    assert (planned["m1"].change.files, planned["m1"].conflicts) == ((), (naming("arm64"),))
+
+
+def test_an_archive_with_a_new_content_is_imported_again(tmp_path: Path) -> None:
+    archive = "a/v1.0/linux-amd64/a.tar"
+    cluster = InstalledCluster(tmp_path, images=[archive])
+    cluster.local_file("manifest", f"{'0' * 64}  {archive}\n")
+    cluster.must_be_equal()
+    cluster.local_file("manifest", f"{'1' * 64}  {archive}\n")
+    assert cluster.compare()["w1"].change.restarts == {"node": ("scaler-images.service",)}
+
+
+def test_a_missing_route_reflector_is_a_difference(tmp_path: Path) -> None:
+    cluster = InstalledCluster(tmp_path, cni_routing="bgp-reflector")
+    assert cluster.compare(cni_reflector=True)["w1"].left_to_operator == (naming("label node w1"),)
 
 
 @pytest.mark.parametrize(

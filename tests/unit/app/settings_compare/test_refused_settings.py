@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from scaler.errors import UnreachableError
-from scaler.gateways.ansible import templates
-from scaler.gateways.local import safe_yaml
-from scaler.maintenance.settings.compare import objects
 from scaler.pki.certificates import new_ca
 from tests.messages import naming
-from tests.unit import examples, workloads
+from tests.unit import examples
 from tests.unit.app.settings_compare.installed import ENCRYPTION, NOW, VERSION, InstalledCluster
 
 NEW_PROVIDER = f"      - aesgcm: {{keys: [{{name: key2, secret: {'B' * 43}=}}]}}\n"
@@ -96,22 +92,6 @@ def test_a_new_encryption_key_takes_two_runs_and_no_key_is_lost(cluster: Install
     for text in (first.replace("AAAA", "CCCC"), first.replace("- secrets", "- configmaps")):
         cluster.local_file("encryption.yaml", text)
         assert cluster.refusal() == naming("key1", "secrets")
-
-
-def test_a_master_without_its_taint_is_named() -> None:
-    node = workloads.node("m1", labels={"node-role.kubernetes.io/control-plane": ""})
-    assert list(objects.node_warnings(examples.cluster(), examples.M1, node)) == [naming("taint node m1")]
-    untainted = examples.cluster(settings=examples.settings(master_is_worker=True))
-    assert list(objects.node_warnings(untainted, examples.M1, node)) == []
-
-
-def test_other_settings_of_coredns_are_named() -> None:
-    installed = examples.settings(coredns_image="coredns:1.11.1")
-    manifests = safe_yaml.load_all("coredns", templates.render("coredns/coredns.yaml.j2", **installed.model_dump()))
-    kube: Any = SimpleNamespace(get=lambda resource, *_, **__: [m for m in manifests if m["kind"] == resource.kind])
-    assert list(objects.dns_warnings(kube, installed)) == []
-    changed = examples.settings(coredns_image="coredns:1.12.0", coredns_forward="192.0.2.53")
-    assert list(objects.dns_warnings(kube, changed)) == [naming("coredns:1.12.0"), naming("coredns_forward")]
 
 
 @pytest.mark.parametrize(

@@ -30,6 +30,7 @@ JOINED = {IN_WEB, "disk=ssd", "tier=a", "web:PreferNoSchedule", "team=x"}
 def machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Controllers:
     """Return a cluster whose n1 has joined the pool web, and has got a label by hand."""
     machines = Controllers.of_workers(tmp_path, monkeypatch, "n1", "n2")
+    machines.kube.annotate(["m1"], {pool_marks.ANNOTATION: '{"version":1,"master_is_worker":false}'})
     machines.allow_removal("n1")
     set_pools(machines, web=WEB)
     set_hosts(machines, pool="web")
