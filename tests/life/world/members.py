@@ -58,6 +58,7 @@ class Members(restore.RestorableCluster):
         """Create a namespace. The members store it before one stops, or before their data is read."""
         assert self.etcd.quorate
         self.kube.add("Namespace", namespace)
+        self.etcd.revision += 1
 
     def _script(self, name: str, function: str, request: dict[str, Any]) -> object:
         self.replicate()

@@ -41,10 +41,14 @@ class ServiceSettings:
         if service not in SETTINGS:
             return ""
         text, fields = self._read(name, service)
+        crash_logs = self._cluster.fakes.ssh.machines[name].crashing
+        unit = f"{service}.service"
         if value := broken_value_in(text):
+            crash_logs[unit] = f"Error: invalid value {value}"
             for notify in self.on_failure:
                 notify()
-            return f"{service}.service has failed: invalid value {value}"
+            return f"{unit} has failed: invalid value {value}"
+        crash_logs.pop(unit, None)
         self.loaded[name, service] = text
         # A new master or member is compared with these.
         self._cluster.machines[name].variables[SETTINGS[service].variable] = fields
