@@ -111,7 +111,7 @@ def unsafe_encryption(files: HostFiles, masters: Sequence[HostFiles]) -> Iterato
     if unverified and not is_in_use:
         yield SettingsRefusal(
             f"the API server would write with another key, which {', '.join(unverified)} may be unable to read",
-            "keep the new key in the second place until scaler apply has succeeded on all masters",
+            "keep the new key in the second place until apply has succeeded on all masters",
         )
 
 
