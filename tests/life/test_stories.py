@@ -101,3 +101,11 @@ def test_a_host_that_apply_must_refuse_does_not_block_the_other_edits() -> None:
         life.recover(life.run("apply"))
         assert "lb3" in life.words()["spare_balancer"]
         assert "w4" in life.words()["worker"]
+
+
+def test_a_replacement_does_not_advise_a_restart_on_the_master_that_it_removed() -> None:
+    with living() as life:
+        life.recover(life.run("set-endpoint --address 10.0.0.1:6443"))
+        later = life.run("replace-master m3 m4").later
+        assert "systemctl restart" in later["m1"]
+        assert "m3" not in later

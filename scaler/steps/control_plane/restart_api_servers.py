@@ -24,6 +24,11 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
+POSTPONED_RESTART = (
+    "its API server is not restarted, since the load balancers have no other backend; to apply the new "
+    f"--etcd-servers, run: systemctl restart {APISERVER}"
+)
+
 
 class ApiServersRestarted(FixedDescription):
     """Ensure that each API server's ``--etcd-servers`` has every voting member, in any order."""
@@ -97,10 +102,7 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
         )
     installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=False)
     postponed_work_by_host = context.later
-    postponed_work_by_host[master.name] = (
-        "its API server is not restarted, since the load balancers have no other backend; to apply the new "
-        f"--etcd-servers, run: systemctl restart {APISERVER}"
-    )
+    postponed_work_by_host[master.name] = POSTPONED_RESTART
 
 
 def _run_playbook_on_master(context: StepContext, master: Host, playbook: str, variables: dict[str, Any]) -> None:
