@@ -21,7 +21,8 @@ description:
 options:
   files: {description: Files, type: list, elements: dict, default: []}
   units: {description: 'Units in the order in which they start ({name}). A start is waited for, with {start_seconds} for
-          that long at most: one that is at it then goes on by itself. With {may_fail} a failed start is no error',
+          that long at most: one that is at it then goes on by itself. With {may_fail} a failed start is no error.
+          A {foreign} unit is neither stopped nor disabled with absent, only restarted if it runs',
           type: list, elements: dict, default: []}
   users: {description: 'System users to create first ({name, home})', type: list, elements: dict, default: []}
   groups: {description: System groups to create first, type: list, elements: str, default: []}
@@ -98,6 +99,7 @@ from scaler_operation import Operation
 from scaler_pods import end_pods, mounts_below, unmount
 from scaler_receipts import (
     check_claim,
+    foreign_units,
     read_receipt,
     record_files,
     record_units,
@@ -106,11 +108,10 @@ from scaler_receipts import (
 )
 from scaler_rules import remove_chains
 from scaler_staging import Staging, remove_accounts
-from scaler_units import run_units, stop_units, units_differ
+from scaler_units import run_units, start_again, stop_units, units_differ
 
 from scaler.host import zstd
 from scaler.host.change.files import remove
-from scaler.host.change.units import run_job
 from scaler.host.digests import KNOWN, digest_of
 from scaler.host.programs import run, systemctl
 from scaler.host.read.records import kept_name
@@ -305,10 +306,12 @@ class Bundle(Staging):
         self.operation.outlive()
         written = Written(self.receipt.parent)
         notices = written.before_removal(sorted(files))
-        units = [unit["name"] for unit in receipt["units"]]
+        foreign = foreign_units(receipt)
+        own_units = [unit for unit in receipt["units"] if unit["name"] not in foreign]
+        units = [unit["name"] for unit in own_units]
         beside = [os.path.dirname(name) for name in files if name.endswith(("/ctr", "/docker"))]
         os.environ["PATH"] = os.pathsep.join([*beside, os.environ.get("PATH", os.defpath)])
-        containers = stop_units(receipt["units"], pods=self.module.params["pods"])
+        containers = stop_units(own_units, pods=self.module.params["pods"])
         for command in self.module.params["before"]:
             # Continue after an error: the next preflight finds what a command has left.
             run([sys.executable if word == PYTHON else word for word in command], timeout=60)
@@ -330,9 +333,7 @@ class Bundle(Staging):
         restore_files(files, self.kept, receipt["directories"])
         systemctl("daemon-reload")
         systemctl("reset-failed", *units)
-        for unit in receipt["units"]:
-            if unit["active"]:
-                run_job("start", unit["name"])
+        notices += start_again(own_units, foreign)
         remove_accounts(receipt.get("users", []), receipt.get("groups", []))
         self.receipt.unlink()
         written.forget(sorted(files))

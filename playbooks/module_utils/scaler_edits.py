@@ -65,6 +65,9 @@ class Written:
         if "content" in edit and edit["found"] == record.get("merged"):
             return []
         copy = _save(Path(name), private if file["secret"] else self.saved)
+        if file.get("restorable"):
+            # By the time this is printed, a rollback may have put the edited version back.
+            return [f"{name} was changed by hand; a copy of that version is {copy}"]
         if "content" not in edit:
             return [f"{name} was changed by hand and is overwritten; the previous version is {copy}"]
         record["edited"] = _encoded(Path(name))

@@ -55,7 +55,16 @@ def record_units(receipt: Dict[str, Any], units: List[Dict[str, Any]]) -> None:
     for unit in units:
         if unit["name"] not in known:
             active, enabled = now[unit["name"]]
-            receipt["units"].append({"name": unit["name"], "enabled": enabled, "active": active})
+            entry = {"name": unit["name"], "enabled": enabled, "active": active}
+            if unit.get("foreign"):
+                entry["foreign"] = True
+            receipt["units"].append(entry)
+
+
+def foreign_units(receipt: Dict[str, Any]) -> List[str]:
+    """Return the user's units that outlive the bundle, since it has not created their unit files."""
+    created = {Path(name).name for name, before in receipt["files"].items() if before is None}
+    return [unit["name"] for unit in receipt["units"] if unit.get("foreign") and unit["name"] not in created]
 
 
 def write_receipt(path: Path, receipt: Dict[str, Any]) -> None:

@@ -78,6 +78,15 @@ def stop_units(units: List[Dict[str, Any]], *, pods: bool) -> Set[str]:
     return containers
 
 
+def start_again(units: List[Dict[str, Any]], foreign: List[str]) -> List[str]:
+    """Start the ``units`` that ran before the bundle, and restart the running ``foreign`` ones; return notices."""
+    for unit in units:
+        if unit["active"]:
+            run_job("start", unit["name"])
+    errors = {name: run_job("try-restart", name) for name in foreign}
+    return [f"{name} does not start without its worker_files: {error}" for name, error in errors.items() if error]
+
+
 def log_of(unit: str) -> str:
     """Return the end of the unit's log."""
     return run(["journalctl", "-u", unit, "-n", "300", "--no-pager", "-o", "cat"]).stdout

@@ -45,8 +45,9 @@ def apply(
     masters and workers, then with --prune the removals. A Node that the inventory does not have is never removed. After
     a failure or an interruption, the same command continues.
 
-    Exit code 0: done, or nothing to do. 2: some hosts are down or have failed. 4: a check failed, nothing was changed.
-    5: the change is unsafe. 9: a step failed. 32: --check found a difference.
+    Exit code 0: done, or nothing to do. 2: some hosts have failed, or were left out, for example because they are down
+    or a file was changed by hand. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
+    32: --check found a difference.
     """
     with changing("apply", replace(flags, plan=flags.plan or check)) as command:
         from scaler.maintenance.apply.inventory import must_have_cluster
@@ -66,7 +67,8 @@ def _check(command: ChangeCommand, session: Session) -> None:
     from scaler.cli.output import apply_view
     from scaler.maintenance.apply.check import compare
 
-    apply_view.report_differences(command.report, session.name, compare(session, command.report))
+    result = compare(session, command.report)
+    apply_view.report_differences(command.report, session.name, result.reasons, result.next_step)
 
 
 def _apply(command: ChangeCommand, options: ApplyOptions, session: Session) -> None:
@@ -75,7 +77,7 @@ def _apply(command: ChangeCommand, options: ApplyOptions, session: Session) -> N
 
     if not command.recover_api(session, "apply"):
         return
-    show = partial(apply_view.show_plan, verbose=command.flags.verbose)
+    show = partial(apply_view.show_plan, verbose=command.flags.verbose, plan_only=command.flags.plan)
     result = Applier(command.change, session, options, show).apply()
     apply_view.report_result(command.report, result, session.cluster, plan_only=command.flags.plan)
 

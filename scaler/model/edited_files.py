@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 SECTION = "masters"
 _SHOWN_LINES = 60
 _ETCD_SERVERS = re.compile(r"""(?m)^([ \t]*ETCD_SERVERS=["']?)((?:\\\r?\n[ \t]*|[^\s"'])*)""")
+_ETCD_BOOTSTRAP = re.compile(r"ETCD_INITIAL_CLUSTER|initial-cluster")
+_VIRTUAL_ADDRESSES = re.compile(r"virtual_ipaddress\s*\{[^}]*\}")
 _INSTANCE = re.compile(r"(?ms)^[ \t]*vrrp_instance\s+api\b.*?(?=^[ \t]*vrrp_instance\s|\Z)")
 _PEERS = re.compile(r"(?m)^[ \t]*unicast_peer\s*\{[^\n}]*\n([^}]*?)[ \t]*\}")
 _PEER = re.compile(r"(?m)^[ \t]*([0-9a-fA-F]*[.:][0-9a-fA-F.:]+)(?!\S).*\n?")
@@ -51,6 +53,12 @@ def keep_edits(edited: str, last: str | None, new: str, members: str = "") -> st
     added = all(found[line] >= after[line] for line in after - before)
     removed = all(found[line] <= after[line] for line in before - after)
     return text if added and removed else None
+
+
+def without_members(text: str, members: str) -> str:
+    """Return ``text`` without the lines that change with the cluster's members or with its VIP."""
+    lines = _VIRTUAL_ADDRESSES.sub("", text).split("\n")
+    return "\n".join(line for line in lines if not (_KINDS[members].is_line(line) or _ETCD_BOOTSTRAP.match(line)))
 
 
 def may_overwrite(path: str, overwrite_files: object) -> bool:

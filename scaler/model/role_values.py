@@ -36,6 +36,14 @@ def problem(name: str, value: object) -> str:
     return next((f"entry {n} {why}" for n, entry in enumerate(value, 1) if (why := _of_entry(name, entry))), "")
 
 
+def form_of(name: str) -> str:
+    """Return how the list ``name`` is written; empty if its entries have no fixed form."""
+    if name not in _ENTRIES:
+        return ""
+    _, described = _ENTRIES[name]
+    return f'{name}: ["{described}"]'
+
+
 def _of_entry(name: str, entry: object) -> str:
     if name not in _ENTRIES:
         texts = entry.values() if isinstance(entry, dict) else [entry]

@@ -18,7 +18,8 @@ class FileChange(Value):
 
     path: str
     group: ServiceGroup
-    action: Literal["create", "change", "delete"]
+    # With "keep", an edit by hand has made the change, but the services have not read it.
+    action: Literal["create", "change", "delete", "keep"]
     lines: tuple[str, ...] = ()
     # A short and slow hash of the user's file that is copied, so that --expect notices another content.
     fingerprint: str = ""

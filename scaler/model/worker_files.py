@@ -50,7 +50,7 @@ _OWN_PATHS = (
     "/var/lib/kubelet/pki/*",
     "/var/lib/scaler/*",
 )
-# The removal of a node stops the units of its files for a moment.
+# The removal of a node restarts the units of its files.
 _VITAL_UNITS = (
     *_CONTROL_PLANE,
     *("haproxy", "nginx", "keepalived"),

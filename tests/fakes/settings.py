@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
@@ -57,6 +58,7 @@ class KeptFiles:
     files: dict[str, PlacedFile | None] = field(default_factory=dict)
     units: list[str] = field(default_factory=list)
     may_be_in_use: bool = False
+    edited: dict[str, Any] = field(default_factory=dict)
 
 
 class FilesOnHosts:
@@ -241,12 +243,13 @@ class FilesOnHosts:
         now = int(self._plane.fakes.clock.monotonic())
         return {"states": {unit: {"up": True, "pid": now if unit in crashing else 1, "restarts": 0} for unit in units}}
 
-    def _keep(self, name: str, group: str, digests: dict[str, str], units: list[str], **_: object) -> dict[str, str]:
+    def _keep(self, name: str, group: str, digests: dict[str, str], units: list[str], **more: Any) -> dict[str, str]:
         # Subclasses of the cluster have put their own programs first.
         ssh = self._plane.fakes.ssh
         ssh.programs = list(dict.fromkeys([self._answer_restart, *ssh.programs]))
         kept = self.kept[name].setdefault(group, KeptFiles())
         kept.units = list(dict.fromkeys([*units, *kept.units]))
+        kept.edited = more.get("edited", {})
         for path in digests:
             kept.files.setdefault(path, self._files[name].get(path))
         return {"receipt": f"/var/lib/scaler/{self._bundle_of(name, group)}.json"}
@@ -255,11 +258,16 @@ class FilesOnHosts:
         for path in deleted:
             self._files[name].pop(path, None)
         kept = self.kept[name][group]
+        for path, entry in kept.edited.items():
+            file = self._files[name][path]
+            written = replace(file.written, content=base64.b64decode(entry["text"]))
+            self._files[name][path] = replace(file, written=written, inventory=self._plane.context.cluster)
         kept.may_be_in_use = True
         return {"units": kept.units, "reload": kept.units if group == "loadbalancer" else []}
 
     def _restore(self, name: str, group: str) -> dict[str, Any]:
         kept = self.kept[name].get(group, KeptFiles())
+        kept.edited = {}
         if not kept.may_be_in_use:
             return {"untouched": True}
         self._files[name] |= {path: file for path, file in kept.files.items() if file}

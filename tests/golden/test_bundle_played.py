@@ -160,3 +160,14 @@ def test_a_host_is_reset_completely_after_new_settings(tmp_path: Path) -> None:
     assert play(tmp_path, {"receipt": str(receipt), "state": "absent", "pods": False})["notices"] == []
     assert (changed.read_text(), deleted.read_text()) == ("packaged", "packaged")
     assert (created.parent.exists(), receipt.parent.exists()) == (False, False)
+
+
+def test_the_notice_about_an_edited_file_is_still_true_after_a_rollback_of_settings(tmp_path: Path) -> None:
+    host = Sandbox(tmp_path)
+    path = str(host.write("etc/config", "edited"))
+    receipt = host.write("records/worker.json", json.dumps({"files": {path: None}, "units": [], "directories": []}))
+    host.write("records/written", json.dumps({"files": {path: {"sha256": "other"}}}))
+    task = {"receipt": str(receipt), "files": [{"dest": path, "content": "new", "restorable": True}]}
+    (notice,) = play(tmp_path, task, "--extra-vars", f"overwrite_files={path}")["notices"]
+    assert "records/saved" in notice
+    assert "overwritten" not in notice

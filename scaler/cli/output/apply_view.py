@@ -11,7 +11,7 @@ from scaler.cli.output import outcome, plan_view, renewal_notice
 from scaler.cli.output.console import out, paragraph
 from scaler.engine import history
 from scaler.errors import AbortedError, DiffersError, PartialError, ScalerError
-from scaler.model.summaries import as_lines, by_host, shown
+from scaler.model.summaries import as_lines, by_host, host_list, shown
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 _LABELS = {"masters": "masters", "etcd": "etcd members", "loadbalancers": "load balancers", "workers": "workers"}
 
 
-def show_plan(plan: CombinedPlan, clusters: Sequence[Cluster], *, verbose: bool) -> None:
+def show_plan(plan: CombinedPlan, clusters: Sequence[Cluster], *, verbose: bool, plan_only: bool = True) -> None:
     """Print each round of ``plan``; ``clusters`` has the cluster before each round, and after the last one."""
     console = out()
     if plan.rounds:
@@ -42,6 +42,9 @@ def show_plan(plan: CombinedPlan, clusters: Sequence[Cluster], *, verbose: bool)
         console.print()
     for warning in plan.warnings:
         paragraph(console, f"warning: {warning}", "yellow")
+    if not (plan.rounds or plan_only):
+        # There is nothing to confirm, and the error that follows names the hosts that are left out.
+        return
     for line in shown(_host_lines(plan.skipped), verbose=verbose).splitlines():
         paragraph(console, f"left out: {line}", "yellow")
 
@@ -99,7 +102,10 @@ def _error(result: CombinedResult) -> ScalerError | None:
     outcomes = [run for _, run in result.runs]
     error = result.error
     if outcomes and not error:
-        error = outcome.error(outcomes[-1], {})
+        plan, run = result.runs[-1]
+        error = outcome.error(run, {})
+        if error and plan.settings_change and not run.left:
+            error.hint = "correct the inventory, or repair the host; then run the same command again"
     left_out = as_lines(["left out:", _host_lines(result.skipped)]) if result.skipped else ""
     if error is None:
         return PartialError(left_out, hint=_next_step(result)) if left_out else None
@@ -118,14 +124,16 @@ def _next_step(result: CombinedResult) -> str:
     return "; ".join(["fix the cause, then run the same command again", *hints])
 
 
-def report_differences(report: Report, cluster: str, reasons: Mapping[str, str]) -> None:
+def report_differences(report: Report, cluster: str, reasons: Mapping[str, str], next_step: str) -> None:
     """Report the result of --check; ``reasons`` has the hosts that differ, or could not be compared."""
     data = {"changed": False, "differs": list(reasons), "differences": dict(reasons), "warnings": []}
     if not reasons:
         report.result(data, lambda: out().print(f"cluster {cluster} matches its inventory"))
         return
-    message = as_lines([f"cluster {cluster} differs from its inventory:", _host_lines(reasons)])
-    report.result(data, lambda: None, DiffersError(message, hint="see the changes: scaler apply --plan"))
+    # The history of a job shows only the first line.
+    first_line = f"cluster {cluster} differs from its inventory on {shown(host_list(reasons))}"
+    message = as_lines([first_line, _host_lines(reasons)])
+    report.result(data, lambda: None, DiffersError(message, hint=next_step))
 
 
 def _host_lines(reasons: Mapping[str, str]) -> str:

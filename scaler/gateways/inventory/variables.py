@@ -105,6 +105,8 @@ def validate(where: str, values: Mapping[str, Any], roles: Mapping[str, str], se
         if wanted is bool and isinstance(value, str):
             value = _BOOLEANS.get(value.lower(), value)
         why = role_values.problem(name, value) if type(value) is wanted else _wrong_type(value, roles[name])
+        if type(value) is not wanted and (form := role_values.form_of(name)):
+            why += f"; write it as {form}"
         if why:
             raise InputError(f"{where}: {name}: {why}")
         found[name] = value

@@ -11,7 +11,7 @@ import json
 import os
 import re
 import uuid
-from typing import Dict, List
+from typing import Dict, List, Optional
 
 from scaler.host.change import files, kept_files, written
 from scaler.host.change.units import run_job
@@ -188,8 +188,18 @@ def _version_of(path: str) -> object:
     return digest(path), status.st_mode, status.st_uid, status.st_gid
 
 
-def keep(group: str, digests: Dict[str, str], units: List[str], state_files: List[str], records: str = RECORDS) -> Json:
-    """Keep the files that are about to get the ``digests``; the digest of a file that will be deleted is empty."""
+def keep(
+    group: str,
+    digests: Dict[str, str],
+    units: List[str],
+    state_files: List[str],
+    records: str = RECORDS,
+    edited: Optional[Json] = None,
+) -> Json:
+    """Keep the files that are about to get the ``digests``; the digest of a file that will be deleted is empty.
+
+    The ``edited`` files stay as they are; ``activate`` gives them these entries in the record of written files.
+    """
     kept = _KeptGroup(group, records)
     if not kept.receipt:
         raise SystemExit("scaler has no receipt for its " + group)
@@ -209,6 +219,7 @@ def keep(group: str, digests: Dict[str, str], units: List[str], state_files: Lis
     kept.record["units"] = list(dict.fromkeys([*units, *kept.record["units"]]))
     kept.record["state_files"] = sorted({*state_files, *kept.record["state_files"]})
     kept.record["programs"] = kept.programs()
+    kept.record["edited"] = edited or {}
     kept.store()
     return {"receipt": kept.receipt}
 
@@ -222,6 +233,8 @@ def activate(group: str, deleted: List[str], records: str = RECORDS) -> Json:
     for path in kept.record["files"]:
         if "/sysctl.d/" in path:
             kept.record["sysctls"] = {**_read_sysctls(path), **kept.record["sysctls"]}
+    for path, entry in kept.record.pop("edited", {}).items():
+        written.set_entry(path, entry, records)
     kept.record["activated"] = True
     kept.store()
     return {**kept.prepare_restarts(kept.record["units"]), "saved": saved}

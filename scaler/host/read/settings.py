@@ -10,6 +10,7 @@ import re
 import socket
 import stat
 import sys
+import time
 from typing import Dict, Iterable, List, Optional
 
 from scaler.host.common import MAX_CONFIG_BYTES, RECORDS, Json, digest, output, read_bytes, read_text
@@ -27,6 +28,7 @@ from scaler.host.read.records import (
 )
 
 _PYTHON = "/usr/bin/python3"
+_STARTED = "ExecMainStartTimestampMonotonic"
 _ETCD_DATABASE = "/var/lib/etcd/data/member/snap/db"
 # The query with which CoreDNS checks a name server: the NS records of the root. Any response counts.
 _ROOT_QUERY = bytes.fromhex("5343 0000 0001 0000 0000 0000 00 0002 0001")
@@ -87,7 +89,24 @@ def read_files(paths: List[str], records: str = RECORDS) -> Json:
         if path in listed and not is_as_recorded and path not in unedited_names(os.path.realpath(path), records):
             file.update(edited=True, last_sha256=entry.get("sha256", ""), last_text=_recorded_text(entry))
         files[path] = file
+    edited = [path for path in files if files[path].get("edited")]
+    start_times = _start_times(records) if edited else {}
+    for path in edited:
+        files[path]["started_since"] = [unit for unit in start_times if start_times[unit] > os.path.getmtime(path)]
     return {"files": files}
+
+
+def _start_times(records: str) -> Dict[str, float]:
+    """Return when each running unit of the receipts has started, unless systemd has not read its present files."""
+    boot_time = time.time() - time.monotonic()
+    times = {}
+    for receipt in receipts(records):
+        for unit in load(receipt).get("units", ()):
+            shown = output("systemctl", "show", "--property=ActiveState,NeedDaemonReload," + _STARTED, unit["name"])
+            state = dict(re.findall(r"(\w+)=(.*)", shown))
+            if state.get("ActiveState") == "active" and state.get("NeedDaemonReload") == "no":
+                times[unit["name"]] = boot_time + int(state.get(_STARTED, 0)) / 1e6
+    return times
 
 
 def read_name_servers(addresses: List[str], port: int = 53) -> Json:

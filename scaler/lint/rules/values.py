@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fnmatch
+import re
 from typing import TYPE_CHECKING
 
 from scaler.lint.rules import Defect, LintCheck, LintSubject
@@ -13,6 +14,11 @@ if TYPE_CHECKING:
 
     from scaler.facts.components.model import Component, Location, Setting
     from scaler.model.versions import Default, VersionRow
+
+# A list of CPUs, or an amount above zero, as a flag or a field.
+_RESERVED_CPU = re.compile(
+    r"(reserved-cpus|reservedSystemCPUs)=.|(kube|system)(-reserved=.*|Reserved\.)cpu\s*=[^,]*[1-9]"
+)
 
 
 def _default_applies(subject: LintSubject, row: Default) -> bool:
@@ -84,6 +90,25 @@ def _check_values(subject: LintSubject) -> Iterator[Defect]:
         of_fields = facts().values.get(file.kind, {})
         for field in file.fields:
             yield from _check_setting(subject, field, of_fields.get(field.name, {}))
+    if component.name == "kubelet":
+        yield from _check_cpu_manager(component)
+
+
+def _check_cpu_manager(kubelet: Component) -> Iterator[Defect]:
+    policy = kubelet.value("cpu-manager-policy", "cpuManagerPolicy")
+    has_unread_settings = (
+        not kubelet.flags or kubelet.flag("config-dir") or (kubelet.flag("config") and not kubelet.files)
+    )
+    if policy and policy.value == "static" and not has_unread_settings and not _reserves_cpu(kubelet):
+        yield Defect(
+            f"{policy.display_name} static needs reserved CPU; kubelet does not start",
+            policy.place,
+            instead="also set reservedSystemCPUs, or cpu in kubeReserved or systemReserved",
+        )
+
+
+def _reserves_cpu(kubelet: Component) -> bool:
+    return any(_RESERVED_CPU.match(f"{setting.name}={setting.value}") for setting in kubelet.settings)
 
 
 def _matches(value: str, pattern: str) -> bool:

@@ -2,24 +2,33 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.engine import history
 from scaler.errors import ScalerError
 from scaler.maintenance.apply.inventory import read_differences
 from scaler.maintenance.settings.compare.hosts import compare_hosts
 from scaler.maintenance.settings.recipe import CHANGE
+from scaler.model.summaries import host_list, shown
 from scaler.plan import pool_marks
 from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
     from scaler.app.change import ChangeReport
     from scaler.app.session import Session
+    from scaler.maintenance.apply.differences import HostDifferences
     from scaler.maintenance.settings.compare.hosts import HostComparison
 
 
-def compare(session: Session, report: ChangeReport) -> dict[str, str]:
-    """Return the hosts that differ or could not be compared, each with the reason, sorted by name."""
+class CheckResult(NamedTuple):
+    """``reasons`` has the hosts that differ or could not be compared, sorted by name."""
+
+    reasons: dict[str, str]
+    next_step: str
+
+
+def compare(session: Session, report: ChangeReport) -> CheckResult:
+    """Find the differences, and warn of the edits by hand that are kept."""
     differences = read_differences(session, report)
     cluster = differences.running.cluster
     state = differences.running.state
@@ -32,14 +41,42 @@ def compare(session: Session, report: ChangeReport) -> dict[str, str]:
     for name, marks in pool_marks.changes(cluster, state).items():
         if marks.lines():
             reasons[name] = "its labels or taints differ"
+    has_changes = bool(reasons)
+    kept_edits = {}
     if not cluster.settings.adopted:
         running_hosts = cluster.control_plane | {host.name: host for host in cluster.workers}
         hosts = hosts_except(running_hosts.values(), set(differences.without_settings()))
         for name, result in compare_hosts(session, state, hosts, report.say).items():
             if reason := _describe(name, result):
                 reasons[name] = reason
+            if not isinstance(result, ScalerError):
+                has_changes |= bool(result.change.restarts or result.change.dns)
+                kept_edits[name] = result.kept_edits
+    _warn_of_edits(report, kept_edits)
     reasons |= differences.describe()
-    return dict(sorted(reasons.items()))
+    return CheckResult(dict(sorted(reasons.items())), _next_step(differences, has_changes=has_changes))
+
+
+def _warn_of_edits(report: ChangeReport, warnings_by_host: dict[str, tuple[str, ...]]) -> None:
+    hosts_by_warning: dict[str, list[str]] = {}
+    for name, warnings in warnings_by_host.items():
+        for warning in warnings:
+            hosts_by_warning.setdefault(warning, []).append(name)
+    for warning, names in hosts_by_warning.items():
+        report.warn(f"{host_list(names)}: {warning}")
+
+
+def _next_step(differences: HostDifferences, *, has_changes: bool) -> str:
+    """Return what removes the differences; a plan is advised only if it has something to do."""
+    actions = {request.action for request in differences.rounds(prune=True) if request.names}
+    steps = []
+    if unknown := differences.running.unknown:
+        steps.append(f"add {shown(host_list(unknown))} to the inventory: to its group, or to 'standby' for a removal")
+    if "remove" in actions:
+        steps.append("see the changes: scaler apply --prune --plan")
+    elif actions or has_changes:
+        steps.append("see the changes: scaler apply --plan")
+    return "; ".join(steps) or "fix what is named for each host, then run the same command again"
 
 
 def _describe(name: str, result: HostComparison | ScalerError) -> str:
@@ -49,8 +86,10 @@ def _describe(name: str, result: HostComparison | ScalerError) -> str:
     reasons = [*result.conflicts, *result.left_to_operator]
     if result.change.dns:
         reasons.append("coredns_forward is not rolled out to CoreDNS")
-    if result.change.files:
-        reasons.append("its settings differ in " + ", ".join(file.path for file in result.change.files))
-    elif result.change.restarts:
+    if paths := [file.path for file in result.change.files if file.action != "keep"]:
+        reasons.append("its settings differ in " + ", ".join(paths))
+    if paths := [file.path for file in result.change.files if file.action == "keep"]:
+        reasons.append("its services have not read the change in " + ", ".join(paths))
+    if result.change.restarts and not result.change.files:
         reasons.append("its last change of settings is unfinished")
     return "; ".join(reasons)

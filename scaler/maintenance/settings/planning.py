@@ -55,7 +55,10 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
     """Compare the hosts of an earlier run's ``plan`` again, with the inventory as it is now."""
     others = session.cluster.hosts().keys() - {host.name for host in plan.hosts}
     request = SettingsRequest(plan.drain or Drain(), settings_in(plan).max_unavailable, leaving=others)
-    return prepare(session, request, progress=progress)
+    new_plan = prepare(session, request, progress=progress)
+    # Only scaler apply prints the skipped hosts itself.
+    skipped_warnings = [f"{name} is skipped: {reason}" for name, reason in new_plan.skipped.items()]
+    return new_plan.model_copy(update={"warnings": (*new_plan.warnings, *skipped_warnings)})
 
 
 class _Planner:
@@ -291,13 +294,12 @@ class _Planner:
             # The check follows the control plane, which an earlier run may have left without a service.
             position = len(recipe.steps_before_nodes(self.changes))
             steps = (*steps[:position], *pod_start_steps(drains[0], forecast.pods), *steps[position:])
-        skipped_warnings = [f"{name} is skipped: {reason}" for name, reason in self.skipped.items()]
         plan = Plan(
             change=recipe.CHANGE,
             cluster=self.cluster.name,
             hosts=tuple(self.hosts[name] for name in names),
             steps=steps,
-            warnings=tuple(dict.fromkeys((*self.warnings, *skipped_warnings, *forecast.warnings))),
+            warnings=tuple(dict.fromkeys((*self.warnings, *forecast.warnings))),
             on_failure="undo",
             adds_to="",
             drain=drain,

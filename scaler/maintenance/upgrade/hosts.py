@@ -252,7 +252,8 @@ def parse_component(unit: Unit, texts: Mapping[str, str]) -> Component:
 def finding_text(finding: rules.LintFinding) -> str:
     """Return a finding in one line, with its place."""
     place = f"{finding.file}:{finding.line}" if finding.line else finding.file
-    return f"{place}: {finding.message}" + (f" (instead: {finding.instead})" if finding.instead else "")
+    advice = finding.instead if finding.instead.endswith("?") else f"instead: {finding.instead}"
+    return f"{place}: {finding.message}" + (f" ({advice})" if finding.instead else "")
 
 
 def _changed_lines(old: str, new: str) -> str:

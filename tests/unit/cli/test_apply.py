@@ -166,12 +166,16 @@ def test_a_new_flag_reaches_the_masters_that_stay_before_one_is_swapped(life: Li
 
 def test_only_hosts_on_standby_are_removed_and_only_with_prune(life: Life) -> None:
     move(life.cluster, w1="standby", w2="")
+    error = life.run("apply --check").error
+    assert (error["message"].splitlines()[0], error["hint"]) == (naming("w1, w2"), naming("apply --prune --plan"))
     result = life.run("apply")
     assert (result.code, result.data["runs"]) == (0, [])
     assert result.data["plan"]["warnings"] == [naming("w1", "--prune"), naming("w2")]
     assert life.run("apply --prune").data["removed"] == ["w1"]
     assert "w2" in life.cluster.kube.of("Node")
-    assert life.run("apply --check").data["differs"] == ["w2"]
+    checked = life.run("apply --check")
+    assert (checked.data["differs"], checked.error["hint"]) == (["w2"], naming("w2", "standby"))
+    assert "--plan" not in checked.error["hint"]
 
 
 @pytest.mark.parametrize(

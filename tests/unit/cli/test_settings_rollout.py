@@ -17,7 +17,7 @@ from tests.fakes.whole_cluster import WholeCluster
 from tests.life.life import living
 from tests.messages import naming
 from tests.unit.cli.applying import apply, change_settings, failure, printed_plan
-from tests.unit.cli.commands import opened, run_json, unfinished
+from tests.unit.cli.commands import invoke_cli, opened, run_json, unfinished
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 # Each setting has this number, by which it is found in the files.
 VALUE = "4321"
 KUBELET = {"kubelet_config": {"eventBurst": 4321}}
-DRAINING = {"kubelet_config": {"eventBurst": 4321, "cpuManagerPolicy": "static"}}
+DRAINING = {"kubelet_config": {"eventBurst": 4321, "cpuManagerPolicy": "static", "reservedSystemCPUs": "0"}}
 API_SERVER = {"kube_apiserver_extra_args": {"max-requests-inflight": VALUE}}
 SCHEDULER = {"kube_scheduler_extra_args": {"kube-api-burst": VALUE}}
 ETCD = {"etcd_config": {"snapshot-count": 4321}}
@@ -118,7 +118,7 @@ def test_a_fatal_setting_is_rolled_back_on_the_first_host(
     cluster.files_on_hosts.fatal.add(VALUE)
     ended = apply(succeeds=False)
     assert ended["error"]["message"] == naming(f"invalid setting {VALUE}")
-    assert "correct the inventory" in str(ended)
+    assert ended["error"]["hint"].startswith("correct the inventory")
     assert (cluster.files_on_hosts.log, annotated(cluster)) == ([restart] * 2, set())
     assert_settled(cluster)
 
@@ -187,6 +187,24 @@ def test_an_edited_file_and_another_machine_get_neither_settings_nor_annotation(
     assert failure() == naming("w2", "machine-id", "w1", CONFIG)
     assert annotated(cluster) == {"m1", "w3"}
     assert_settled(cluster, "m1", "w3")
+
+
+def test_a_change_that_was_made_by_hand_as_advised_gets_one_restart(build: Build) -> None:
+    cluster = build(masters=1)
+    apply()
+    cluster.role_variables["w1"] = KUBELET
+    cluster.files_on_hosts.edit("w1", CONFIG, "kubeAPIBurst: 77")
+    for option in ("--plan", "--yes"):
+        assert invoke_cli("apply", option).output.count("overwrite_files") == 1
+    cluster.files_on_hosts.edit("w1", CONFIG, "eventBurst: 4321")
+    assert run_json("apply", "--check")["data"]["differs"] == ["w1"]
+    apply()
+    assert not apply()["data"]["changed"]
+    assert cluster.files_on_hosts.log == ["w1 kubelet"]
+    assert cluster.files_on_hosts.hosts_running("kubeAPIBurst: 77") == {"w1"}
+    assert_settled(cluster, "w1")
+    checked = run_json("apply", "--check")
+    assert (checked["exit_code"], checked["data"]["warnings"]) == (0, [naming("w1", CONFIG, "kept")])
 
 
 def test_a_master_that_is_off_blocks_only_the_restarts_of_etcd(build: Build) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import time
 from typing import TYPE_CHECKING
 
 from scaler.host.change import written
@@ -45,3 +46,18 @@ def test_without_records_a_file_that_is_newer_than_the_receipt_is_edited(tmp_pat
     paths = install(sandbox, untouched="a", edited="b")
     os.utime(paths["edited"], (2**32, 2**32))
     assert [path for path, file in read(sandbox).files.items() if file.edited] == [paths["edited"]]
+
+
+def test_an_edited_file_has_the_units_that_have_started_since(tmp_path: Path) -> None:
+    sandbox = Sandbox(tmp_path)
+    path = str(sandbox.write("edited"))
+    os.utime(path, (0, time.time() - 5))
+    units = [{"name": name} for name in ("earlier", "later", "stopped")]
+    sandbox.write("records/worker.json", json.dumps({"files": {path: None}, "units": units}))
+    written.store({path: {"sha256": "other"}}, str(tmp_path / "records"))
+    now = time.monotonic_ns() // 1000
+    shown = "printf 'ActiveState=%s\\nNeedDaemonReload=no\\nExecMainStartTimestampMonotonic=%s\\n'"
+    sandbox.stand_in(
+        "systemctl", f"*earlier) {shown} active 1;; *later) {shown} active {now};; *) {shown} failed {now};;"
+    )
+    assert read(sandbox).files[path].started_since == ("later",)

@@ -222,3 +222,18 @@ def test_one_name_server_that_answers_is_enough(worker: Worker) -> None:
         threading.Thread(target=lambda: server.sendto(*server.recvfrom(512)), daemon=True).start()
         assert worker.read("settings.read_name_servers", **request) == {"error": ""}
     assert "127.0.0.1" in worker.read("settings.read_name_servers", **request)["error"]
+
+
+def test_the_new_record_of_an_edited_file_comes_with_the_restart_and_goes_with_a_restore(worker: Worker) -> None:
+    path = str(worker.config)
+    worker.install(worker.config, "old")
+    before = records.written_entries(worker.records)
+    worker.config.write_text("edited")
+    entries = {path: {"sha256": "1" * 64}}
+    worker.call("keep", digests={path: "1" * 64}, units=[KUBELET], state_files=[], edited=entries)
+    assert records.written_entries(worker.records) == before
+    worker.call("activate", deleted=[])
+    assert records.written_entries(worker.records) == entries
+    worker.call("restore")
+    worker.call("activate", deleted=[])
+    assert (records.written_entries(worker.records), worker.config.read_text()) == (before, "edited")

@@ -35,7 +35,7 @@ _host_restarted: "{{ _host_further_files | sum(attribute='units', start=[]) }}"
 _host_further_units: >-
   {%- set units = [] -%}
   {%- for name in _host_restarted | sort | unique if name not in _host_declared_units -%}
-  {%- set _ = units.append({'name': name, 'enabled': false}) -%}
+  {%- set _ = units.append({'name': name, 'enabled': false, 'foreign': true}) -%}
   {%- endfor -%}
   {{ units }}
 # The worker's roles start these units in their own order.

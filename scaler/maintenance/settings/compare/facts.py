@@ -54,6 +54,8 @@ class InstalledFile(Value):
     # What scaler wrote before the edit, as far as that is recorded.
     last_text: str | None = Field(default=None, repr=False)
     last_sha256: str = Field(default="", repr=False)
+    # The running units that have started after the edit.
+    started_since: tuple[str, ...] = ()
 
 
 class _Files(Value):

@@ -67,6 +67,10 @@ class HostFiles:
         self.conflicts: list[str] = []
         self.changes: dict[str, FileChange] = {}
         self.left_to_operator: list[str] = []
+        self.kept_edits: list[str] = []
+        # For each edited file with a change that its services have not read: scaler's last text, and its new one.
+        self.before_edits: dict[str, str] = {}
+        self.wanted_edits: dict[str, str] = {}
         self._restarted: set[str] = set()
         self._conflicting_roles: set[str] = set()
 
@@ -120,7 +124,7 @@ class HostFiles:
         if found and self._keeps_edit(path):
             # Calico's pods, for example, install their own builds of some plugins.
             advice = _overwrite_advice(path)
-            self.warnings.append(f"{path} was replaced on the host, and is kept; to get {name}, {advice}")
+            self.warn_of_edit(f"{path} was replaced on the host, and is kept; to get {name}, {advice}")
             return
         self.changes[path] = FileChange(
             path=path,
@@ -137,6 +141,11 @@ class HostFiles:
         """Warn of a difference that apply does not remove, and that counts for ``--check``."""
         self.warnings.append(difference)
         self.left_to_operator.append(difference)
+
+    def warn_of_edit(self, warning: str) -> None:
+        """Warn of an edit by hand that stays; ``--check`` names it, but does not count it."""
+        self.warnings.append(warning)
+        self.kept_edits.append(warning)
 
     def restarts(self) -> dict[ServiceGroup, tuple[str, ...]]:
         """Return each group with changes, or with an interrupted run, and its units to restart in order."""
@@ -157,10 +166,13 @@ class HostFiles:
         return "master" in self.bundles or "etcd" in self.bundles
 
     def texts_in_use(self) -> list[dict[str, str]]:
-        """Return the sets of texts with which the node's services may run; an interrupted run leaves two."""
+        """Return the sets of texts with which the node's services may run, after an interrupted run or an edit."""
+        texts = [self.old_texts]
         if "node" in self.installed.unfinished:
-            return [self.old_texts, self.old_texts | self.installed.previous]
-        return [self.old_texts]
+            texts.append(self.old_texts | self.installed.previous)
+        if self.before_edits:
+            texts.append(self.old_texts | self.before_edits)
+        return texts
 
     def has_other_content(self, path: str) -> bool:
         """Return whether the host lacks the wanted content of ``path``."""
@@ -169,6 +181,8 @@ class HostFiles:
 
     def is_done(self, change: FileChange) -> bool:
         """Return whether a planned ``change`` has been made."""
+        if change.action == "keep" and change.path in self.wanted:
+            return self.wanted[change.path].role not in self._conflicting_roles
         if change.path in self.wanted:
             return change.action != "delete" and not self.has_other_content(change.path)
         return change.action == "delete" and change.path not in self.installed.files
@@ -216,6 +230,10 @@ class HostFiles:
         self.new_texts |= {file.path: _text_of(file) for file in written}
         for file in written:
             self._write(file)
+        for file in self.wanted.values():
+            found = self.installed.files.get(file.path)
+            if found and file.role not in self._conflicting_roles and _has_changed_since_edit(file, found):
+                self._activate_edit(file, found)
         deleted = [path for path in obsolete if self._former_role(path) not in self._conflicting_roles]
         for path in deleted:
             if not self._keeps_edit(path):
@@ -244,18 +262,34 @@ class HostFiles:
     def _must_replace(self, file: RoleFile, found: InstalledFile) -> bool:
         if found.sha256 == _digest(file):
             if _new_mode(file, found) != file.mode:
-                self.warnings.append(f"{file.path} has the stricter mode {found.mode}, which is kept")
+                self.warn_of_edit(f"{file.path} has the stricter mode {found.mode}, which is kept")
             return bool(_attribute_lines(file, found))
         if self._keeps_edit(file.path):
-            self.warnings.append(f"{file.path} was changed by hand, and is kept")
+            self.warn_of_edit(f"{file.path} was changed by hand, and is kept")
             return False
         if file.source and _was_renewed(file, found):
             self.leave_to_operator(f"{file.path} was renewed on the host, and is kept; copy it to {file.source}")
             return False
         return True
 
-    def _write(self, file: RoleFile) -> None:
-        found = self.installed.files.get(file.path)
+    def _activate_edit(self, file: RoleFile, found: InstalledFile) -> None:
+        """Restart the services that have not read an edited file, which has or gets the inventory's change."""
+        group, services = self._services_of(file)
+        # The operator, an upgrade or a reboot may have restarted them.
+        services -= {unit.removesuffix(".service") for unit in found.started_since}
+        if not services:
+            return
+        self._restarted |= services
+        if found.last_text:
+            self.before_edits[file.path] = found.last_text
+            self.wanted_edits[file.path] = _text_of(file)
+        if file.path not in self.changes:
+            self.warnings.append(f"{file.path} has the change already, and a rollback cannot undo an edit by hand")
+            changed_lines = _content_lines(file, found.model_copy(update={"text": found.last_text}), by_hand=False)
+            self.changes[file.path] = FileChange(path=file.path, group=group, action="keep", lines=changed_lines)
+
+    def _services_of(self, file: RoleFile) -> tuple[ServiceGroup, set[str]]:
+        """Return the group of ``file``, and the services that read it when they start."""
         services = {unit.removesuffix(".service") for unit in file.units}
         group = group_of(file.role)
         if group == "etcd":
@@ -267,7 +301,11 @@ class HostFiles:
                 group = "controllers"
                 services = set()
             services |= readers
+        return group, services
 
+    def _write(self, file: RoleFile) -> None:
+        found = self.installed.files.get(file.path)
+        group, services = self._services_of(file)
         changed_lines = _attribute_lines(file, found) if found else ()
         if self.has_other_content(file.path):
             by_hand = found is not None and (found.edited or file.path not in self.installed.listed)
@@ -362,6 +400,17 @@ def _edit_has_all_changes(file: RoleFile, found: InstalledFile) -> bool:
         return edited_files.keep_edits(found.text, found.last_text or "", _text_of(file), file.members) is not None
     except ScalerError:
         return False
+
+
+def _has_changed_since_edit(file: RoleFile, found: InstalledFile) -> bool:
+    """Return whether the inventory has other settings for an edited file than scaler wrote last."""
+    if not found.edited or found.last_sha256 in {"", _digest(file)}:
+        return False
+    if found.last_text is None:
+        # A digest does not show whether only the members differ.
+        return not file.members
+    last = edited_files.without_members(found.last_text, file.members)
+    return not lines.have_same_effect(file.path, last, edited_files.without_members(_text_of(file), file.members))
 
 
 def _was_renewed(file: RoleFile, found: InstalledFile) -> bool:

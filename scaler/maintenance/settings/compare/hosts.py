@@ -41,6 +41,8 @@ class HostComparison(NamedTuple):
     machine_id: str
     # The warnings that are differences from the inventory.
     left_to_operator: tuple[str, ...] = ()
+    # The warnings about edits by hand that stay.
+    kept_edits: tuple[str, ...] = ()
 
 
 def compare_hosts(
@@ -87,13 +89,18 @@ def compare_hosts(
             objects.compare_node(files, node)
         conflicts = (*files.conflicts, *installation.other_programs(files, session.store))
         results[name] = HostComparison(
-            change, tuple(files.warnings), conflicts, files.installed.machine_id, tuple(files.left_to_operator)
+            change,
+            tuple(files.warnings),
+            conflicts,
+            files.installed.machine_id,
+            tuple(files.left_to_operator),
+            tuple(files.kept_edits),
         )
     return {host.name: results[host.name] for host in hosts}
 
 
 def files_to_write(cluster: Cluster, ssh: Ssh, host: Host, change: HostChange, group: ServiceGroup) -> list[RoleFile]:
-    """Return the created and changed files of ``group``; raises StepError unless each is as planned, or is written."""
+    """Return the wanted files of ``group``; raises StepError unless each is as planned, or is written."""
     files = HostFiles(cluster, ssh, host, change.own_variables)
     planned = {file.path: file for file in change.files if file.group == group and not file.binary}
     pending = {path: file for path, file in files.changes.items() if file.group == group or path in planned}
@@ -146,8 +153,8 @@ def _file_refusals(
     if not files.changes:
         return
     for service in files.services:
-        old_unit = files.installed.unit(service, files.old_texts)
-        new_unit = files.installed.unit(service, files.new_texts)
+        old_unit = files.installed.unit(service, files.old_texts | files.before_edits)
+        new_unit = files.installed.unit(service, files.new_texts | files.wanted_edits)
         if old_unit == new_unit:
             continue
         old = EffectiveValues.of_unit(old_unit)

@@ -31,7 +31,7 @@ def compare_node(files: HostFiles, node: Node) -> None:
         if recorded is None:
             files.leave_to_operator(f"no record shows whether its taint was changed by hand; {advice}")
         elif recorded == settings.master_is_worker:
-            files.warnings.append(f"its taint was changed by hand, and that is kept; {advice}")
+            files.warn_of_edit(f"its taint was changed by hand, and that is kept; {advice}")
     is_reflector = settings.cni_routing == "bgp-reflector" and files.host.variables.get("cni_reflector")
     if is_reflector and REFLECTOR_LABEL not in node.metadata.labels:
         command = f"scaler kubectl -- label node {node.name} {REFLECTOR_LABEL}=true"
@@ -81,14 +81,14 @@ def _forward_change(master: HostFiles, present: corefile.Corefile) -> ForwardCha
     wanted = " ".join(settings.coredns_forward.split())
     if not present.is_as_written(settings):
         if wanted not in present.forwards:
-            master.warnings.append(
+            master.warn_of_edit(
                 "the Corefile was changed by hand, and is kept, although it does not forward as coredns_forward says; "
                 f"to change it: {KUBECTL} edit configmap/coredns"
             )
         return None
     before = present.verified_forward
     if before != wanted and "coredns_forward" not in settings.model_fields_set:
-        master.warnings.append(f"CoreDNS keeps forwarding to {before or 'no server'}, since coredns_forward is not set")
+        master.warn_of_edit(f"CoreDNS keeps forwarding to {before or 'no server'}, since coredns_forward is not set")
         wanted = before
     if before == wanted and present.previous_forward is None:
         return None

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 from scaler.facts.components.read import NAMES
 from scaler.lint import rules
 from scaler.lint.rules.values import feature_gates
+from scaler.maintenance.settings.compare.facts import CONFIGURATIONS, ENVIRONMENT_FILES, unit_path
 from scaler.maintenance.settings.compare.fixed import SettingsRefusal
 from scaler.maintenance.upgrade.binaries import NewBinaries
 from scaler.maintenance.upgrade.hosts import finding_text, parse_component
 from scaler.model.component_versions import VARIABLES
 from scaler.model.redaction import redact
 from scaler.model.setting_lines import with_word
-from scaler.model.upgrade import project_of
+from scaler.model.upgrade import CONTROLLERS, project_of
 
 if TYPE_CHECKING:
     from collections.abc import Hashable
@@ -39,7 +41,7 @@ class FileValidator:
         machine = files.installed.setup.machine.model_dump_json()
         key = (new.version, machine, _shared_text(old, files.host), _shared_text(new, files.host))
         if key not in self._errors:
-            self._errors[key] = self._new_errors(files, old, new)
+            self._errors[key] = [_with_variable(error, new.component) for error in self._new_errors(files, old, new)]
         return [SettingsRefusal(redact(error), "correct the setting in the inventory") for error in self._errors[key]]
 
     def _new_errors(self, files: HostFiles, old: Unit, new: Unit) -> list[str]:
@@ -61,6 +63,17 @@ class FileValidator:
         if project == "kubernetes" and _flags_and_gates(after) - _flags_and_gates(before):
             return self._binaries.refusals(after, settings)
         return []
+
+
+def _with_variable(error: str, service: str) -> str:
+    """Return ``error`` with the inventory's variable in place of the line of a file that is not written yet."""
+    role = service.replace("-", "_")
+    variables = {CONFIGURATIONS.get(service): f"{role}_config", ENVIRONMENT_FILES["etcd"]: "etcd_config"}
+    if service in {"kubelet", "kube-apiserver", *CONTROLLERS}:
+        variables[unit_path(service)] = f"{role}_extra_args"
+    place, _, message = error.partition(": ")
+    variable = variables.get(re.sub(r":[0-9]+$", "", place))
+    return f"{variable}: {message}" if variable else error
 
 
 def _shared_text(unit: Unit, host: Host) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
 from typing import TYPE_CHECKING, Any
 
@@ -53,12 +54,18 @@ def keep(context: StepContext, host: Host, group: ServiceGroup) -> dict[str, Any
     new_files = files_to_write(context.cluster, context.ssh, host, change, group)
     digests = dict.fromkeys(_deleted_paths(change, group), "")
     entries = []
+    edited_paths = {file.path for file in change.files if file.action == "keep"}
+    edited: dict[str, dict[str, object]] = {}
     for number, file in enumerate(new_files):
+        digests[file.path] = hashlib.sha256(file.content).hexdigest()
+        if file.path in edited_paths:
+            text = {} if file.secret else {"text": base64.b64encode(file.content).decode()}
+            edited[file.path] = {"sha256": digests[file.path], "secret": file.secret, **text}
+            continue
         source = context.secrets(host.name) / f"settings-{group}-{number}"
         source.touch(mode=0o600)
         source.write_bytes(file.content)
-        entries.append(file.as_entry(source))
-        digests[file.path] = hashlib.sha256(file.content).hexdigest()
+        entries.append(file.as_entry(source) | {"restorable": True})
     for planned in change.files:
         if planned.binary and planned.group == group:
             mode = "0644" if planned.path.startswith(IMAGES) else "0755"
@@ -67,7 +74,16 @@ def keep(context: StepContext, host: Host, group: ServiceGroup) -> dict[str, Any
             )
             digests[planned.path] = planned.fingerprint
     state_files = change.stale_state_files if group == "node" else ()
-    kept = _call(context, host, "keep", group, digests=digests, units=change.restarts[group], state_files=state_files)
+    kept = _call(
+        context,
+        host,
+        "keep",
+        group,
+        digests=digests,
+        units=change.restarts[group],
+        state_files=state_files,
+        edited=edited,
+    )
     # The plan has an edited file only if it may be replaced.
     paths = [entry["dest"] for entry in entries]
     variables: dict[str, Any] = {"scaler_receipt": kept.receipt, "scaler_files": entries, "overwrite_files": paths}

@@ -155,7 +155,45 @@ def test_an_edit_is_kept_until_the_inventory_changes_that_file_too(cluster: Inst
 
     cluster.edit("w1", KUBELET, "maxPods: 110", "maxPods: 200")
     resolved = cluster.compare(**changes)["w1"]
-    assert (resolved.conflicts, resolved.change.files[-1].path) == ((), UNIT)
+    actions = {file.path: file.action for file in resolved.change.files}
+    assert (resolved.conflicts, actions[UNIT], actions[KUBELET]) == ((), "change", "keep")
+
+
+@pytest.mark.parametrize("overwritten", [[], [KUBELET]])
+@pytest.mark.parametrize("comment", ["", "\n# by hand"])
+def test_a_change_by_hand_needs_a_restart_until_its_service_has_read_it(
+    cluster: InstalledCluster, comment: str, overwritten: list[str]
+) -> None:
+    cluster.variables.update(kubelet_max_pods=1, overwrite_files=overwritten)
+    cluster.pods += [{"metadata": {"name": name, "namespace": "a"}, "spec": {"nodeName": "w1"}} for name in "ab"]
+    cluster.edit("w1", KUBELET, "maxPods: 110", f"maxPods: 1{comment}")
+    change = cluster.compare()["w1"].change
+    assert (change.restarts, change.drain_reason) == ({"node": ("kubelet.service",)}, naming("pods"))
+    cluster.hosts["w1"]["files"][KUBELET]["started_since"] = ["kubelet.service"]
+    assert not cluster.compare()["w1"].change.restarts.get("node")
+
+
+def test_a_change_by_hand_is_checked_before_its_restart(cluster: InstalledCluster) -> None:
+    cluster.edit("w1", KUBELET, "maxPods: 110", "maxPods: 110\ncpuManagerPolicy: static")
+    assert cluster.refusal(kubelet_config={"cpuManagerPolicy": "static"}) == naming("w1", "reserved")
+
+
+@pytest.mark.parametrize(
+    ("name", "path", "present", "former"),
+    [
+        ("lb1", HAPROXY, "192.0.2.11", "192.0.2.77"),
+        ("lb1", "/etc/keepalived/keepalived.conf", "192.0.2.8", "192.0.2.77"),
+        ("lb1", "/etc/keepalived/keepalived.conf", "192.0.2.10", "192.0.2.77"),
+        ("m1", "/etc/kubernetes/kube-apiserver.env", "192.0.2.1:", "192.0.2.77:"),
+        ("m1", "/etc/etcd/etcd.conf", "=existing", "=new"),
+    ],
+)
+def test_new_members_or_a_new_vip_in_an_edited_file_restart_nothing(
+    cluster: InstalledCluster, name: str, path: str, present: str, former: str
+) -> None:
+    cluster.write(name, path, cluster.text(name, path).replace(present, former))
+    cluster.edit(name, path, former, present)
+    assert cluster.compare()[name].change.restarts == {}
 
 
 def test_an_edit_without_a_record_hides_no_change(cluster: InstalledCluster) -> None:

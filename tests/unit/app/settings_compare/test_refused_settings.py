@@ -46,6 +46,11 @@ STORE = {"runtime_source": "store", "containerd_version": "1.7.27", "runc_versio
         ({"bin_dir": "/opt/bin"}, "bin_dir"),
         ({"cgroup_driver": "cgroupfs"}, "scaler replace-node w1"),
         ({"containerd_config": {"root": "/data"}}, "scaler replace-node w1"),
+        ({"kubelet_config": {"cpuManagerPolicy": "static"}}, "reservedSystemCPUs"),
+        ({"kubelet_extra_args": {"cpu-manager-policy": "static", "kube-reserved": "cpu=0"}}, "reservedSystemCPUs"),
+        ({"kubelet_config": {"maxPod": 5}}, "w1: kubelet_config: no version"),
+        ({"kubelet_config": {"maxPod": 5}}, "(did you mean maxPods?)"),
+        ({"kube_apiserver_extra_args": {"insecure-port": 0}}, "m1: kube_apiserver_extra_args: --insecure-port"),
         (STORE, "runtime_source"),
     ],
 )
@@ -121,3 +126,8 @@ def test_no_key_is_written_with_while_a_master_may_lack_it(
         monkeypatch.setattr(cluster, "inventory", lambda: larger)
     cluster.local_file("encryption.yaml", ENCRYPTION.replace("      - aescbc", f"{NEW_PROVIDER}      - aescbc"))
     assert cluster.refusal() == naming(f"{name} may be unable")
+
+
+@pytest.mark.parametrize("reserved", [{"reserve_resources": True}, {"kubelet_extra_args": {"kube-reserved": "cpu=1"}}])
+def test_the_static_cpu_manager_is_accepted_with_reserved_cpu(cluster: InstalledCluster, reserved: Any) -> None:
+    assert cluster.compare(kubelet_config={"cpuManagerPolicy": "static"}, **reserved)["w1"].change.drain_reason

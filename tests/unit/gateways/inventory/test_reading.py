@@ -69,6 +69,7 @@ def test_an_inventory_is_read_with_its_groups_and_connections(place: Path) -> No
             "unknown variable kubelet_max_pod did you mean kubelet_max_pods?",
         ),
         ("ansible_port: 2222", "kubelet_max_pods: many", "kubelet_max_pods: 'many' is not of type int"),
+        ("ansible_port: 2222", "host_sysctls: {vm.swappiness: 1}", 'host_sysctls: ["NAME = VALUE"]'),
         ("ansible_port: 2222", "pool: wbe", "host n1: pool: 'wbe' is not one of the cluster's pools (none)"),
         ("ansible_port: 2222", "failure_domain: Rack 2", "host n1: failure_domain: is not a label's value"),
         ("        m1: {ansible_host: 192.0.2.11}  # the first", "        {}", "group 'masters' is empty"),
