@@ -163,18 +163,21 @@ def _resume_run(
         report.say(f"nothing of run {old_run.name} is missing")
     if isinstance(session, Session) and session.cluster.listed:
         report.warn("only this round is resumed; for the others, with --prune if hosts are to leave: scaler apply")
-    _report_resumed(report, plan, new_run)
+    _report_resumed(report, plan, new_run, plan_only=command.flags.plan)
 
 
-def _report_resumed(report: Report, plan: Plan | PoolPlan, run: Outcome | None) -> None:
+def _report_resumed(report: Report, plan: Plan | PoolPlan, run: Outcome | None, *, plan_only: bool) -> None:
     """Print the result of a resumed change of hosts, or of pools."""
-    from scaler.cli.output import outcome, pool_outcome
+    from scaler.cli.output import apply_view, outcome, pool_outcome
     from scaler.plan.plan import Plan
 
     lost = hosts_lost_in_maintenance(plan) if isinstance(plan, Plan) else []
     show = partial(outcome.show, run, lost=lost)
     if isinstance(plan, Plan):
-        report.result(outcome.data(plan, run, {}), show, outcome.error(run, {}))
+        error = outcome.error(run, {})
+        if plan.settings_change and not plan_only:
+            error = error or apply_view.left_out_error(plan, run)
+        report.result(outcome.data(plan, run, {}), show, error)
     else:
         report.result(pool_outcome.data(plan, run), show, pool_outcome.error_of(plan, run))
 

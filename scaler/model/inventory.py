@@ -479,6 +479,11 @@ class Cluster(Value):
         """Return the labels and taints for the Node of ``host``; a master can have a failure domain, but no pool."""
         return labels_and_taints(self.settings.pools, None if master else host.pool, host.failure_domain)
 
+    def surplus_masters(self) -> set[str]:
+        """Return the names of the masters that still run, although the inventory no longer lists them as masters."""
+        wanted = (self.listed or self).masters
+        return {host.name for host in self.masters} - {host.name for host in wanted}
+
     def waiting(self, pool: str | None = None) -> tuple[Host, ...]:
         """Return the hosts on standby of ``pool``, or all, without masters, etcd members and load balancers."""
         busy = self.control_plane

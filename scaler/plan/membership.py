@@ -73,13 +73,17 @@ class MembershipTable(Value):
         """Return the hosts of all rows, in order of first appearance."""
         return tuple(dict.fromkeys(host for row in self.rows for host in row.hosts))
 
-    def differences(self) -> list[str]:
-        """Return a sentence for each difference from the first row of the same kind: etcd members or masters."""
+    def differences(self, optional_nodes: Collection[str] = ()) -> list[str]:
+        """Return a sentence for each difference from the first row of the same kind: etcd members or masters.
+
+        The masters in ``optional_nodes`` may lack their Nodes.
+        """
         lines = [f"etcd has {self.learners} learner{'s' * (self.learners > 1)}"] if self.learners else []
         for of_etcd in (True, False):
             rows = [row for row in self.rows if row.of_etcd is of_etcd]
             for row in rows[1:]:
-                lacks = _list(set(rows[0].hosts) - set(row.hosts))
+                optional = optional_nodes if row.kind is RowKind.NODES else ()
+                lacks = _list(set(rows[0].hosts) - set(row.hosts) - set(optional))
                 more = _list(set(row.hosts) - set(rows[0].hosts))
                 lines += [f"{lacks}: in {rows[0].title}, but not in {row.title}"] if lacks else []
                 lines += [f"{more}: in {row.title}, but not in {rows[0].title}"] if more else []

@@ -109,3 +109,27 @@ def test_a_replacement_does_not_advise_a_restart_on_the_master_that_it_removed()
         later = life.run("replace-master m3 m4").later
         assert "systemctl restart" in later["m1"]
         assert "m3" not in later
+
+
+def test_apply_replaces_a_master_whose_node_was_deleted() -> None:
+    with living() as life:
+        life.delete_node("m3")
+        life.editor.edit("m4=masters", "m3=standby")
+        assert life.run("apply --prune").code == 0
+        assert life.status().code == 0
+
+
+def test_a_resumed_apply_fails_for_the_hosts_that_it_leaves_out() -> None:
+    with living("one master") as life:
+        life.editor.edit("etcd=new", "kubelet=new")
+        life.kill("apply", Moment("member_configured", 0))
+        (run,) = life.controller.plans
+        life.delete_node("w1")
+        life.power_off("w2")
+        life.wait()
+        resumed = life.run(f"runs resume {run}")
+        assert resumed.code == 2
+        assert sorted(resumed.data["skipped"]) == ["w1", "w2"]
+        assert "scaler apply" in resumed.error["hint"]
+        life.bring_back("w2")
+        assert life.run("apply").code == 0

@@ -361,7 +361,9 @@ def check_membership(
         lists_etcd_members = row.of_etcd
         expected = etcd_members if lists_etcd_members else masters
         unknown = sorted(set(row.hosts) - expected - set(new) - set(leaving))
-        missing = sorted(expected - set(row.hosts) - set(leaving))
+        # A master that waits for its removal needs no Node.
+        optional = cluster.surplus_masters() if row.kind is RowKind.NODES else set()
+        missing = sorted(expected - set(row.hosts) - set(leaving) - optional)
         if unknown:
             mismatches.append(_Mismatch(f"{row.title}: {', '.join(unknown)} is not in the inventory"))
         if not missing:

@@ -11,6 +11,7 @@ from scaler.cli.output import outcome, plan_view, renewal_notice
 from scaler.cli.output.console import out, paragraph
 from scaler.engine import history
 from scaler.errors import AbortedError, DiffersError, PartialError, ScalerError
+from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.summaries import as_lines, by_host, host_list, shown
 
 if TYPE_CHECKING:
@@ -18,8 +19,9 @@ if TYPE_CHECKING:
 
     from scaler.app.change import CombinedResult
     from scaler.cli.output.report import Report
+    from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import CombinedPlan
+    from scaler.plan.plan import CombinedPlan, Plan
 
 _LABELS = {"masters": "masters", "etcd": "etcd members", "loadbalancers": "load balancers", "workers": "workers"}
 
@@ -115,6 +117,14 @@ def _error(result: CombinedResult) -> ScalerError | None:
     if result.error:
         return PartialError(as_lines(["the earlier rounds are done; in the next one:", error.message]), hint=error.hint)
     return PartialError(error.message, hint=error.hint)
+
+
+def left_out_error(plan: Plan, run: Outcome | None) -> PartialError | None:
+    """Return the error of a resumed change of settings that has left out hosts; None if there are none."""
+    skipped = plan.skipped | (still_unhealthy(plan, run) if run else {})
+    if not skipped:
+        return None
+    return PartialError(as_lines(["left out:", _host_lines(skipped)]), hint="fix the cause, then run: scaler apply")
 
 
 def _next_step(result: CombinedResult) -> str:

@@ -56,9 +56,15 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
     others = session.cluster.hosts().keys() - {host.name for host in plan.hosts}
     request = SettingsRequest(plan.drain or Drain(), settings_in(plan).max_unavailable, leaving=others)
     new_plan = prepare(session, request, progress=progress)
+    skipped = dict(new_plan.skipped)
+    cluster = session.cluster
+    running = {*cluster.control_plane, *(host.name for host in cluster.workers)}
+    for host in (cluster.listed or cluster).workers:
+        if host.name not in others and host.name not in running:
+            skipped[host.name] = "it is no longer a node of the cluster"
     # Only scaler apply prints the skipped hosts itself.
-    skipped_warnings = [f"{name} is skipped: {reason}" for name, reason in new_plan.skipped.items()]
-    return new_plan.model_copy(update={"warnings": (*new_plan.warnings, *skipped_warnings)})
+    skipped_warnings = [f"{name} is skipped: {reason}" for name, reason in skipped.items()]
+    return new_plan.model_copy(update={"warnings": (*new_plan.warnings, *skipped_warnings), "skipped": skipped})
 
 
 class _Planner:

@@ -159,7 +159,7 @@ class MembershipConsistent(FixedDescription, NoUndo):
             """Read the membership, keep it for the run's result, and return the differences between its sources."""
             table = inspect(context, removed=leaving)
             context.measures[_MEMBERSHIP_TABLE_KEY] = table.model_dump(mode="json")
-            return table.differences()
+            return table.differences(optional_nodes=context.cluster.surplus_masters())
 
         # wait_while polls until there are no differences; after the timeout it returns the remaining ones.
         if differences := wait_while(context.clock, read_differences, timeout=TIMEOUT_SECONDS, every=1.0):
