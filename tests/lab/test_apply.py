@@ -246,6 +246,19 @@ def test_hosts_on_standby_leave_only_with_prune(cluster: Cluster) -> None:
     assert_cluster_works(cluster)
 
 
+def test_a_change_that_was_made_by_hand_after_a_conflict_takes_effect(cluster: Cluster) -> None:
+    cluster.hosts["n1"].exec(["tee", "--append", KUBELET_CONFIG], stdin="eventBurst: 120\n")
+    set_variables(cluster, pools={"web": {"kubelet_config": {"maxPods": 180, "topologyManagerPolicy": "best-effort"}}})
+    code, envelope = cluster.change("apply")
+    assert (code, list(envelope["data"]["skipped"])) == (2, ["n1"]), envelope
+    cluster.hosts["n1"].exec(["sed", "--in-place", "s/maxPods: 170/maxPods: 180/", KUBELET_CONFIG])
+
+    cluster.does("apply")
+
+    assert (max_pods(cluster)["n1"], check(cluster)) == (180, 0)
+    assert comparable_files(cluster, "n1")[KUBELET_CONFIG][-1] == "eventBurst: 120"
+
+
 def add_pause_archive(cluster: Cluster, store: Path, tag: str) -> None:
     """Use a ``store`` with the lab's files, and with its pause image under a ``tag`` of the same length."""
     variables = yaml.safe_load(cluster.variables.read_text())
