@@ -36,7 +36,7 @@ from tests.fakes.ssh import FakeMachine, request_of, returned
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from scaler.model.inventory import Cluster, Host
+    from scaler.model.inventory import Cluster, Host, Settings
 
 # The steps of add-master on a cluster that scaler built, before and after those of the node.
 REHEARSAL = ("etcd_steady", "etcd_snapshot", "master_staged", "balancers_rehearsed", "apiserver_rehearsed")
@@ -678,12 +678,19 @@ class FakeControlPlane:
         argv = ["kube-apiserver", *(f"--{name}={value}" for name, value in server.items())]
         return {"components": {"kube-apiserver": argv} if APISERVER in machine.units else {}}
 
+    def _settings_of_units(self, machine: Machine) -> Settings:
+        """Return the settings from which the units of ``machine`` were written."""
+        del machine
+        return self._installed_settings
+
     def _settings(self, machine: Machine, wanted: dict[str, Any]) -> dict[str, Any]:
         """Return what the script reads: the units as the roles write them, and the changes made by hand."""
         running = [name for name in wanted["names"] if f"{name}.service" in machine.units]
         config = machine.variables.get("etcd_config", {}) | (yaml.safe_load(machine.etcd_lines) or {})
         host = machine.host.model_copy(update={"variables": {**machine.variables, "etcd_config": config}})
-        cluster = self.context.cluster.model_copy(update={"settings": self._installed_settings, "masters": (host,)})
+        cluster = self.context.cluster.model_copy(
+            update={"settings": self._settings_of_units(machine), "masters": (host,)}
+        )
         files = planned.own_files(cluster, host, running, {}, machine.profile)
         files |= {path: text.encode() for path, text in machine.files.items() if path != "/etc/etcd/etcd.yaml"}
         processes = {name: planned.planned_command(name, files, {}).model_dump() for name in running}

@@ -133,3 +133,10 @@ def test_a_resumed_apply_fails_for_the_hosts_that_it_leaves_out() -> None:
         assert "scaler apply" in resumed.error["hint"]
         life.bring_back("w2")
         assert life.run("apply").code == 0
+
+
+def test_apply_adds_a_master_after_an_upgrade_that_brought_a_new_flag() -> None:
+    with living("one master") as life:
+        assert life.run("upgrade --to 1.27.4").code == 0
+        life.editor.edit("m2=masters")
+        assert life.run("apply --allow-even").code == 0

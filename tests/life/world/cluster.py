@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection
     from pathlib import Path
 
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Host, Settings
 
 NODE_UNITS = (KUBELET, "kube-proxy.service")
 WORKER_RECEIPT = "/var/lib/scaler/worker.json"
@@ -222,6 +222,14 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
         return failure
 
     # Units.
+
+    def _settings_of_units(self, machine: Machine) -> Settings:
+        """An upgrade gives the units the flags of the new version."""
+        settings = super()._settings_of_units(machine)
+        if APISERVER not in machine.units or machine.host.name not in self.software:
+            return settings
+        version = self.software[machine.host.name].running["kube-apiserver"]
+        return settings.model_copy(update={"kubernetes_version": version})
 
     def _start(self, machine: Machine, unit: str, *, changed: bool) -> str:
         """Start a unit with the binary, the settings and the certificates that are installed now."""
