@@ -140,3 +140,15 @@ def test_apply_adds_a_master_after_an_upgrade_that_brought_a_new_flag() -> None:
         assert life.run("upgrade --to 1.27.4").code == 0
         life.editor.edit("m2=masters")
         assert life.run("apply --allow-even").code == 0
+
+
+def test_an_upgrade_does_not_leave_out_a_master_that_is_half_added() -> None:
+    with living("one master") as life:
+        life.kill("add-master m2 --allow-even", Moment("etcd_lists_rolled", 0))
+        life.wait()
+        refused = life.run("upgrade --to 1.27.4")
+        assert refused.code == 4
+        assert "has not finished adding m2" in refused.error["message"]
+        life.recover(refused)
+        assert life.run("upgrade --to 1.27.4").code == 0
+        assert life.cluster.running("kube-apiserver") == {"m1": {"1.27.4"}, "m2": {"1.27.4"}}

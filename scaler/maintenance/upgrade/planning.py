@@ -109,6 +109,7 @@ class _Planner:
             name: HostCheck(cluster, self.hosts[name], self.found[name], upgrade, binaries) for name in order
         }
         upgrade = self._with_pending(upgrade, host_checks)
+        self._refuse_unfinished_joins(upgrade)
         self._skip_or_refuse(upgrade)
         on_standby = standby_nodes.find(cluster, self.state.nodes)
         checks.must_keep_skew(self.state, self.found, upgrade, on_standby)
@@ -200,6 +201,19 @@ class _Planner:
             yield why
         elif not node.ready and not set(found.unfinished) & set(NODE):
             yield f"it is not Ready ({node.why_not_ready})"
+
+    def _refuse_unfinished_joins(self, upgrade: Upgrade) -> None:
+        """Refuse to begin on the control plane while a master or member is half added: it would keep its versions."""
+        if not upgrade.with_any(CONTROL_PLANE) or any(map(self._earlier, self.serving)):
+            return
+        for name in sorted(self.chains.keys() - self.serving):
+            for run in self._other_runs(name)[-1:]:
+                plan = run.plan
+                if isinstance(plan, Plan) and plan.adds_to in {"masters", "etcd"} and not plan.is_leaving(name):
+                    raise PreflightError(
+                        f"run {run.name} has not finished adding {name}; the control plane is upgraded only as a whole",
+                        hint=f"{history.finish_or_abandon_hint(run.name)}; nothing was changed",
+                    )
 
     def _skip_or_refuse(self, upgrade: Upgrade) -> None:
         """Refuse the hosts that cannot be upgraded, unless they are to be skipped, and the others can do without them.

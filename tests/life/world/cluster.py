@@ -262,8 +262,9 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
         for member in self.etcd.all:
             if member.runs:
                 member.version = self.software[member.name].running["etcd"]
-        for versions in self.running("kube-apiserver").values():
-            self.kube.kubernetes = min(versions)
+        for name, versions in self.running("kube-apiserver").items():
+            if APISERVER in self.machines[name].units:
+                self.kube.kubernetes = min(versions)
 
     # Scripts.
 
