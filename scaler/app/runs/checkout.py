@@ -396,7 +396,7 @@ def _reversing_command(cluster: Cluster, missing: Mapping[str, RecordedChange]) 
     change = record.change
     commands = REMOVE_COMMANDS if change.joins else ADD_COMMANDS
     command = f"scaler {commands[change.group]} {shlex.join(names)}"
-    # Only a worker can be removed while the inventory has it on standby.
-    if change.joins and change.group != "workers":
-        return f"repeat it first, then run: {command}"
+    # Only the commands for workers accept an inventory that was edited ahead of them.
+    if change.group != "workers":
+        return f"revert your edit of {host_list(names)} in the inventory, then run: {command}"
     return command
