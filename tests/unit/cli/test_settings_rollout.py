@@ -245,8 +245,8 @@ def test_the_plan_says_that_coredns_differs(build: Build) -> None:
     CREATE_CLUSTER_OBJECTS.apply(cluster.context, [])
     assert "CoreDNS" not in printed_plan()
     change_settings(cluster, coredns_image="coredns:1.12.0", coredns_forward="127.0.0.9")
-    assert printed_plan() == naming("coredns=coredns:1.12.0", "coredns_forward")
-    assert printed_plan().count("set image") == 1
+    assert printed_plan() == naming("127.0.0.9", "scaler upgrade", "--with coredns=1.12.0")
+    assert printed_plan().count("--with coredns") == 1
 
 
 @pytest.mark.parametrize("again", [("apply",), ("runs", "resume")])
