@@ -93,7 +93,9 @@ class ClusterLife(RuleBasedStateMachine):
         else:
             result = life.run(line)
         if reaction == "gives_up" and result.code != 0 and life.controller.plans:
-            life.recover(*life.give_up())
+            # The rounds of an apply that have ended may have left work for later.
+            only_later = result._replace(envelope={"data": {"later": result.later}})
+            life.recover(*life.give_up(), only_later)
         elif reaction != "goes_on" or result.later or self._steps == STEPS:
             # Advice for later is never put off: no other command prints it again.
             life.recover(result)

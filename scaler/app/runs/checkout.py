@@ -398,5 +398,5 @@ def _reversing_command(cluster: Cluster, missing: Mapping[str, RecordedChange]) 
     command = f"scaler {commands[change.group]} {shlex.join(names)}"
     # Only the commands for workers accept an inventory that was edited ahead of them.
     if change.group != "workers":
-        return f"revert your edit of {host_list(names)} in the inventory, then run: {command}"
+        return f"first revert your edit of {host_list(names)} in the inventory, then run: {command}"
     return command
