@@ -103,10 +103,14 @@ def test_a_host_that_apply_must_refuse_does_not_block_the_other_edits() -> None:
         assert "w4" in life.words()["worker"]
 
 
-def test_a_replacement_does_not_advise_a_restart_on_the_master_that_it_removed() -> None:
+@pytest.mark.parametrize(
+    ("edits", "line"), [([], "replace-master m3 m4"), (["m4=masters", "m3=standby"], "apply --prune")]
+)
+def test_a_replacement_does_not_advise_a_restart_on_the_master_that_it_removed(edits: list[str], line: str) -> None:
     with living() as life:
         life.recover(life.run("set-endpoint --address 10.0.0.1:6443"))
-        later = life.run("replace-master m3 m4").later
+        life.editor.edit(*edits)
+        later = life.run(line).later
         assert "systemctl restart" in later["m1"]
         assert "m3" not in later
 
