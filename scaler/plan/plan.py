@@ -286,7 +286,7 @@ class Plan(AnyPlan):
     )
     # The running worker that serves binaries and images to new hosts, by architecture.
     file_sources: dict[str, NodeName] = Field(default={}, exclude_if=lambda sources: not sources)
-    # The nodes from which DNS pods may be evicted, to spread them.
+    # The nodes from which DNS pods may be evicted.
     dns_nodes: tuple[str, ...] = Field(default=(), exclude_if=lambda names: not names)
     # The files of existing load balancers that are edited.
     balancer_files: tuple[str, ...] = ()

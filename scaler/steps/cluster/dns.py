@@ -1,4 +1,4 @@
-"""Spread the DNS pods over nodes. Kubernetes places them apart when it creates them, but never moves them."""
+"""Replace and spread the DNS pods. Kubernetes places them apart when it creates them, but never moves them."""
 
 from __future__ import annotations
 
@@ -65,6 +65,31 @@ def _spread(context: StepContext, placement: DnsPlacement, all_nodes: Sequence[N
         if len(placement.nodes) == 1:
             break
     return placement
+
+
+def replace_pods(context: StepContext) -> None:
+    """Replace the DNS pods of the nodes that the plan names, one at a time; an error is only a warning.
+
+    After a restore, CoreDNS can answer from the old data for minutes: it waits longer after each failed watch.
+    """
+    if not context.plan.dns_nodes or context.untested:
+        return
+    try:
+        if placement := dns_placement.read(context.kube):
+            _replace_each(context, placement)
+    except ScalerError as e:
+        context.warn(f"DNS may answer from the old data for a few minutes: {e.message}")
+
+
+def _replace_each(context: StepContext, placement: DnsPlacement) -> None:
+    if not placement.all_ready or len(placement.pods) == 1:
+        raise StepError("too few of its pods are Ready to replace one")
+    # A restored pod counts as Ready for a while, also if its host is off.
+    for node in placement.nodes:
+        context.kube.within(5).probe_kubelet(node)
+    for pod in placement.pods:
+        if pod.node in context.plan.dns_nodes:
+            placement = _replace(context, placement, pod)
 
 
 def _wait_until_schedulable(context: StepContext, hosts: Sequence[Host]) -> None:

@@ -44,7 +44,7 @@ def _common_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     yield from _reset_edits(plan, cluster)
     yield plan.hosts_of("powers-off"), "shut down"
     if plan.has_step("evicts-dns"):
-        yield plan.dns_nodes, "evict CoreDNS pods one at a time, to spread them"
+        yield plan.dns_nodes, "evict CoreDNS pods one at a time"
 
 
 def _reachable(plan: Plan, hosts: Iterable[Host]) -> list[str]:

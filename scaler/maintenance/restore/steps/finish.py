@@ -38,6 +38,7 @@ class VerifyRestore(FixedDescription, NoUndo):
         "Read Secrets of the restored data, which verifies the encryption key.",
         "Wait for the API at its endpoint, start a pod on a worker or else on a master, and read its logs.",
         "Send traffic from pods on that node and on each repaired node. Uncordon the repaired nodes that pass.",
+        "Replace the pods of scaler's CoreDNS one at a time, so that they answer from the restored data.",
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -67,6 +68,9 @@ class VerifyRestore(FixedDescription, NoUndo):
         if failure:
             return {hosts[0].name: failure}
         traffic.uncordon_repaired(context)
+        # Only the smoke tests show that new pods start and are reached.
+        if node and not advice:
+            traffic.renew_dns(context)
         return {}
 
 

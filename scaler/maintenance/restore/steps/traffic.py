@@ -11,7 +11,7 @@ from scaler.maintenance.restore.steps.nodes import REPAIRED, cordon_for_test, le
 from scaler.maintenance.restore.steps.observe import planned_nodes
 from scaler.model.rejoin import BEFORE_ANNOTATION
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.steps.cluster.dns import SPREAD_DNS
+from scaler.steps.cluster import dns
 from scaler.steps.context import UntestedError
 from scaler.steps.rejoin.cordons import was_cordoned
 from scaler.steps.workers import one_pod
@@ -71,5 +71,10 @@ def uncordon_repaired(context: StepContext) -> None:
     if names := [*context[REPAIRED]]:
         context.kube.uncordon(node.name for node in kube.nodes(context.kube, names) if not was_cordoned(node))
         context.kube.annotate(names, {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
-        # The restored DNS pods, and those that replaced lost ones, could not use these nodes.
-        SPREAD_DNS.apply(context, list(context[REPAIRED].values()))
+
+
+def renew_dns(context: StepContext) -> None:
+    """Give DNS new pods, which read the restored data, and spread them over the repaired nodes too."""
+    dns.replace_pods(context)
+    if context.plan.dns_nodes or context[REPAIRED]:
+        dns.SPREAD_DNS.apply(context, list(context[REPAIRED].values()))

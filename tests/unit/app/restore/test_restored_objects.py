@@ -8,6 +8,7 @@ import pytest
 
 from scaler.drivers.cni.calico.objects import GROUP
 from scaler.gateways.kube.resources import Resource
+from tests.fakes.coredns import FakeCoreDns
 from tests.fakes.node_hosts import NodeHosts
 from tests.messages import naming
 from tests.unit import calico
@@ -38,6 +39,26 @@ def test_an_object_that_cannot_be_changed_is_named(build: Build) -> None:
     cluster = build()
     later = restore_without_m1(cluster, immutable=True)
     assert later[f"ConfigMap kube-system/{ENDPOINT}"] == naming("immutable", cluster.settings.api_endpoint)
+
+
+def dns_pods(cluster: RestorableCluster) -> set[str]:
+    return {pod["metadata"]["uid"] for name, pod in cluster.kube.of("Pod").items() if name.startswith("coredns-")}
+
+
+def test_dns_gets_new_pods_that_read_the_restored_data(build: Build) -> None:
+    cluster = build(coredns_image="dns")
+    dns = FakeCoreDns(cluster.kube, "m1", "w1")
+    before = dns_pods(cluster)
+    run("restore", "--snapshot", save(cluster))
+    assert (dns_pods(cluster) & before, len(set(dns.nodes))) == (set(), 2)
+
+
+def test_the_last_working_dns_pod_is_not_replaced(build: Build) -> None:
+    cluster = build(coredns_image="dns")
+    FakeCoreDns(cluster.kube, "m1", "w1").broken.add("w1")
+    before = dns_pods(cluster)
+    assert naming("DNS", "old data") in run("restore", "--snapshot", save(cluster))["warnings"]
+    assert dns_pods(cluster) == before
 
 
 def test_a_coredns_from_before_an_upgrade_is_named(build: Build) -> None:
