@@ -22,9 +22,9 @@ class FakeCoreDns:
         self.broken: set[str] = set()
         specs = {x["kind"]: x.get("spec") for x in yaml.safe_load_all(render("coredns/coredns.yaml.j2", **VALUES))}
         kube.add("Service", "kube-dns", "kube-system", spec=specs["Service"])
-        self._endpoints = kube.add("Endpoints", "kube-dns", "kube-system")
+        kube.add("Endpoints", "kube-dns", "kube-system")
         spec = specs["Deployment"] | {"replicas": len(nodes)}
-        self._deployment = kube.add("Deployment", "coredns", "kube-system", spec=spec)
+        kube.add("Deployment", "coredns", "kube-system", spec=spec)
         self._placed = set()
         for number, node in enumerate(nodes):
             pod = kube.add_pod(f"coredns-{number}", node, "ReplicaSet/coredns", namespace="kube-system")
@@ -37,6 +37,10 @@ class FakeCoreDns:
         """The node of each Ready pod."""
         self._reconcile()
         return sorted(each["nodeName"] for each in self._endpoints["subsets"][0]["addresses"])
+
+    @property
+    def _endpoints(self) -> JsonObject:
+        return self._kube.of("Endpoints")["kube-dns"]
 
     def _pods(self) -> list[JsonObject]:
         return [pod for name, pod in self._kube.of("Pod").items() if name.startswith("coredns-")]
@@ -57,4 +61,4 @@ class FakeCoreDns:
                 target = {"name": meta["name"], "uid": meta["uid"]}
                 addresses.append({"ip": f"10.244.0.{number}", "nodeName": spec["nodeName"], "targetRef": target})
         self._endpoints["subsets"] = [{"addresses": addresses}]
-        self._deployment["status"] = {"readyReplicas": len(addresses)}
+        self._kube.of("Deployment")["coredns"]["status"] = {"readyReplicas": len(addresses)}

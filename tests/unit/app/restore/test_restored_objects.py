@@ -49,7 +49,7 @@ def test_dns_gets_new_pods_that_read_the_restored_data(build: Build) -> None:
     cluster = build(coredns_image="dns")
     dns = FakeCoreDns(cluster.kube, "m1", "w1")
     before = dns_pods(cluster)
-    run("restore", "--snapshot", save(cluster))
+    assert naming("DNS") not in run("restore", "--snapshot", save(cluster))["warnings"]
     assert (dns_pods(cluster) & before, len(set(dns.nodes))) == (set(), 2)
 
 
