@@ -72,10 +72,12 @@ class Running(Value):
     address of each connection to the API server's port. ``kubeconfigs``: path and server URL, for kubelet and
     kube-proxy. ``proxy_fails``: the unit of kube-proxy has failed or keeps exiting; ``proxy_mode`` then comes from its
     configuration. ``features``: whether each of ``node_features`` is on, if the host has its file.
+    ``stopped_controllers``: the units of controller manager and scheduler that exist, and are inactive or failed.
     """
 
     components: dict[str, tuple[str, ...]]
     certificates: dict[str, tuple[str, ...]]
+    stopped_controllers: tuple[str, ...] = ()
     quota: int = 0
     etcd_listens: bool = True
     api_connections: tuple[tuple[str, str], ...] = ()

@@ -70,6 +70,7 @@ class MasterSnapshot(Value):
     why: str = ""
     version: str = ""
     etcd_servers: tuple[str, ...] | None = None
+    stopped_controllers: tuple[str, ...] = Field(default=(), exclude=True)
     certificate_remedy: str = Field(default="", exclude=True)
     no_answer: bool = Field(default=False, exclude=True)
 

@@ -181,6 +181,13 @@ def _masters(status: Status, down: Collection[str]) -> Iterator[Problem]:
                 message=f"master {master.name}: cannot check its API server: {master.why}",
                 next=_AGAIN,
             )
+        if master.stopped_controllers:
+            advice = f"run on {master.name}: systemctl enable --now {' '.join(master.stopped_controllers)}"
+            if status.runs:
+                advice = f"finish the unfinished run first; if the problem stays, {advice}"
+            yield Problem(
+                message=f"master {master.name} is not running {' and '.join(master.stopped_controllers)}", next=advice
+            )
     by_version = {m.version: m.name for m in status.masters if m.version}
     if len(by_version) > 1:
         yield Problem(

@@ -162,7 +162,8 @@ def _combine(
         running = snapshots[master.name].running
         server = api.masters.get(master.name) or status_api.master_snapshot(master, timeout_error(SECONDS))
         servers = None if isinstance(running, ScalerError) else running.etcd_servers
-        masters.append(server.model_copy(update={"etcd_servers": servers}))
+        stopped = () if isinstance(running, ScalerError) else running.stopped_controllers
+        masters.append(server.model_copy(update={"etcd_servers": servers, "stopped_controllers": stopped}))
     if isinstance(api.network, ScalerError):
         unknown.append(_unknown(f"how the network ({settings.cni}) is set up", api.network))
     elif isinstance(api.etcd_list, ScalerError):

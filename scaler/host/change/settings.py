@@ -7,6 +7,7 @@ command of scaler, since the kept files may have a former endpoint, member or fl
 """
 
 import contextlib
+import itertools
 import json
 import os
 import re
@@ -33,6 +34,7 @@ _KUBELET = "kubelet.service"
 _IMAGES = "scaler-images.service"
 _SYSCTL_NAME = re.compile(r"(?m)^-?(\w[\w./-]*) *=")
 _UNIT_FILE = re.compile(r"/etc/systemd/system/([^/]+\.service)$")
+_PACKAGED_UNITS = ("/usr/local/lib/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system")
 # These apply a new configuration without closing their connections.
 _RELOADED_NODE_UNITS = ("kube-lb.service", "pod-bird.service")
 
@@ -112,11 +114,17 @@ class _KeptGroup:
         name = load(self.receipt)["files"].get(path)
         return os.path.join(os.path.dirname(self.directory), name) if name else ""
 
+    def _units_added_by(self, path: str) -> List[str]:
+        """Return the unit whose file is ``path``, unless the host also has that unit without scaler's file."""
+        if os.path.lexists(self.original_of(path)):
+            return []
+        return [unit for unit in _UNIT_FILE.findall(path) if not _is_packaged(unit)]
+
     def delete(self, path: str) -> None:
         """Uninstall one file, as a reset of the host would."""
         if path not in load(self.receipt)["files"]:
             return
-        for unit in _UNIT_FILE.findall(path):
+        for unit in self._units_added_by(path):
             run_job("disable --now", unit)
         if os.path.lexists(self.original_of(path)):
             files.copy(self.original_of(path), path)
@@ -132,7 +140,7 @@ class _KeptGroup:
             kept_files.restore_file(path, self.directory, files.copy)
         self._set_entries(path, self.record["files"][path])
         if was_missing:
-            for unit in _UNIT_FILE.findall(path):
+            for unit in self._units_added_by(path):
                 run_job("enable --now", unit)
 
     def _uninstall_unit(self, name: str) -> None:
@@ -178,6 +186,13 @@ class _KeptGroup:
         # Only a restart applies a changed unit file.
         changed_names = {os.path.basename(path) for path in self.record["files"]}
         return {"units": units, "reload": [unit for unit in units if unit in reloadable and unit not in changed_names]}
+
+
+def _is_packaged(unit: str) -> bool:
+    """Return whether a package has installed ``unit``, or the template of which it is an instance."""
+    template = re.sub(r"@.*", "@.service", unit)
+    places = itertools.product(_PACKAGED_UNITS, (unit, template))
+    return any(os.path.isfile(os.path.join(directory, name)) for directory, name in places)
 
 
 def _version_of(path: str) -> object:

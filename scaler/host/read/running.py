@@ -8,7 +8,7 @@ import re
 import socket
 import ssl
 import urllib.request
-from typing import Dict, Iterator, List, Optional, Tuple
+from typing import Container, Dict, Iterator, List, Optional, Tuple
 
 from scaler.host.common import (
     CERTIFICATE,
@@ -37,6 +37,7 @@ SCHEDULER = re.compile(r"^ipvs:\s*\n(?:[ \t]+.*\n)*?[ \t]+scheduler:\s*[\"']?(\w
 QUOTA = re.compile(r"quota-backend-bytes[:=\s]\s*(\d+)")
 # The path of the kubeconfig in kube-proxy's configuration file. A kubelet gets its path from a flag.
 KUBECONFIG = re.compile(r"^\s*kubeconfig:\s*[\"']?([^\s\"']+)", re.MULTILINE)
+CONTROLLERS = ("kube-controller-manager", "kube-scheduler")
 
 
 def paths_in(argv: List[str]) -> List[str]:
@@ -99,6 +100,23 @@ def failing_proxy() -> List[str]:
     return " ".join(re.findall(r"argv\[\]=(.*?) ;", text)).split() if failing else []
 
 
+def stopped_controllers(running: Container[str]) -> List[str]:
+    """Return the inactive or failed units of the controllers that are not ``running``.
+
+    A unit that is activating does not count: a controller exits when it loses its Lease, and systemd restarts it.
+    """
+    stopped = []
+    for name in CONTROLLERS:
+        if name in running:
+            continue
+        unit = name + ".service"
+        state = output("systemctl", "show", "--property=LoadState,ActiveState", unit, seconds=2).split()
+        is_stopped = "ActiveState=inactive" in state or "ActiveState=failed" in state
+        if is_stopped and "LoadState=loaded" in state:
+            stopped.append(unit)
+    return stopped
+
+
 def kubeconfig(argv: List[str]) -> Optional[List[str]]:
     """Return the kubeconfig that a component was started with, and the API server that it names."""
     path = (KUBECONFIG.findall(small_text(flag(argv, "config"))) or [flag(argv, "kubeconfig")])[0]
@@ -140,7 +158,8 @@ def read(etcd: List[str], marks: Optional[Dict[str, List[str]]] = None) -> Json:
 
     ``marks`` has the file and the line that show each feature of a node.
     """
-    every = [each for each in processes(COMPONENTS) if each.on_host()]
+    all_processes = processes(COMPONENTS)
+    every = [process for process in all_processes if process.on_host()]
     running = components(every)
     argv = {name: each.argv for name, each in running.items()}
     pems: Dict[str, List[str]] = {}
@@ -160,6 +179,7 @@ def read(etcd: List[str], marks: Optional[Dict[str, List[str]]] = None) -> Json:
     configured_mode, scheduler = proxy_settings(proxy.argv if proxy else failing)
     return {
         "components": argv,
+        "stopped_controllers": stopped_controllers({*running, *pods(all_processes)}),
         "certificates": pems,
         "quota": int(last(QUOTA.findall("\n".join(etcd_settings))) or 0),
         "etcd_listens": any(each.port == 2379 for each in sockets(LISTEN)),

@@ -94,6 +94,10 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
             installed.add(KEEPALIVED)
         return sorted(installed - self.machines[name].units)
 
+    def _running(self, machine: Machine) -> dict[str, Any]:
+        stopped = [unit for unit in self.stopped_units(machine.host.name) if unit in CONTROLLERS]
+        return {**super()._running(machine), "stopped_controllers": stopped}
+
     def restart(self, name: str, unit: str) -> str:
         self._stop(self.machines[name], unit)
         return self._start(self.machines[name], unit, changed=False)

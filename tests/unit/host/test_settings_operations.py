@@ -215,6 +215,29 @@ def test_the_unit_that_came_with_the_first_archive_is_uninstalled(worker: Worker
     assert (unit.exists(), records.load(str(worker.receipt))["units"]) == (False, units[:1])
 
 
+@pytest.mark.parametrize(
+    ("other_file", "verbs"),
+    [
+        ("usr/lib/systemd/system/other.service", ["disable", "enable"]),
+        ("usr/lib/systemd/system/agent@gpu.service", []),
+        ("usr/lib/systemd/system/agent@.service", []),
+        ("records/worker.kept/agent", []),
+    ],
+)
+def test_a_unit_is_disabled_only_with_its_last_unit_file(worker: Worker, other_file: str, verbs: list[str]) -> None:
+    worker.replaced["/usr/lib/systemd/system"] = f"{worker.root}/usr/lib/systemd/system"
+    unit = worker.write("etc/systemd/system/agent@gpu.service", "from worker_files")
+    worker.write(other_file, "the host's own")
+    original = "agent" if other_file.startswith("records") else None
+    worker.receipt.write_text(json.dumps({"files": {str(unit): original}}))
+    worker.keep({unit: ""})
+    worker.call("activate", deleted=[str(unit)])
+    assert unit.exists() == bool(original)
+    worker.call("restore")
+    assert unit.read_text() == "from worker_files"
+    assert [call for call in worker.calls() if unit.name in call] == [f"{verb} --now {unit.name}" for verb in verbs]
+
+
 def test_one_name_server_that_answers_is_enough(worker: Worker) -> None:
     with socket.socket(type=socket.SOCK_DGRAM) as server:
         server.bind(("127.0.0.1", 0))

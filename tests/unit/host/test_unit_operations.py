@@ -168,3 +168,23 @@ def test_a_pod_ends_after_its_processes_and_its_mounts(tmp_path: Path, process: 
     assert sandbox.calls() == ["/pods/a-1/v/inner", "/pods/a-1/v"]
     sandbox.stand_in("umount", f"*) : > {mounts};;")
     assert sandbox.change("node.pods.terminate", signals={"a-1": ""}) == {"ended": ["a-1"]}
+
+
+@pytest.mark.parametrize(
+    ("load_state", "active_state", "expected"),
+    [
+        ("loaded", "inactive", ["kube-scheduler.service"]),
+        ("loaded", "failed", ["kube-scheduler.service"]),
+        ("loaded", "activating", []),
+        ("not-found", "inactive", []),
+    ],
+)
+def test_a_controller_is_stopped_if_its_unit_exists_and_is_not_restarting(
+    tmp_path: Path, load_state: str, active_state: str, expected: list[str]
+) -> None:
+    master = Sandbox(tmp_path)
+    master.stand_in("systemctl", f"*scheduler.service) echo LoadState={load_state}; echo ActiveState={active_state};;")
+    # Leave out the processes and the kube-proxy of the machine that runs the test.
+    master.replaced |= {"processes(COMPONENTS)": "[]", ", proxy_mode()": ", str()"}
+    assert master.read("running.read", etcd=[])["stopped_controllers"] == expected
+    assert master.read("running.stopped_controllers", running=["kube-scheduler"]) == []
