@@ -168,3 +168,30 @@ def test_an_edit_that_looks_outdated_does_not_block_the_other_edits() -> None:
         life.recover(refused)
         assert "m3" not in life.words()["master"]
         assert life.run("add-master m2 --allow-even").code == 0
+
+
+@pytest.mark.parametrize("is_abandoned", [False, True])
+def test_apply_repairs_the_kubelet_that_it_broke_although_a_renewal_has_failed_on_it(*, is_abandoned: bool) -> None:
+    with living("one master") as life:
+        life.editor.edit("kubelet=broken")
+        life.kill_when_a_service_fails("apply")
+        life.wait()
+        if is_abandoned:
+            life.give_up()
+        assert life.run("certs renew m1 --all").code == 9
+        life.editor.correct()
+        life.editor.edit("etcd=new")
+        etcd_settings = life.cluster.service_settings.on_disk("m1", "etcd")
+        applied = life.run("apply")
+        assert "900Ti" not in life.cluster.service_settings.on_disk("m1", "kubelet")
+        # Any other change waits for the renewal.
+        assert life.cluster.service_settings.on_disk("m1", "etcd") == etcd_settings
+        assert "(certs renew) has not finished" in applied.data["skipped"]["m1"]
+        life.recover(applied)
+
+
+def test_apply_names_the_removal_of_a_host_that_dies_before_its_round() -> None:
+    with living("one master") as life:
+        life.editor.edit("etcd=new", "w1=standby")
+        failed = life.lose_host_during("apply --prune", Moment("member_configured", 0), "w1")
+        assert "scaler remove-node w1 --dead" in failed.error["hint"]

@@ -171,7 +171,7 @@ def _places(cluster: LivingCluster, group: str, name: str) -> dict[str, bool]:
     """Return for each list in which a host of ``group`` belongs whether it is there."""
     groups, address = cluster.groups(), cluster.machines[name].host.address
     places = {f"in the group {group}": name in groups[group]}
-    if group in {"workers", "masters"}:
+    if group == "workers" or (group == "masters" and cluster.settings.masters_are_nodes):
         places["a Node"] = name in cluster.kube.of("Node")
     if group == "masters":
         places |= _as_backend(cluster, name)

@@ -102,6 +102,15 @@ class RoundPlanner:
             plan = self._plan_addition(session, request)
         return plan.model_copy(update={"applies_inventory": True})
 
+    def plan_later_round(self, session: Session, request: RoundRequest) -> Plan:
+        """Plan a confirmed round again; if a host to remove has gone down since, the error names its command."""
+        try:
+            return self.plan_round(session, request)
+        except (PreflightError, GuardError, UnreachableError) as refusal:
+            if request.action == "remove" and (down := self._skip_if_down(self._hosts_of(request))):
+                refusal.hint = "; ".join(f"{name}: {self._advice_for(name)}" for name in down)
+            raise
+
     def _plan_addition(self, session: Session, request: RoundRequest) -> Plan:
         hosts = self._hosts_of(request)
         progress = self._progress

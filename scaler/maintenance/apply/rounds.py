@@ -136,7 +136,7 @@ class Applier:
         """Plan a later round on the cluster that the earlier ones have left; refuse what was not confirmed."""
         session = self.session.for_next_plan(self.session.cluster)
         session.begin_planning()
-        plan = planner.plan_round(session, confirmed.request)
+        plan = planner.plan_later_round(session, confirmed.request)
         current = confirmed._replace(plan=plan, session=session)
         if unconfirmed := list(_unconfirmed_changes(current, confirmed)):
             raise GuardError("\n".join(["the cluster has changed since the plan:", *unconfirmed]), hint=_PLAN_AGAIN)

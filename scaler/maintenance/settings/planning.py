@@ -83,6 +83,9 @@ class _Planner:
         # The hosts that do not get all of their changes, with the reason. The unavailable ones get none.
         self.skipped: dict[str, str] = {}
         self.unavailable: set[str] = set()
+        # A renewal of certificates cannot finish while a service is broken. So its hosts still get the groups that
+        # an earlier rollout has left unverified, and nothing else.
+        self.renewing: set[str] = set()
 
         self.hosts = cluster.control_plane | {host.name: host for host in cluster.workers}
         for name in request.leaving:
@@ -90,10 +93,19 @@ class _Planner:
             if not self._was_changed_earlier(name):
                 self.hosts.pop(name, None)
         for name in self.hosts:
-            for run in self.open_runs.get(name, ()):
-                if run.change != recipe.CHANGE and run.has_changed(name):
-                    hint = history.finish_or_abandon_hint(run.name)
-                    self._leave_out(name, f"run {run.name} ({run.change}) has not finished with it; {hint}")
+            self._wait_for_other_runs(name)
+
+    def _wait_for_other_runs(self, name: str) -> None:
+        """Skip a host that another kind of run has changed and not finished."""
+        for run in self.open_runs.get(name, ()):
+            if run.change == recipe.CHANGE or not run.has_changed(name):
+                continue
+            hint = history.finish_or_abandon_hint(run.name)
+            self.skipped[name] = f"run {run.name} ({run.change}) has not finished with it; {hint}"
+            if run.change == "certs renew" and not self.cluster.settings.adopted:
+                self.renewing.add(name)
+            else:
+                self.unavailable.add(name)
 
     def _leave_out(self, name: str, reason: str) -> None:
         self.skipped[name] = reason
@@ -137,6 +149,8 @@ class _Planner:
     def compare_files(self, progress: Callable[[str], None]) -> None:
         """Find the changes of files, and skip those whose restarts are not safe."""
         hosts = [self.hosts[name] for name in self._available()]
+        # The first master gets the change of CoreDNS, so it should be one that is not skipped.
+        hosts.sort(key=lambda host: host.name in self.renewing)
         results = compare_hosts(self.session, self.state, hosts, progress)
         comparisons = {}
         for host in hosts:
@@ -146,8 +160,11 @@ class _Planner:
                 self._leave_out(host.name, result.with_hint.removeprefix(f"{host.name}: "))
             elif node and (why := why_not_joined(node, result.machine_id)):
                 self._leave_out(host.name, why)
+            elif host.name in self.renewing and not result.change.unfinished:
+                self.unavailable.add(host.name)
             else:
-                comparisons[host.name] = result._replace(change=self._with_unhealthy(host.name, result.change))
+                change = _only_unfinished(result.change) if host.name in self.renewing else result.change
+                comparisons[host.name] = result._replace(change=self._with_unhealthy(host.name, change))
 
         order = list(comparisons)
         if any("loadbalancer" in comparison.change.restarts for comparison in comparisons.values()):
@@ -193,6 +210,8 @@ class _Planner:
         change = comparison.change
         self.warnings += [f"{name}: {warning}" for warning in comparison.warnings]
         reasons = list(comparison.conflicts)
+        if name in self.renewing:
+            reasons.append(self.skipped[name])
         for group in comparison.change.rolling:
             # An unfinished change may be the cause of a fault. Any other fault would fail the verification.
             fault = "" if change.unfinished else self._fault_of(name, group)
@@ -224,7 +243,7 @@ class _Planner:
     def compare_marks(self) -> None:
         """Find the changes of labels and taints."""
         for name, change in pool_marks.changes(self.cluster, self.state).items():
-            if name not in self.hosts or name in self.unavailable:
+            if name not in self.hosts or name in self.unavailable or name in self.renewing:
                 continue
             # The pods of a node that is not Ready do not terminate, so it cannot be drained.
             if change.evicts_pods and not self._is_in_rollout(name) and (fault := self._fault_of(name, "node")):
@@ -318,6 +337,12 @@ class _Planner:
         )
         plan = dns_spread.add_to_maintenance(self.session, self.state, plan)
         return dns_spread.add_to_new_image(self.session, self.state, plan) if plan.has_step("restarts-dns") else plan
+
+
+def _only_unfinished(change: HostChange) -> HostChange:
+    for group in change.restarts.keys() - change.unfinished:
+        change = _without_group(change, group)
+    return change.model_copy(update={"dns": None})
 
 
 def _without_group(change: HostChange, group: ServiceGroup) -> HostChange:

@@ -45,6 +45,8 @@ class ServiceSettings:
         unit = f"{service}.service"
         if value := broken_value_in(text):
             crash_logs[unit] = f"Error: invalid value {value}"
+            # A service without a process has no start time.
+            self._cluster.started[name, service] = 0
             for notify in self.on_failure:
                 notify()
             return f"{unit} has failed: invalid value {value}"
