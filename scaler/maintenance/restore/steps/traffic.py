@@ -76,5 +76,6 @@ def uncordon_repaired(context: StepContext) -> None:
 def renew_dns(context: StepContext) -> None:
     """Give DNS new pods, which read the restored data, and spread them over the repaired nodes too."""
     dns.replace_pods(context)
-    if context.plan.dns_nodes or context[REPAIRED]:
-        dns.SPREAD_DNS.apply(context, list(context[REPAIRED].values()))
+    repaired = list(context[REPAIRED].values())
+    if context.plan.dns_nodes or repaired:
+        dns.SPREAD_DNS.apply(context, repaired)
