@@ -5,13 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from scaler.app.change_view import format_count
+from scaler.app.change_view import format_count, view_of
 from scaler.app.inventory.groups import names_by_group
 from scaler.cli.output import outcome, plan_view, renewal_notice
 from scaler.cli.output.console import out, paragraph
 from scaler.engine import history
 from scaler.errors import AbortedError, DiffersError, PartialError, ScalerError
-from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.summaries import as_lines, by_host, host_list, shown
 
 if TYPE_CHECKING:
@@ -121,7 +120,7 @@ def _error(result: CombinedResult) -> ScalerError | None:
 
 def left_out_error(plan: Plan, run: Outcome | None) -> PartialError | None:
     """Return the error of a resumed change of settings that has left out hosts; None if there are none."""
-    skipped = plan.skipped | (still_unhealthy(plan, run) if run else {})
+    skipped = view_of(plan).result_data(run).get("skipped")
     if not skipped:
         return None
     return PartialError(as_lines(["left out:", _host_lines(skipped)]), hint="fix the cause, then run: scaler apply")

@@ -26,6 +26,7 @@ from scaler.host.read.records import (
     unfinished_settings,
     written_entries,
 )
+from scaler.host.timeouts import scaled
 
 _PYTHON = "/usr/bin/python3"
 _STARTED = "ExecMainStartTimestampMonotonic"
@@ -115,7 +116,7 @@ def read_name_servers(addresses: List[str], port: int = 53) -> Json:
     for address in addresses * 2:
         try:
             with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as client:
-                client.settimeout(2)
+                client.settimeout(scaled(2))
                 client.connect((address, port))
                 client.send(_ROOT_QUERY)
                 client.recv(512)

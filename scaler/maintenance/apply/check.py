@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.engine import history
 from scaler.errors import ScalerError
+from scaler.facts.running import read_flags
+from scaler.gateways.ssh import on_each
 from scaler.maintenance.apply.inventory import read_differences
 from scaler.maintenance.settings.compare.hosts import compare_hosts
 from scaler.maintenance.settings.recipe import CHANGE
 from scaler.model.summaries import host_list, shown
 from scaler.plan import pool_marks
 from scaler.steps.base import hosts_except
+from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
     from scaler.app.change import ChangeReport
     from scaler.app.session import Session
     from scaler.maintenance.apply.differences import HostDifferences
     from scaler.maintenance.settings.compare.hosts import HostComparison
+
+_OLD_MEMBERS = "its API server runs with other --etcd-servers than etcd's members; see: scaler status"
 
 
 class CheckResult(NamedTuple):
@@ -44,6 +50,7 @@ def compare(session: Session, report: ChangeReport) -> CheckResult:
     has_changes = bool(reasons)
     kept_edits = {}
     if not cluster.settings.adopted:
+        reasons |= dict.fromkeys(_masters_with_old_members(session), _OLD_MEMBERS)
         running_hosts = cluster.control_plane | {host.name: host for host in cluster.workers}
         hosts = hosts_except(running_hosts.values(), set(differences.without_settings()))
         for name, result in compare_hosts(session, state, hosts, report.say).items():
@@ -55,6 +62,16 @@ def compare(session: Session, report: ChangeReport) -> CheckResult:
     _warn_of_edits(report, kept_edits)
     reasons |= differences.describe()
     return CheckResult(dict(sorted(reasons.items())), _next_step(differences, has_changes=has_changes))
+
+
+def _masters_with_old_members(session: Session) -> list[str]:
+    """Return the masters whose restart for new etcd members is pending; one that cannot be read is named elsewhere."""
+    members = {client_url(host) for host in session.cluster.etcd}
+    names = []
+    for name, flags in on_each(session.cluster.masters, partial(read_flags, session.ssh)).items():
+        if not isinstance(flags, ScalerError) and flags.etcd_servers and set(flags.etcd_servers) != members:
+            names.append(name)
+    return names
 
 
 def _warn_of_edits(report: ChangeReport, warnings_by_host: dict[str, tuple[str, ...]]) -> None:

@@ -86,7 +86,7 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
     context.say(f"{master.name}: restarting its API server with {len(urls)} members in --etcd-servers")
     restart = HostRestart(context, master, policy=may_stop.RESTART)
     is_out_of_service = restart.take_out()
-    if is_out_of_service:
+    if is_out_of_service or _has_no_balancer_yet(context):
         restart.finish(
             action=lambda: installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=True)
         )
@@ -103,6 +103,12 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
     installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=False)
     postponed_work_by_host = context.later
     postponed_work_by_host[master.name] = POSTPONED_RESTART
+
+
+def _has_no_balancer_yet(context: StepContext) -> bool:
+    """Return whether several masters serve a cluster whose load balancers come only with its first worker."""
+    cluster = context.cluster
+    return cluster.settings.loadbalancer == "local" and not cluster.working() and len(context.masters) > 1
 
 
 def _run_playbook_on_master(context: StepContext, master: Host, playbook: str, variables: dict[str, Any]) -> None:

@@ -140,7 +140,7 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
             machine.claim = claim
         if name in self.nodes.kubelets:
             machine.units.update(NODE_UNITS)
-            machine.files[WORKER_RECEIPT] = json.dumps({"claim": claim})
+            machine.files[WORKER_RECEIPT] = json.dumps({"claim": claim, "first_run": "before-this-life"})
         if name in self.groups()["workers"]:
             self.kube.of("Node")[name]["metadata"]["labels"]["scaler.dev/pool"] = "web"
 
@@ -200,7 +200,9 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
         # A kubelet keeps the kubeconfig that it wrote at its first start.
         for client in ("kube-proxy",) if name in self.nodes.kubelets else CLIENTS:
             self.set_server(name, client, server)
-        machine.files[WORKER_RECEIPT] = json.dumps({"claim": placed.variables["scaler_claim"]})
+        claim = placed.variables["scaler_claim"]
+        first_run = json.loads(machine.files.get(WORKER_RECEIPT, "{}")).get("first_run", claim["run"])
+        machine.files[WORKER_RECEIPT] = json.dumps({"claim": claim, "first_run": first_run})
         self.nodes.install(name, placed.variables["node_pod_cidr"], bootstrap)
         for unit in NODE_UNITS:
             self.restart(name, unit)

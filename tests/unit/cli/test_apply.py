@@ -438,3 +438,12 @@ def test_allow_pending_lets_a_new_taint_evict_pods(life: Life) -> None:
         assert ([taint["key"] for taint in spec["taints"]], bool(spec.get("unschedulable"))) == (["only"], False)
     web_pods = [pod for name, pod in life.cluster.kube.of("Pod").items() if "web" in name]
     assert [pod["spec"].get("nodeName") or "" for pod in web_pods] == ["", "", ""]
+
+
+@pytest.mark.parametrize("shape", [EXTERNAL])
+def test_a_postponed_restart_for_a_new_member_is_a_difference(life: Life) -> None:
+    assert life.run("remove-master m2").code == 0
+    assert life.run("add-etcd e4 --allow-even").data["later"] == {"m1": naming("systemctl restart")}
+    assert life.run("apply --check").data["differences"] == {"m1": naming("--etcd-servers")}
+    life.restart("m1", "kube-apiserver.service")
+    assert life.run("apply --check").code == 0

@@ -147,6 +147,15 @@ def test_the_load_balancers_follow_a_swapped_master(
     assert run_json("apply", "--prune", "--yes")["data"]["runs"] == []
 
 
+def test_the_first_master_gets_all_members_before_a_worker_has_a_load_balancer(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    plane = Masters(tmp_path, monkeypatch, "m2", "m3", loadbalancer="local", balancers=0, workers=0).plane
+    move(plane, m2="masters etcd", m3="masters etcd")
+    result = run_json("apply", "--yes")
+    assert (result["exit_code"], result["data"]["later"].get("m1")) == (0, None)
+
+
 def test_a_local_load_balancer_that_missed_new_masters_gets_them(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
