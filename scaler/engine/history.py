@@ -421,6 +421,7 @@ class OpenRunTracker:
         self.open_runs_by_host: dict[str, list[Run]] = {}
         self.closing_run_by_run_and_host: dict[tuple[str, str], Run] = {}
         self._hosts_by_run: dict[str, Collection[str]] = {}
+        self._abandoned_run_names: set[str] = set()
         for run in all_runs:
             self.add(run)
 
@@ -432,6 +433,8 @@ class OpenRunTracker:
         relieved_run_names: set[str] = set()
         if run.plan is None:
             return relieved_run_names
+        if run.abandons:
+            self._abandoned_run_names.add(run.abandons)
         planned_hosts = set(run.hosts)
         self._hosts_by_run[run.name] = planned_hosts
         # The new plan omits the hosts of the earlier run that need no more changes, so these hosts are visited too.
@@ -445,6 +448,9 @@ class OpenRunTracker:
             # An omitted host is updated only if the earlier run is still responsible for it.
             if is_in_plan or responsible_before == earlier_run_name:
                 _update_open_runs(open_runs, run, run.plan, host, is_in_plan=is_in_plan)
+            # A run may have been given up while a later one was responsible for this host.
+            while open_runs and open_runs[-1].name in self._abandoned_run_names:
+                open_runs.pop()
             # An update either appends or removes runs, so the length shows any change.
             has_changed = len(open_runs) != len(self.open_runs_by_host.get(host, []))
             if responsible_before and has_changed:

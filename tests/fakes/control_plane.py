@@ -208,7 +208,7 @@ class FakeControlPlane:
         self.keeps_lease: set[str] = set()
         self.certificate = ""
         self._guard = threading.Condition()
-        self._installed_settings = self.settings
+        self._installed_settings: Settings = self.settings
         self._pki()
         self._wire()
         self._begin(old, own, lbs, slaves)

@@ -195,3 +195,13 @@ def test_apply_names_the_removal_of_a_host_that_dies_before_its_round() -> None:
         life.editor.edit("etcd=new", "w1=standby")
         failed = life.lose_host_during("apply --prune", Moment("member_configured", 0), "w1")
         assert "scaler remove-node w1 --dead" in failed.error["hint"]
+
+
+def test_a_run_that_was_given_up_stays_so_after_a_later_run_on_its_host_has_ended() -> None:
+    with living("one master") as life:
+        life.editor.edit("kubelet=broken")
+        life.kill_when_a_service_fails("apply")
+        life.wait()
+        assert life.run("certs renew m1 --all").code == 9
+        assert [result.code for result in life.give_up()] == [0, 0]
+        assert life.run("runs list --unfinished").data["runs"] == []
