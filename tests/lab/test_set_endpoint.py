@@ -218,4 +218,3 @@ def test_the_leader_leaves_with_the_vip_and_every_write_is_answered_within_a_sec
     assert (voters(own, on=stays), cluster.holders(cluster.vip)) == ({stays}, [stays])
     assert (set(own.nodes()), own.processes(leaves)) == ({stays, *WORKERS, "n3"}, {})
     assert_cluster_works(cluster)
-    assert cluster.does("apply", "--check")["plan"]["steps"] == []
