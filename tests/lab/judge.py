@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
 IMAGE = "scaler.local/lab/busybox:1"
+# After outages of the API, CoreDNS and kube-proxy wait up to a minute to watch again, and another one to list again.
+SETTLE_SECONDS = 150.0
 ROLES = {"node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"}
 ETCD_CLIENT = {
     "ca": "/etc/etcd/pki/ca.crt",
@@ -74,7 +76,7 @@ class LabCluster(Protocol):
         """kubectl, and its option with the kubeconfig in the inventory's directory."""
 
 
-def assert_cluster_works(cluster: LabCluster, *, seconds: float = 60) -> None:
+def assert_cluster_works(cluster: LabCluster, *, seconds: float = SETTLE_SECONDS) -> None:
     """Fail unless applications work on each running node, and all lists of members agree, within ``seconds``."""
     judge = Judge(cluster)
     with judge.pods():
