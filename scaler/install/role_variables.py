@@ -17,6 +17,7 @@ from jinja2 import meta
 from jinja2.nativetypes import NativeEnvironment
 
 from scaler.gateways.ansible import templates
+from scaler.model.versions import parts as version_parts
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -93,11 +94,7 @@ def _environment() -> jinja2.Environment:
 
 
 def _compare_versions(version: str, other: str, comparison: str) -> bool:
-    return bool(_COMPARISONS[comparison](_numbers(version), _numbers(other)))
-
-
-def _numbers(version: str) -> list[int]:
-    return [int(number) for number in re.findall(r"\d+", version)]
+    return bool(_COMPARISONS[comparison](version_parts(version), version_parts(other)))
 
 
 def _lookup(plugin: str, path: str, *, errors: str) -> str | None:

@@ -6,6 +6,7 @@ import hashlib
 from typing import TYPE_CHECKING
 
 from scaler.gateways.inventory import node_inputs
+from scaler.gateways.local.files import sha256
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -44,7 +45,7 @@ def _files_for(cluster: Cluster, host: Host, group: str) -> dict[str, Path]:
 
 def _digest_of(file: Path) -> str:
     try:
-        return hashlib.sha256(file.read_bytes()).hexdigest()
+        return sha256(file)
     except OSError:
         # The round that needs the file reports that.
         return ""

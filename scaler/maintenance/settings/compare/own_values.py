@@ -11,7 +11,7 @@ from scaler.install.masters import QUOTA
 from scaler.maintenance.settings.compare.facts import CNI_CONFIGURATION, ENVIRONMENT_FILES, unit_path
 from scaler.maintenance.settings.compare.values import EffectiveValues
 from scaler.model import backend_lines, edited_files, node_features, profiles
-from scaler.steps.etcd.health import peer_url
+from scaler.steps.etcd.health import client_url, peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -96,7 +96,7 @@ class OwnValues:
             signer = self._values("kube-controller-manager").first("--cluster-signing-cert-file")
             yield "_kube_controller_manager_has_chain", signer.endswith("/ca-signer.crt")
             servers = edited_files.etcd_servers(self._texts.get(ENVIRONMENT_FILES["kube-apiserver"], ""))
-            yield "kube_apiserver_etcd_servers", servers or [f"https://{member.address}:2379" for member in members]
+            yield "kube_apiserver_etcd_servers", servers or [client_url(member) for member in members]
         if is_member:
             etcd = self._values("etcd")
             all_members = ",".join(f"{member.name}={peer_url(member)}" for member in members)
