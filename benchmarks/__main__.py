@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from benchmarks import database, large, masters, network, report, start, workers
+from benchmarks import bastion, database, large, masters, network, report, start, workers
 from benchmarks.bed import Bed
 from benchmarks.program import compile_sources
 from benchmarks.samples import ROOT, WORK, Recorder, Results
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 PAGE = ROOT / "docs" / "benchmarks.md"
-PARTS = ("start", "workers", "large", "masters", "network", "database")
+PARTS = ("start", "workers", "large", "masters", "network", "bastion", "database")
 _LAB = "bench"
 
 
@@ -37,7 +37,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
     add("--workers", type=int, nargs="+", default=[1, 4], metavar="N", help="workers: how many at once (1 4)")
     add("--nodes", type=int, default=5000, help="large: Nodes of the large cluster (5000)")
     add("--megabytes", type=int, nargs=2, default=[250, 2000], metavar="N", help="database: its two sizes (250 2000)")
-    add("--lab", help="workers, large: use this lab, which has one master; its first workers are reinstalled")
+    add("--lab", help="workers, large, bastion: use this lab, which has one master; its first workers are reinstalled")
     add("--keep", action="store_true", help=f"leave the labs {_LAB}, {masters.LAB} and {database.LAB} up")
     given = options.parse_args(argv)
     if unknown := [part for part in given.parts if part not in PARTS]:
@@ -102,6 +102,9 @@ def run_parts(given: argparse.Namespace) -> bool:
             run("large", lambda recorder: large.measure(recorder, rounds, bed, given.nodes, restore=stays))
     run("masters", lambda recorder: masters.measure(recorder, rounds, keep=given.keep))
     run("network", lambda recorder: network.measure(recorder, rounds))
+    if "bastion" in given.parts:
+        with _open_bed(given, 2, stays=stays) as bed:
+            run("bastion", lambda recorder: bastion.measure(recorder, rounds, bed))
     run("database", lambda recorder: database.measure(recorder, rounds, given.megabytes, keep=given.keep))
     return all(succeeded)
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from benchmarks import chart
 from benchmarks.chart import Bar, Bars
-from benchmarks.samples import DIRECT, FLOOR, SCALER, SLOW
+from benchmarks.samples import BASTION, DIRECT, FLOOR, SCALER, SLOW
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -204,6 +204,15 @@ def _steps(results: Results, case: str) -> list[list[str]]:
     return [header, *map(row, slow[0].traffic if slow else ())]
 
 
+def _bastion(results: Results) -> Report:
+    rows = [["", "direct", "through a bastion", "ratio"]]
+    for command in results.samples:
+        direct = results.median(command, DIRECT)
+        tunnelled = results.median(command, BASTION)
+        rows.append([f"`{command}`", _seconds(direct), _seconds(tunnelled), _ratio(tunnelled, direct)])
+    return Report(rows)
+
+
 def _database(results: Results) -> Report:
     sizes = _sizes(results)
     smallest, largest = sizes[0], sizes[-1]
@@ -230,6 +239,7 @@ _REPORTS = {
     "large": _large,
     "masters": _masters,
     "network": _network,
+    "bastion": _bastion,
     "database": _database,
     "start": _start,
 }

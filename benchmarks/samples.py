@@ -26,6 +26,8 @@ WORK = ROOT / "cache" / "benchmarks"
 SCALER, FLOOR = "scaler", "floor"
 # The variants of the part "network".
 SLOW, DIRECT = "slow", "direct"
+# The part "bastion" compares this variant with the direct one.
+BASTION = "bastion"
 
 
 class Sample(BaseModel):

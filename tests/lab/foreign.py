@@ -50,6 +50,8 @@ class Foreign(NamedTuple):
     layout: LabLayout
     hosts: dict[str, LabMachine]
     home: Path
+    # A command that scaler is started through, for example in another network namespace.
+    wrapper: tuple[str, ...] = ()
 
     @property
     def environment(self) -> dict[str, str]:
@@ -61,7 +63,8 @@ class Foreign(NamedTuple):
 
     def scaler(self, *argv: str) -> Completed:
         """Run scaler as its user does."""
-        return run(["nice", SCALER, *argv], check=False, timeout=900 * self.slowness, env=self.environment)
+        command = [*self.wrapper, "nice", SCALER, *argv]
+        return run(command, check=False, timeout=900 * self.slowness, env=self.environment)
 
     def json(self, *argv: str) -> tuple[int, dict[str, Any]]:
         """Run scaler; return its exit code and its envelope."""
@@ -158,15 +161,24 @@ def changed(before: dict[str, str], after: dict[str, str]) -> dict[str, set[str]
 
 
 @contextmanager
-def adopted(layout: LabLayout, home: Path, first: list[str], then: list[str]) -> Iterator[Foreign]:
-    """Start a cluster with the options ``first`` of lab up, add empty hosts by those in ``then``, and adopt it."""
+def started(layout: LabLayout, home: Path, first: list[str], then: list[str]) -> Iterator[Foreign]:
+    """Start a cluster with the options ``first`` of lab up, and add empty hosts by those in ``then``."""
     changed_options = {each.partition("=")[0] for each in then if "=" in each}
     kept = [each for each in first if each.partition("=")[0] not in changed_options]
     lab.down(NAME)
     try:
         for shape in (first, [*kept, *then]):
             run([SCALER, "lab", "up", "--name", NAME, "--layout", layout.value, *shape], timeout=3600)
-        found = Foreign(layout, {host.name: host for host in lab.find_hosts(NAME)}, home)
+        yield Foreign(layout, {host.name: host for host in lab.find_hosts(NAME)}, home)
+    finally:
+        if not keep_labs():
+            lab.down(NAME)
+
+
+@contextmanager
+def adopted(layout: LabLayout, home: Path, first: list[str], then: list[str]) -> Iterator[Foreign]:
+    """Start a cluster as ``started`` does, and adopt it."""
+    with started(layout, home, first, then) as found:
         before = found.files()
         balancers = [f"--loadbalancer={host.address}" for name, host in found.hosts.items() if name.startswith("lb")]
         code, result = found.adopt("prod", *balancers)
@@ -176,6 +188,3 @@ def adopted(layout: LabLayout, home: Path, first: list[str], then: list[str]) ->
         assert found.files() == before
         found.spread_dns()
         yield found
-    finally:
-        if not keep_labs():
-            lab.down(NAME)
