@@ -41,11 +41,16 @@ class SharedClients:
             own.set_result(client)
         return attempt.result()
 
-    def retire(self, key: Hashable) -> SSHClient | None:
-        """Have the next ``get`` log in again; return the connection, which stays open for those that use it."""
+    def retire(self, key: Hashable, only: SSHClient | None = None) -> SSHClient | None:
+        """Have the next ``get`` log in again; return the connection, which stays open for those that use it.
+
+        With ``only``, a newer connection than that one is kept.
+        """
         with self._guard:
             attempt = self._logins.get(key)
             if attempt is None or not attempt.done():
+                return None
+            if only and (attempt.exception() or attempt.result() is not only):
                 return None
             del self._logins[key]
         return None if attempt.exception() else attempt.result()

@@ -111,7 +111,7 @@ def test_a_slow_login_is_no_refusal(
     client: ParamikoSsh, host: Host, silent_port: int, monkeypatch: pytest.MonkeyPatch, slow: str
 ) -> None:
     ended = threading.Event()
-    monkeypatch.setattr(ssh, "CONNECT_TIMEOUT", 0.05)
+    monkeypatch.setattr(ssh.login, "CONNECT_TIMEOUT", 0.05)
     monkeypatch.setattr("tests.servers.sshd._Login.check_auth_password", lambda *_: ended.wait(60))
     with pytest.raises(UnreachableError) as caught:
         client.run(at(host, silent_port) if slow == "greeting" else host, ["true"])

@@ -111,13 +111,12 @@ def test_a_connection_that_hangs_is_not_used_again(
 ) -> None:
     ssh.run(target, ["true"])
     ended, other = threading.Event(), like(target, "w2")
-    with monkeypatch.context() as patch:
-        patch.setattr(jump.connections[0].server_object, "check_channel_direct_tcpip_request", lambda *_: ended.wait())
-        patch.setattr(gateway, "CONNECT_TIMEOUT", 0.1)
-        with pytest.raises(UnreachableError):
-            ssh.run(other, ["true"])
+    hanging = jump.connections[0].server_object
+    monkeypatch.setattr(hanging, "check_channel_direct_tcpip_request", lambda *_: ended.wait())
+    monkeypatch.setattr(gateway.login, "CONNECT_TIMEOUT", 1.0)
     try:
         assert ssh.run(other, ["true"]) == OK
+        assert len(jump.connections) == 2
     finally:
         ended.set()
 

@@ -134,7 +134,7 @@ def test_a_copy_starts_again_after_a_lost_connection(ssh: ParamikoSsh, host: Hos
 def test_a_stalled_stream_times_out(
     ssh: ParamikoSsh, host: Host, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("scaler.gateways.ssh._STREAM_SECONDS", 0.3)
+    monkeypatch.setattr("scaler.gateways.ssh.commands._STREAM_SECONDS", 0.3)
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     with pytest.raises(LostError, match=r"w1: lost while copying .* 0\.3 s"):

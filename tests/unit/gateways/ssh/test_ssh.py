@@ -127,7 +127,7 @@ def test_a_command_that_fails_is_an_answer() -> None:
 
 
 def test_an_unknown_key_is_refused_with_its_fingerprint_and_how_to_trust_it(tmp_path: Path) -> None:
-    client = ssh._new_client(tmp_path / "known_hosts", "10.0.0.11", 22, "n1", "n1")
+    client = ssh.login._new_client(tmp_path / "known_hosts", "10.0.0.11", 22, "n1", "n1")
     with pytest.raises(HostKeyError) as refused:
         client._policy.missing_host_key(client, "10.0.0.11", KEY)  # type: ignore[attr-defined]
     assert fingerprint(KEY) in refused.value.message
@@ -144,7 +144,7 @@ def test_a_fingerprint_is_written_as_ssh_keygen_writes_it() -> None:
 def test_keys_come_from_the_inventorys_known_hosts_alone(tmp_path: Path) -> None:
     file = tmp_path / "known_hosts"
     file.write_text(f"10.0.0.11 {KEY.get_name()} {KEY.get_base64()}\n", encoding="utf-8")
-    client = ssh._new_client(file, "10.0.0.11", 22, "n1", "n1")
+    client = ssh.login._new_client(file, "10.0.0.11", 22, "n1", "n1")
     assert list(client.get_host_keys()) == ["10.0.0.11"]
     assert list(client._system_host_keys) == []  # type: ignore[attr-defined]
 
@@ -174,7 +174,7 @@ def test_a_failed_connection_is_reported_with_its_reason(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception, kind: type[ScalerError], phrase: str
 ) -> None:
     Failing.error = error
-    monkeypatch.setattr(ssh, "_new_client", lambda *_: Failing())
+    monkeypatch.setattr(ssh.login, "_new_client", lambda *_: Failing())
     with pytest.raises(UnreachableError, match="n1") as failed:
         ParamikoSsh(tmp_path / "known_hosts").run(host("n1", 11), ["true"])
     assert type(failed.value) is kind
@@ -186,17 +186,17 @@ def test_a_failed_connection_is_reported_with_its_reason(
     [
         (paramiko.BadHostKeyException("10.0.0.9", KEY, OTHER), HostKeyError),
         (paramiko.AuthenticationException("no"), LoginError),
-        (ConnectionRefusedError(111, "Connection refused"), UnreachableError),
-        (TimeoutError(), UnreachableError),
-        (paramiko.SSHException("no banner"), UnreachableError),
-        (EOFError(), UnreachableError),
+        (ConnectionRefusedError(111, "Connection refused"), ssh.JumpHostError),
+        (TimeoutError(), ssh.JumpHostError),
+        (paramiko.SSHException("no banner"), ssh.JumpHostError),
+        (EOFError(), ssh.JumpHostError),
     ],
 )
 def test_a_jump_host_that_fails_is_named_with_its_own_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception, kind: type[ScalerError]
 ) -> None:
     Failing.error = error
-    monkeypatch.setattr(ssh, "_new_client", lambda *_: Failing())
+    monkeypatch.setattr(ssh.login, "_new_client", lambda *_: Failing())
     with pytest.raises(UnreachableError, match=r"^n1: its jump host \(root@10\.0\.0\.9:22\)") as failed:
         ParamikoSsh(tmp_path / "known_hosts").run(host("n1", 11, jump="10.0.0.9:22"), ["true"])
     assert type(failed.value) is kind
@@ -212,7 +212,7 @@ def test_the_jump_host_is_logged_in_to_with_the_hosts_own_key(tmp_path: Path, mo
             logins.append((address[0], login["key_filename"]))
             super().connect()
 
-    monkeypatch.setattr(ssh, "_new_client", lambda *_: Jump())
+    monkeypatch.setattr(ssh.login, "_new_client", lambda *_: Jump())
     key = tmp_path / "id_ops"
     with pytest.raises(UnreachableError):
         ParamikoSsh(tmp_path / "known_hosts").run(host("n1", 11, jump="10.0.0.9:22", key=key), ["true"])
@@ -232,7 +232,7 @@ def test_a_login_among_many_gets_more_time(
             timeouts.update(value for name, value in login.items() if name.endswith("timeout"))
             super().connect()
 
-    monkeypatch.setattr(ssh, "_new_client", lambda *_: Slow())
+    monkeypatch.setattr(ssh.login, "_new_client", lambda *_: Slow())
     gateway = ParamikoSsh(tmp_path / "known_hosts")
     gateway.answered.update(f"w{number}" for number in range(answered))
     with pytest.raises(UnreachableError):
@@ -247,13 +247,13 @@ def silent_port() -> Iterator[int]:
 
 
 def test_a_port_that_speaks_no_ssh_shows_no_key(silent_port: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ssh, "CONNECT_TIMEOUT", 0.2)
+    monkeypatch.setattr(ssh.login, "CONNECT_TIMEOUT", 0.2)
     with pytest.raises(UnreachableError, match="shows no SSH host key"):
         ssh.host_key("127.0.0.1", silent_port)
 
 
 def test_a_host_that_shows_no_key_is_named(silent_port: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ssh, "CONNECT_TIMEOUT", 0.2)
+    monkeypatch.setattr(ssh.login, "CONNECT_TIMEOUT", 0.2)
     (n1,) = hosts("n1")
     connection = n1.connection.model_copy(update={"address": "127.0.0.1", "port": silent_port})
     with pytest.raises(UnreachableError, match=rf"^n1 \(127.0.0.1:{silent_port}\) shows no SSH host key"):

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from scaler.errors import IntegrityError, ScalerError, UnreachableError
-from scaler.gateways.ssh import LostError, ParamikoSsh, _NoChannelError
+from scaler.gateways.ssh import LostError, ParamikoSsh
+from scaler.gateways.ssh.login import NoChannelError
 from tests.fakes.context import host
 
 if TYPE_CHECKING:
@@ -70,7 +71,7 @@ class Shell:
         del timeout
         if self.dead:
             self.dead -= 1
-            raise _NoChannelError("Timeout opening channel.")
+            raise NoChannelError("Timeout opening channel.")
         self.lines.append(line)
         done = subprocess.run(["sh", "-c", line], capture_output=True, check=False)
         for act in self.between:

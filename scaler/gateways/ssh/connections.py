@@ -1,0 +1,195 @@
+"""Keep one SSH connection for each host and jump host, and forward TCP connections through them."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+import paramiko
+
+from scaler.errors import ScalerError, UnreachableError
+from scaler.gateways.ssh import login
+from scaler.gateways.ssh.errors import (
+    ForwardingProhibitedError,
+    JumpHostError,
+    TargetUnreachableError,
+)
+from scaler.gateways.ssh.hops import SSH_PORT, Hop, hop_of
+from scaler.gateways.ssh.login import (
+    SLOW_HINT,
+    describe_error,
+    host_key,
+    log_in,
+    shown_key,
+)
+from scaler.gateways.ssh.shared import SharedClients
+from scaler.gateways.ssh.sudo import check_sudo_password
+from scaler.gateways.ssh.transport import BUSY_TIMEOUT, ForwardRefusedError, SshTransport
+from scaler.model.endpoints import join_host_port
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Hashable, Iterator
+    from pathlib import Path
+
+    from scaler.model.inventory import Host
+
+# Once this many hosts have answered, logins and new channels get more time: they share the processors of this machine,
+# of a jump host, and often of a hypervisor.
+MANY_HOSTS = 16
+
+
+class SshConnections:
+    """Connections stay open until ``close``. ``answered`` are the names of hosts with a login.
+
+    ``listed`` are the names in the inventory; hints name any other host by its address.
+    """
+
+    def __init__(self, known_hosts: Path, listed: Collection[str] | None = None) -> None:
+        self.answered: set[str] = set()
+        self._listed = listed
+        self._known_hosts = known_hosts
+        self._clients = SharedClients()
+        self._jumps = SharedClients()
+
+    def forward(
+        self, host: Host, address: str, port: int, *, from_jump: bool, seconds: float | None = None
+    ) -> paramiko.Channel:
+        """Return a TCP connection to ``address``: from the last jump host of ``host``, or from the host itself.
+
+        Without a jump host, ``from_jump`` has no effect. The target has ``seconds`` (scaled) to answer. Raises
+        ForwardingProhibitedError or TargetUnreachableError; any other UnreachableError means that SSH does not work.
+        """
+        hop = hop_of(host.connection)
+        if from_jump and hop.via:
+            with _naming(host):
+                return self._forward_from_jump(hop.via, address, port, seconds)
+        source = _Source(f"{host.name} ({hop})", self._clients, host.name, lambda: self._connect(host))
+        return source.forward(address, port, seconds)
+
+    def host_key(self, host: Host) -> paramiko.PKey:
+        """Return the SSH host key of ``host``, without verification and without a login there."""
+        channel = self._through(host)
+        if channel is None:
+            return host_key(host.connection.address, host.connection.port, host.name)
+        try:
+            return shown_key(channel)
+        except (OSError, paramiko.SSHException, EOFError) as e:
+            raise UnreachableError(f"{host.name} shows no SSH host key: {describe_error(e)}") from e
+
+    def close(self) -> None:
+        """Close all connections."""
+        self._clients.close()
+        self._jumps.close()
+
+    def _forget(self, host: Host) -> None:
+        if client := self._clients.retire(host.name):
+            client.close()
+        # The connection to the jump host may be the broken one. If it is not, other hosts are still using it.
+        self._jumps.retire(hop_of(host.connection).via)
+
+    def _client(self, host: Host) -> paramiko.SSHClient:
+        return self._clients.get(host.name, lambda: self._connect(host))
+
+    def _connect(self, host: Host) -> paramiko.SSHClient:
+        connection = host.connection
+        hop = hop_of(connection)
+        by_address = connection.address + (f" --port {connection.port}" if connection.port != SSH_PORT else "")
+        trust_arguments = host.name if self._listed is None or host.name in self._listed else by_address
+        client = log_in(
+            hop,
+            self._known_hosts,
+            login.HopNames(host.name, f"{host.name} ({hop})", trust_arguments),
+            link=self._through(host),
+            seconds=BUSY_TIMEOUT if len(self.answered) >= MANY_HOSTS else login.CONNECT_TIMEOUT,
+            password=connection.password.get_secret_value() if connection.password else None,
+        )
+        self.answered.add(host.name)
+        try:
+            check_sudo_password(host, client)
+        except ScalerError:
+            client.close()
+            raise
+        return client
+
+    def _through(self, host: Host) -> paramiko.Channel | None:
+        with _naming(host):
+            return self._link_to(hop_of(host.connection))
+
+    def _link_to(self, hop: Hop) -> paramiko.Channel | None:
+        """Return the connection to the sshd of ``hop``; None if this machine connects to it directly."""
+        if hop.via is None:
+            return None
+        try:
+            return self._forward_from_jump(hop.via, hop.address, hop.port)
+        except TargetUnreachableError as e:
+            raise UnreachableError(e.message, hint="check the host's name or address there, its port and sshd") from e
+
+    def _forward_from_jump(self, jump: Hop, address: str, port: int, seconds: float | None = None) -> paramiko.Channel:
+        """All hosts share one connection to a jump host: MaxSessions does not count forwarded connections."""
+        names = login.HopNames(jump.address, f"its jump host ({jump})", jump.address)
+
+        def connect() -> paramiko.SSHClient:
+            return log_in(jump, self._known_hosts, names, link=self._link_to(jump), seconds=login.CONNECT_TIMEOUT)
+
+        try:
+            return _Source(names.where, self._jumps, jump, connect).forward(address, port, seconds)
+        except UnreachableError as e:
+            if type(e) is UnreachableError:
+                raise JumpHostError(e.message, hint=e.hint) from e
+            raise
+
+
+class _Source(NamedTuple):
+    """A server that forwards, with the place of its shared connection and the function that logs in."""
+
+    where: str
+    clients: SharedClients
+    key: Hashable
+    connect: Callable[[], paramiko.SSHClient]
+
+    def forward(self, address: str, port: int, seconds: float | None) -> paramiko.Channel:
+        """Return a TCP connection from the server to ``address``; log in again, once, if the connection is lost."""
+        seconds = seconds or login.CONNECT_TIMEOUT
+        target = join_host_port(address, port)
+        for _ in range(2):
+            client = self.clients.get(self.key, self.connect)
+            transport = client.get_transport()
+            if not isinstance(transport, SshTransport):
+                continue
+            try:
+                with suppress(EOFError):
+                    return transport.forward(address, port, seconds)
+            except ForwardRefusedError as e:
+                raise (self._prohibited(target) if e.is_prohibited else self._unreachable(target, str(e))) from e
+            except TimeoutError as e:
+                if transport.answers(login.CONNECT_TIMEOUT / 2):
+                    raise self._unreachable(target, describe_error(e, seconds)) from e
+            # It stays open for its other channels: sshd is also silent while it waits for DNS.
+            self.clients.retire(self.key, client)
+        raise UnreachableError(
+            f"{self.where}: SSH was lost while connecting to {target}",
+            hint=f"check its network and its DNS; {SLOW_HINT}",
+        )
+
+    def _unreachable(self, target: str, why: str) -> TargetUnreachableError:
+        return TargetUnreachableError(
+            f"{self.where} does not reach {target}: {why}",
+            hint="check the address, the port and the firewalls between them",
+        )
+
+    def _prohibited(self, target: str) -> ForwardingProhibitedError:
+        return ForwardingProhibitedError(
+            f"{self.where} forbids TCP forwarding to {target}",
+            hint=f"in its sshd_config, set 'AllowTcpForwarding local' and 'DisableForwarding no', add {target} to any "
+            "PermitOpen, and reload sshd; in authorized_keys, remove no-port-forwarding, add port-forwarding after "
+            "restrict, and extend any permitopen",
+        )
+
+
+@contextmanager
+def _naming(host: Host) -> Iterator[None]:
+    """Begin the errors of the way to ``host`` with its name."""
+    try:
+        yield
+    except ScalerError as e:
+        raise type(e)(f"{host.name}: {e.message}", hint=e.hint) from e
