@@ -1,4 +1,4 @@
-"""Verify a certificate that OpenSSL has refused by the rules of Go's crypto/x509, as kubectl and etcd do.
+"""Verify a certificate by the rules of Go's crypto/x509, as kubectl and etcd do.
 
 Go finds an issuer by its subject and signature alone, and ignores key IDs, nsCertType and the key usage of a leaf. The
 verifier of ``cryptography`` has the rules of browsers, which refuse CAs of X.509 version 1 and Ed25519 keys; so that
@@ -9,13 +9,16 @@ from __future__ import annotations
 
 import ipaddress
 import ssl
+import warnings
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import rsa
-from cryptography.x509.oid import ExtendedKeyUsageOID
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from cryptography.x509.oid import CertificatePoliciesOID, ExtendedKeyUsageOID, ExtensionOID
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -24,14 +27,20 @@ if TYPE_CHECKING:
 E = TypeVar("E", bound=x509.ExtensionType)
 _LONGEST_CHAIN = 10
 _SMALLEST_RSA_BITS = 1024
+_LARGEST_SENT_RSA_BITS = 8192
+_CURVES = (ec.SECP224R1, ec.SECP256R1, ec.SECP384R1, ec.SECP521R1)
+_HASHES = (hashes.SHA256, hashes.SHA384, hashes.SHA512)
+_CONSTRAINED_NAMES = (x509.DNSName, x509.IPAddress, x509.RFC822Name, x509.UniformResourceIdentifier)
 _MAY_BE_CRITICAL = (
-    x509.BasicConstraints,
-    x509.CertificatePolicies,
-    x509.CRLDistributionPoints,
-    x509.ExtendedKeyUsage,
-    x509.KeyUsage,
-    x509.NameConstraints,
-    x509.SubjectAlternativeName,
+    ExtensionOID.BASIC_CONSTRAINTS,
+    ExtensionOID.CERTIFICATE_POLICIES,
+    ExtensionOID.CRL_DISTRIBUTION_POINTS,
+    ExtensionOID.EXTENDED_KEY_USAGE,
+    ExtensionOID.INHIBIT_ANY_POLICY,
+    ExtensionOID.KEY_USAGE,
+    ExtensionOID.POLICY_CONSTRAINTS,
+    ExtensionOID.POLICY_MAPPINGS,
+    ExtensionOID.SUBJECT_ALTERNATIVE_NAME,
 )
 _UNREADABLE = (
     ValueError,
@@ -41,6 +50,10 @@ _UNREADABLE = (
     x509.UnsupportedGeneralNameType,
 )
 _USAGES = {"serverAuth": ExtendedKeyUsageOID.SERVER_AUTH, "clientAuth": ExtendedKeyUsageOID.CLIENT_AUTH}
+
+# cryptography warns about certificates that Go accepts: with the serial number 0, or a country like "China".
+warnings.filterwarnings("ignore", module=__name__)
+warnings.filterwarnings("ignore", message="Attribute's length must be")
 
 
 class CertificateFault(NamedTuple):
@@ -62,14 +75,23 @@ def find_fault(chain: Sequence[str], cas: Sequence[str], name: str | None, now: 
     """
     try:
         leaf, *sent = (x509.load_pem_x509_certificate(each.encode()) for each in chain[:_LONGEST_CHAIN])
-        # Only the CAs that may matter are parsed: a system's store has some that are malformed.
-        issuers = {each.issuer.public_bytes() for each in (leaf, *sent)}
-        encoded = map(ssl.PEM_cert_to_DER_cert, cas)
-        trusted = [x509.load_der_x509_certificate(ca) for ca in encoded if any(each in ca for each in issuers)]
+        trusted = _possible_issuers(cas, [leaf, *sent])
         fault = _path_fault(leaf, sent, trusted, "clientAuth" if name is None else "serverAuth", now)
         return fault or (None if name is None else _name_fault(leaf, name))
     except _UNREADABLE as e:
         return CertificateFault(f"a certificate cannot be read: {e}")
+
+
+def _possible_issuers(cas: Sequence[str], chain: list[x509.Certificate]) -> list[x509.Certificate]:
+    """Parse the CAs that may matter for ``chain``. A system's store has many, and some are malformed."""
+    issuers = {certificate.issuer.public_bytes() for certificate in chain}
+    found = []
+    for ca in cas:
+        with suppress(*_UNREADABLE):
+            encoded = ssl.PEM_cert_to_DER_cert(ca)
+            if any(issuer in encoded for issuer in issuers):
+                found.append(x509.load_der_x509_certificate(encoded))
+    return found
 
 
 def _path_fault(
@@ -106,7 +128,7 @@ def _faults(
     certificate: x509.Certificate, below: list[x509.Certificate], usage: str, now: datetime, *, trusted: bool
 ) -> Iterator[CertificateFault]:
     """Yield the faults of one certificate of a path; ``below`` are the certificates from the leaf up to it."""
-    title, key = _title(certificate), certificate.public_key()
+    title = _title(certificate)
     if now > (end := certificate.not_valid_after_utc):
         remedy = "renew it; on a self-managed cluster: scaler certs renew" + (" --ca" if below else "")
         yield CertificateFault(f"{title} has expired on {end:%F %R} UTC", remedy)
@@ -115,19 +137,83 @@ def _faults(
     usages = _extension(certificate, x509.ExtendedKeyUsage)
     if usages is not None and not {_USAGES[usage], ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE} & set(usages):
         yield CertificateFault(f"{title} lacks the extended key usage {usage}")
-    for each in certificate.extensions:
-        if isinstance(each.value, x509.PolicyConstraints) or (
-            each.critical and not isinstance(each.value, _MAY_BE_CRITICAL)
-        ):
-            yield CertificateFault(f"{title} has the unsupported extension {each.oid.dotted_string}")
-    if isinstance(key, rsa.RSAPublicKey) and key.key_size < _SMALLEST_RSA_BITS:
-        yield CertificateFault(f"{title} has an RSA key of only {key.key_size} bits")
-    if not trusted and isinstance(certificate.signature_hash_algorithm, hashes.SHA1 | hashes.MD5):
-        yield CertificateFault(f"{title} is signed with SHA-1 or MD5")
+    for extension in certificate.extensions:
+        if extension.critical and not _is_understood(extension):
+            yield CertificateFault(f"{title} has the unsupported extension {extension.oid.dotted_string}")
+    if why := _why_bad_key(certificate, trusted=trusted):
+        yield CertificateFault(f"{title} has {why}")
+    if not trusted and (algorithm := _unsupported_signature(certificate)):
+        yield CertificateFault(f"{title} is signed with {algorithm}")
+    if trusted and _requires_policy(below) and not _share_policy(below):
+        yield CertificateFault(f"{_title(below[0])} lacks a certificate policy that its CAs require")
     if below and (why := _why_no_issuer(certificate, below, trusted=trusted)):
         yield CertificateFault(
             f"the issuer's {title.removeprefix('the ')} {why}", f"issue {_title(below[0])} with another CA"
         )
+
+
+def _is_understood(extension: x509.Extension[x509.ExtensionType]) -> bool:
+    if isinstance(extension.value, x509.NameConstraints):
+        trees = [*(extension.value.permitted_subtrees or ()), *(extension.value.excluded_subtrees or ())]
+        return all(isinstance(tree, _CONSTRAINED_NAMES) for tree in trees)
+    return extension.oid in _MAY_BE_CRITICAL
+
+
+def _why_bad_key(certificate: x509.Certificate, *, trusted: bool) -> str:
+    key = certificate.public_key()
+    if isinstance(key, rsa.RSAPublicKey):
+        if key.key_size < _SMALLEST_RSA_BITS or (key.key_size > _LARGEST_SENT_RSA_BITS and not trusted):
+            return f"an RSA key of {key.key_size} bits"
+    elif isinstance(key, ec.EllipticCurvePublicKey):
+        if not isinstance(key.curve, _CURVES):
+            return f"a key on the unsupported curve {key.curve.name}"
+    elif not isinstance(key, ed25519.Ed25519PublicKey):
+        return "a key other than RSA, ECDSA or Ed25519"
+    if key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo) not in certificate.tbs_certificate_bytes:
+        return "a key in an unsupported form, like RSA-PSS, a compressed point or explicit curve parameters"
+    return ""
+
+
+def _unsupported_signature(certificate: x509.Certificate) -> str:
+    """Return the algorithm of the certificate's signature if Go refuses it."""
+    digest = certificate.signature_hash_algorithm
+    if digest is None:
+        return ""
+    if not isinstance(digest, _HASHES):
+        return digest.name.upper()
+    parameters = certificate.signature_algorithm_parameters
+    if isinstance(parameters, padding.PSS) and parameters._salt_length != digest.digest_size:  # noqa: SLF001
+        return "RSA-PSS and a salt that is not as long as the hash"
+    return ""
+
+
+def _requires_policy(path: list[x509.Certificate]) -> bool:
+    """Return whether ``path``, from the leaf up to but without the trusted CA, needs a common policy."""
+    for depth, certificate in enumerate(path):
+        constraints = _extension(certificate, x509.PolicyConstraints)
+        skipped = constraints.require_explicit_policy if constraints else None
+        if skipped is not None and skipped <= depth:
+            return True
+    return False
+
+
+def _share_policy(path: list[x509.Certificate]) -> bool:
+    """Return whether one policy is valid for all certificates of ``path``. Policy mappings are not followed."""
+    wildcard = CertificatePoliciesOID.ANY_POLICY
+    shared = {wildcard}
+    wildcards_left = len(path)
+    for certificate in reversed(path):
+        own = {policy.policy_identifier for policy in _extension(certificate, x509.CertificatePolicies) or ()}
+        if wildcards_left <= 0:
+            own.discard(wildcard)
+        if wildcard in shared:
+            shared = own
+        elif wildcard not in own:
+            shared &= own
+        wildcards_left -= 1
+        if limit := _extension(certificate, x509.InhibitAnyPolicy):
+            wildcards_left = min(wildcards_left, limit.skip_certs)
+    return bool(shared)
 
 
 def _why_no_issuer(ca: x509.Certificate, below: list[x509.Certificate], *, trusted: bool) -> str:
@@ -146,11 +232,11 @@ def _why_no_issuer(ca: x509.Certificate, below: list[x509.Certificate], *, trust
 
 
 def _is_allowed(name: x509.GeneralName, constraints: x509.NameConstraints) -> bool:
-    """Return whether a CA may issue ``name``; constraints on more than DNS names and addresses allow nothing."""
+    """Return whether a CA may issue ``name``; a constraint on mail addresses or URIs allows none of them."""
     permitted, excluded = constraints.permitted_subtrees or [], constraints.excluded_subtrees or []
-    if not all(isinstance(each, x509.DNSName | x509.IPAddress) for each in (*permitted, *excluded)):
-        return False
     inside, outside = ([each.value for each in trees if type(each) is type(name)] for trees in (permitted, excluded))
+    if not isinstance(name, x509.DNSName | x509.IPAddress):
+        return not (isinstance(name, _CONSTRAINED_NAMES) and (inside or outside))
 
     def is_within(tree: str | ipaddress.IPv4Network | ipaddress.IPv6Network) -> bool:
         if not isinstance(tree, str):

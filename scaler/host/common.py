@@ -218,11 +218,38 @@ def ports() -> Dict[int, str]:
     return {port: known.get(port, "") for port in sorted({each.port for each in found})}
 
 
+class CommonNameError(OSError):
+    """A certificate has the server's name only as its common name."""
+
+
+class ClientContext(ssl.SSLContext):
+    """A context that, like Go, accepts no common name as the name of a server. Python 3.6 has no setting for that."""
+
+    def wrap_socket(self, *arguments: Any, **options: Any) -> ssl.SSLSocket:
+        connection = super().wrap_socket(*arguments, **options)
+        if self.check_hostname:
+            name = connection.server_hostname or ""
+            kind = "IP Address" if re.fullmatch(r"[\d.]+|.*:.*", name) else "DNS"
+            certificate: Any = connection.getpeercert()
+            # With an alternative name of that kind, the common name was ignored.
+            if kind not in dict(certificate.get("subjectAltName", ())):
+                connection.close()
+                raise CommonNameError(
+                    "certificate verify failed: %s is only its common name, not an alternative name" % name
+                )
+        return connection
+
+
 def tls_context(
     ca: Optional[str] = None, ca_file: Optional[str] = None, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH
 ) -> ssl.SSLContext:
     """Return a TLS context that trusts the given CAs, or else the system's, and is as lenient as Kubernetes."""
-    context = ssl.create_default_context(purpose, cadata=ca, cafile=ca_file)
+    is_client = purpose == ssl.Purpose.SERVER_AUTH
+    context = ClientContext(ssl.PROTOCOL_TLS_CLIENT) if is_client else ssl.create_default_context(purpose)
+    if ca or ca_file:
+        context.load_verify_locations(cafile=ca_file, cadata=ca)
+    elif is_client:
+        context.load_default_certs()
     # From Python 3.13 on, a CA without key usage would be refused. openssl creates such CAs.
     context.verify_flags &= ~getattr(ssl, "VERIFY_X509_STRICT", 0)
     # A CA need not be a root. This flag has no name before Python 3.10.

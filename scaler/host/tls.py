@@ -14,6 +14,7 @@ from typing import Any, Dict, List
 
 from scaler.host.common import (
     CERTIFICATE,
+    CommonNameError,
     output,
     read_text,
     tls_context,
@@ -51,9 +52,9 @@ def connect(
         context.load_cert_chain(certificate, key)
     try:
         return handshake(context, address, port, name, seconds)
-    except (ssl.SSLError, ssl.CertificateError) as e:
+    except (ssl.SSLError, ssl.CertificateError, CommonNameError) as e:
         # Python 3.6 has no class for a refused certificate, except for a wrong name.
-        if not isinstance(e, ssl.CertificateError) and e.reason != "CERTIFICATE_VERIFY_FAILED":
+        if not isinstance(e, (ssl.CertificateError, CommonNameError)) and e.reason != "CERTIFICATE_VERIFY_FAILED":
             raise
         refusal = str(e)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.gateways.local.process import run
-from tests.servers.certificates import CASES, Case, Presenter
+from tests.servers.certificates import CONTROLLER_CASES, Case, Presenter
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -17,10 +17,13 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.cloud
 
 
-@pytest.mark.parametrize("case", CASES.values(), ids=CASES)
+@pytest.mark.parametrize("case", CONTROLLER_CASES.values(), ids=CONTROLLER_CASES)
 def test_kubectl_has_the_verdict_of_the_table(api_server: ApiServer, tmp_path: Path, case: Case) -> None:
     with Presenter(tmp_path, case.served) as server:
         argv = [str(api_server.kubectl), f"--kubeconfig={server.kubeconfig(case)}", "get", "--raw", "/version"]
         done = run(argv, timeout=60, check=False)
     refused = bool(case.fault)
-    assert (done.status != 0, "x509: " in done.err, not server.requests) == (refused, refused, refused), done.err
+    # The server itself ends the handshake if its certificate has a signature that kubectl does not offer.
+    reasons = ("x509: ", "unable to load root certificates", "tls: handshake failure")
+    blames_certificate = any(reason in done.err for reason in reasons)
+    assert (done.status != 0, blames_certificate, not server.requests) == (refused, refused, refused), done.err

@@ -14,11 +14,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, padding, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from scaler.gateways.kube import Kube, connection
 from scaler.pki import bundles
-from scaler.pki.certificates import CLIENT, SERVER, Pair, new_key, pem
+from scaler.pki.certificates import CLIENT, SERVER, Pair, new_key
 from tests.fakes.clock import FakeClock
 from tests.servers.loopback import LoopbackServer
 
@@ -39,15 +40,29 @@ STYLES: dict[str, tuple[str, list[Any]]] = {
 }
 
 
-def sign(name: str, issuer: Pair | None, *extensions: Any, days: tuple[int, int] = (-9, 90)) -> Pair:
-    key, subject = new_key(), x509.Name.from_rfc4514_string(f"CN={name}")
+def sign(
+    name: str,
+    issuer: Pair | None,
+    *extensions: Any,
+    days: tuple[int, int] = (-9, 90),
+    key: Any = None,
+    **signature: Any,
+) -> Pair:
+    key = key or new_key()
+    subject = x509.Name.from_rfc4514_string(f"CN={name}")
     signer: Any = serialization.load_pem_private_key(issuer.key, None) if issuer else key
     above = bundles.certificates(issuer.certificate)[0].subject if issuer else subject
     begins, ends = (NOW + timedelta(days=each) for each in days)
     builder = x509.CertificateBuilder(above, subject, key.public_key(), x509.random_serial_number(), begins, ends)
     for each in extensions:
-        builder = builder.add_extension(each, critical=each is CRITICAL)
-    return Pair(bundles.as_pem(builder.sign(signer, hashes.SHA256())), pem(key))
+        builder = builder.add_extension(
+            each, critical=each is CRITICAL or isinstance(each, x509.PolicyConstraints | x509.InhibitAnyPolicy)
+        )
+    signature.setdefault("algorithm", hashes.SHA256())
+    private = key.private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )
+    return Pair(bundles.as_pem(builder.sign(signer, **signature)), private)
 
 
 CA = sign("kubernetes", None, IS_CA, x509.SubjectKeyIdentifier(b"ca"))
@@ -116,6 +131,64 @@ def _cases(subject: str, quirks: list[Any]) -> dict[str, Case]:
 
 
 CASES = {f"{style}, {name}": case for style, how in STYLES.items() for name, case in _cases(*how).items()}
+_ONLY_ADDRESS = x509.SubjectAlternativeName([x509.IPAddress(ip_address(ADDRESS))])
+CASES |= {
+    "common name": Case(sign("localhost", CA), CA.certificate, "not for localhost", "localhost"),
+    "common name and address": Case(
+        sign("localhost", CA, _ONLY_ADDRESS), CA.certificate, "not for localhost", "localhost"
+    ),
+    "address as common name": Case(sign(ADDRESS, CA), CA.certificate, f"not for {ADDRESS}"),
+}
+
+
+def _cases_that_openssl_accepts() -> dict[str, Case]:
+    def of_root(*extensions: Any, fault: str = "", key: Any = None, **signature: Any) -> Case:
+        root = sign("kubernetes", None, *extensions, key=key, **signature)
+        return Case(sign("apiserver", root, NAMES, **signature), root.certificate, fault)
+
+    def chained(of_issuer: list[Any], *of_leaf: Any, fault: str = "") -> Case:
+        middle = sign("middle", CA, IS_CA, *of_issuer)
+        leaf = sign("apiserver", middle, NAMES, *of_leaf)
+        return Case(Pair(leaf.certificate + middle.certificate, leaf.key), CA.certificate, fault)
+
+    def policy(oid: str) -> x509.CertificatePolicies:
+        return x509.CertificatePolicies([x509.PolicyInformation(x509.ObjectIdentifier(oid), None)])
+
+    def with_salt(length: int, fault: str = "") -> Case:
+        return of_root(IS_CA, key=rsa_key, rsa_padding=padding.PSS(padding.MGF1(hashes.SHA256()), length), fault=fault)
+
+    rsa_key = rsa.generate_private_key(65537, 2048)
+    explicit = x509.PolicyConstraints(0, None)
+    any_policy = policy("2.5.29.32.0")
+    gated = x509.ExtendedKeyUsage([x509.ObjectIdentifier("2.16.840.1.113730.4.1")])
+    excluded = x509.NameConstraints(None, [x509.DNSName("api.cluster.test")])
+    directory = x509.DirectoryName(x509.Name.from_rfc4514_string("CN=apiserver"))
+    other_kinds = x509.NameConstraints([x509.RFC822Name("cluster.test"), directory], None)
+    return {
+        "CA without basic constraints": of_root(x509.KeyUsage(*(bit == 5 for bit in range(9))), fault="not a CA"),
+        "nsSGC": chained([], gated, fault="serverAuth"),
+        "wildcard over an excluded name": of_root(IS_CA, excluded, fault="name constraints"),
+        "constraints on other kinds of names": of_root(IS_CA, other_kinds),
+        "no policy": chained([explicit], fault="polic"),
+        "other policy": chained([explicit, policy("1.2.3")], policy("1.2.4"), fault="polic"),
+        "required policy": chained([explicit, policy("1.2.3")], policy("1.2.3")),
+        "any policy": chained([explicit, any_policy, x509.InhibitAnyPolicy(0)], policy("1.2.3")),
+        "inhibited any policy": chained([explicit, any_policy, x509.InhibitAnyPolicy(0)], any_policy, fault="polic"),
+        "policy required further down": chained([x509.PolicyConstraints(2, 0)]),
+        "policy required by the root": of_root(IS_CA, explicit),
+        "P-521": of_root(IS_CA, key=ec.generate_private_key(ec.SECP521R1())),
+        "secp256k1": of_root(IS_CA, key=ec.generate_private_key(ec.SECP256K1()), fault="key"),
+        "brainpool": of_root(IS_CA, key=ec.generate_private_key(ec.BrainpoolP256R1()), fault="key"),
+        "Ed25519": of_root(IS_CA, key=ed25519.Ed25519PrivateKey.generate(), algorithm=None),
+        "Ed448": of_root(IS_CA, key=ed448.Ed448PrivateKey.generate(), algorithm=None, fault="key"),
+        "SHA-224": of_root(IS_CA, algorithm=hashes.SHA224(), fault="signed with"),
+        "PSS": with_salt(32),
+        "PSS with a long salt": with_salt(64, "signed with"),
+    }
+
+
+# Hosts leave these to OpenSSL.
+CONTROLLER_CASES = CASES | _cases_that_openssl_accepts()
 
 
 class Presenter(LoopbackServer):

@@ -1,12 +1,14 @@
-"""TLS to an API server. OpenSSL verifies its certificate; if OpenSSL refuses, a second handshake applies Go's rules."""
+"""TLS to an API server, whose certificate is verified by Go's rules at the end of each handshake."""
 
 from __future__ import annotations
 
+import os
 import re
 import ssl
 import tempfile
+from contextlib import suppress
 from datetime import UTC, datetime
-from functools import cached_property
+from pathlib import Path
 from typing import Any
 
 import httpx2 as httpx
@@ -14,6 +16,7 @@ import httpx2 as httpx
 from scaler.errors import UnreachableError
 from scaler.gateways import trust
 from scaler.gateways.kube.errors import SilentServerError
+from scaler.gateways.tls import web_context
 
 _CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 
@@ -27,83 +30,82 @@ class UntrustedServerError(SilentServerError):
 
 
 class ClientTls:
-    """The TLS contexts for a CA and a client certificate; without ``ca``, the system's CAs are trusted."""
+    """The TLS context for a CA and a client certificate; without ``ca``, the system's CAs are trusted."""
 
     def __init__(self, ca: bytes, key_pair: bytes, *, verify: bool) -> None:
+        self.context = context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
         # Python's ssl takes only ASCII; anything else is in comments.
-        self._ca, self._key_pair = ca.decode("ascii", "ignore"), key_pair
-        self.by_openssl = self._context(verify=verify)
-        # The servers whose last certificate passed only Go's rules. They are spared the first handshake.
-        self.needs_go: set[str] = set()
-
-    @cached_property
-    def by_go(self) -> ssl.SSLContext:
-        """The context whose handshakes end with ``trust.find_fault``, and fail if it finds one."""
-        context = self._context(verify=False)
-        loaded = map(ssl.DER_cert_to_PEM_cert, context.get_ca_certs(binary_form=True))
-        cas = _CERTIFICATE.findall(self._ca) or list(loaded)
-
-        class Verified:
-            def do_handshake(self: Any, *args: bool) -> None:
-                super().do_handshake(*args)  # type: ignore[misc]
-                # The method is public only from Python 3.13 on.
-                chain = [each.public_bytes() for each in self._sslobj.get_unverified_chain() or ()]
-                if fault := trust.find_fault(chain, cas, self.server_hostname or "", datetime.now(UTC)):
-                    raise ssl.SSLCertVerificationError(fault)
-
-        context.sslsocket_class = type("VerifiedSocket", (Verified, ssl.SSLSocket), {})
-        # For TLS inside the TLS of an HTTPS proxy.
-        context.sslobject_class = type("VerifiedObject", (Verified, ssl.SSLObject), {})
-        return context
-
-    def _context(self, *, verify: bool) -> ssl.SSLContext:
-        context = ssl.create_default_context(cadata=self._ca or None)
-        # As Go does: accept CAs without the extensions that RFC 5280 demands, and an intermediate CA without its root.
-        context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
+        ca_text = ca.decode("ascii", "ignore")
+        if ca:
+            # This refuses a damaged CA, and lets OpenSSL complete the chain of the client certificate.
+            context.load_verify_locations(cadata=ca_text)
+        if verify:
+            _verify_handshakes(context, _CERTIFICATE.findall(ca_text) if ca else _system_cas())
         # httpcore sets this for each connection. OpenSSL then frees the previous value, which another thread may be
         # copying into its handshake.
         context.set_alpn_protocols(["http/1.1"])
         context.set_alpn_protocols = lambda _: None  # type: ignore[method-assign, assignment]
-        if not verify:
-            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        if self._key_pair:
+        if key_pair:
             # ssl reads keys only from files. This one has mode 0600.
             with tempfile.NamedTemporaryFile(buffering=0) as file:
-                file.write(self._key_pair + b"\n")
+                file.write(key_pair + b"\n")
                 context.load_cert_chain(file.name, password="")
-        return context
+
+
+def _verify_handshakes(context: ssl.SSLContext, cas: list[str]) -> None:
+    """Let each handshake of ``context`` end with ``trust.find_fault``, and fail if that finds one."""
+
+    class Verified:
+        def do_handshake(self: Any, *args: bool) -> None:
+            super().do_handshake(*args)  # type: ignore[misc]
+            # The method is public only from Python 3.13 on.
+            chain = [certificate.public_bytes() for certificate in self._sslobj.get_unverified_chain() or ()]
+            if fault := trust.find_fault(chain, cas, self.server_hostname or "", datetime.now(UTC)):
+                raise ssl.SSLCertVerificationError(fault)
+
+    context.sslsocket_class = type("VerifiedSocket", (Verified, ssl.SSLSocket), {})
+    # For TLS inside the TLS of an HTTPS proxy.
+    context.sslobject_class = type("VerifiedObject", (Verified, ssl.SSLObject), {})
+
+
+def _system_cas() -> list[str]:
+    """Return the CAs in the system's file and directories, or in SSL_CERT_FILE and SSL_CERT_DIR."""
+    defaults = ssl.get_default_verify_paths()
+    files = [Path(defaults.cafile)] if defaults.cafile else []
+    directories = os.environ.get(defaults.openssl_capath_env, defaults.openssl_capath)
+    for directory in filter(None, directories.split(os.pathsep)):
+        with suppress(OSError):
+            files += Path(directory).iterdir()
+    cas: set[str] = set()
+    for file in files:
+        with suppress(OSError):
+            cas.update(_CERTIFICATE.findall(file.read_text("ascii", "ignore")))
+    return sorted(cas)
 
 
 class ApiTransport(httpx.BaseTransport):
-    """A connection to ``address``. A refused handshake has sent no request, so even a write may try the other rules."""
+    """A connection to ``address``."""
 
     def __init__(self, address: str, tls: ClientTls, proxy: str | None) -> None:
-        self._address, self._tls, self._proxy = address, tls, proxy
-        self._use(go=address in tls.needs_go)
-
-    def _use(self, *, go: bool) -> None:
-        self._go, context = go, self._tls.by_go if go else self._tls.by_openssl
-        self._transport = httpx.HTTPTransport(verify=context, proxy=self._proxy, trust_env=False)
+        self._address = address
+        via = httpx.Proxy(proxy) if proxy else None
+        if via and via.url.scheme == "https":
+            via.ssl_context = web_context()
+        self._transport = httpx.HTTPTransport(verify=tls.context, proxy=via, trust_env=False)
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
-        """Send ``request``; raises UntrustedServerError if both OpenSSL and Go's rules refuse the server."""
-        fault = None
-        for last in (False, True):
-            try:
-                response = self._transport.handle_request(request)
-                break
-            except httpx.ConnectError as e:
-                if (refusal := _refusal(e)) is None:
-                    raise
-                fault = next((each for each in refusal.args if isinstance(each, trust.CertificateFault)), fault)
-                if last and fault:
-                    raise UntrustedServerError(self._address, fault) from e
-                if last:
-                    raise httpx.ProxyError(f"with a certificate that is refused: {refusal.verify_message}") from e
-                self.close()
-                self._use(go=not self._go)
-        (self._tls.needs_go.add if self._go else self._tls.needs_go.discard)(self._address)
-        return response
+        """Send ``request``; raises UntrustedServerError if the server's certificate is refused."""
+        try:
+            return self._transport.handle_request(request)
+        except httpx.ConnectError as e:
+            refusal = _refusal(e)
+            if refusal is None:
+                raise
+            if isinstance(refusal.args[0], trust.CertificateFault):
+                raise UntrustedServerError(self._address, refusal.args[0]) from e
+            raise httpx.ProxyError(f"with a certificate that is refused: {refusal.verify_message}") from e
 
     def close(self) -> None:
         """Close the connection."""

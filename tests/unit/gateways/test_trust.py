@@ -14,6 +14,7 @@ from scaler.errors import UnreachableError
 from scaler.facts.certificates import HostCertificates
 from scaler.gateways.etcd import Etcdctl
 from scaler.gateways.kube import connection, resources
+from scaler.gateways.local.process import run
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import host_script, https
 from scaler.model.etcd import Member
@@ -24,7 +25,7 @@ from scaler.pki.renewal import Signer
 from tests.fakes.ssh import ThisMachine
 from tests.pythons import HOST_PYTHON
 from tests.servers import tls
-from tests.servers.certificates import ADDRESS, CA, CASES, NAMES, NOW, Case, Presenter, client, sign
+from tests.servers.certificates import ADDRESS, CA, CASES, CONTROLLER_CASES, NAMES, NOW, Case, Presenter, client, sign
 from tests.unit.gateways.kube.server import Server
 from tests.unit.gateways.ssh.here import HERE, Here, free, put, reached
 
@@ -44,7 +45,7 @@ def files(directory: Path, pair: Pair) -> dict[str, str]:
     return {"ca_file": f"{directory}/ca.crt", "certificate": f"{directory}/own.crt", "key": f"{directory}/own.key"}
 
 
-@pytest.mark.parametrize("case", CASES.values(), ids=CASES)
+@pytest.mark.parametrize("case", CONTROLLER_CASES.values(), ids=CONTROLLER_CASES)
 def test_the_controller_has_kubectls_verdict(tmp_path: Path, case: Case) -> None:
     with Presenter(tmp_path, case.served) as server:
         if case.fault:
@@ -77,7 +78,7 @@ def test_an_ordinary_certificate_takes_one_handshake_and_one_command(tmp_path: P
 
 @each_quirk
 @pytest.mark.parametrize("scheme", ["", "http", "https"])
-def test_each_later_connection_is_verified_in_one_handshake_also_through_a_proxy(
+def test_each_connection_is_verified_in_one_handshake_also_through_a_proxy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, style: str, scheme: str
 ) -> None:
     case = CASES[f"{style}, valid"]
@@ -89,7 +90,7 @@ def test_each_later_connection_is_verified_in_one_handshake_also_through_a_proxy
         assert kube.version() == "1.30.0"
         assert list(kube.watch(resources.NODES, seconds=1)) == [("ADDED", {})]
         assert kube.execute("default", "pod", ["true"], container="main") == "out"
-        assert (server.connections, len(proxy.requests)) == (4, 4 if scheme else 0)
+        assert (server.connections, len(proxy.requests)) == (3, 3 if scheme else 0)
         server.present(CASES[f"{style}, self-signed"].served)
         with pytest.raises(UnreachableError, match="not signed by a trusted CA"):
             kube.version()
@@ -176,3 +177,35 @@ def test_a_host_reports_a_refused_certificate_apart_from_its_remedy(tmp_path: Pa
     reach = json.loads(result.out)
     assert "expired" in reach["error"]
     assert reach["remedy"] not in reach["error"]
+
+
+def test_the_systems_cas_may_be_in_directories(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    case = CASES["nsCertType, valid"]._replace(ca=b"")
+    (tmp_path / "cas/folder").mkdir(parents=True)
+    (tmp_path / "cas/ca.pem").write_bytes(CA.certificate)
+    (tmp_path / "cas/damaged.pem").write_text("-----BEGIN CERTIFICATE-----\nA\n-----END CERTIFICATE-----")
+    monkeypatch.setenv("SSL_CERT_DIR", f"{tmp_path}/missing:{tmp_path}/cas")
+    monkeypatch.setattr(connection, "_tls", connection._tls.__wrapped__)
+    with Presenter(tmp_path, case.served) as server:
+        assert client(server, case).version()
+
+
+def test_a_ca_with_serial_number_0_as_from_kubeadm_causes_no_warning(tmp_path: Path) -> None:
+    put(tmp_path, "ca", CA)
+    create = ["openssl", "req", "-x509", "-key", f"{tmp_path}/ca.key", "-subj", "/CN=kubernetes", "-set_serial", "0"]
+    chains = [[sign("apiserver", CA, NAMES).certificate.decode()], [run(create, timeout=60).out]]
+    code = f"""
+import datetime
+from scaler.gateways import trust
+print(trust.find_fault(*{chains}, "{ADDRESS}", datetime.datetime.now(datetime.UTC)))
+"""
+    done = run([sys.executable, "-c", code], timeout=60)
+    assert (done.out, done.err) == ("None\n", "")
+
+
+def test_a_proxy_with_only_a_common_name_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    case = CASES["common name"]
+    monkeypatch.setenv("SSL_CERT_FILE", files(tmp_path, CA)["ca_file"])
+    with Presenter(tmp_path, case.served) as proxy:
+        why = client(proxy, case, f"https://localhost:{proxy.server_port}").why_not_ready()
+    assert "the proxy answered with a certificate that is refused" in why

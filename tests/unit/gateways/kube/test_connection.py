@@ -115,11 +115,6 @@ def test_refuses_another_name_or_ca_unless_the_kubeconfig_allows_it(connect: Any
     assert connect(cluster={**cluster, "insecure-skip-tls-verify": True}).version()
 
 
-def test_accepts_the_cas_that_go_accepts() -> None:
-    flags = connection._tls(authority().cert_pem.bytes(), b"", verify=True).by_openssl.verify_flags
-    assert flags & (ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN) == ssl.VERIFY_X509_PARTIAL_CHAIN
-
-
 def test_follows_a_changed_kubeconfig_and_reaches_single_servers(connect: Any, server: Server) -> None:
     kube = connect()
     kube.version()
