@@ -56,6 +56,13 @@ def _pythons() -> list[str]:
     return list(installed())
 
 
+def _kinds() -> list[str]:
+    """Return the kinds of host, for shell completion."""
+    from scaler.lab.layout import HostKind
+
+    return list(HostKind)
+
+
 commands = command_group("lab", "Create hosts on this machine, to try scaler on.")
 
 
@@ -109,6 +116,15 @@ def up(
             metavar="[HOST=]RELEASE",
             help="The Python of all hosts, like 3.6, or of one, like n1=3.6; from pyenv, conda or uv.",
             autocompletion=_pythons,
+        ),
+    ] = None,
+    like: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="[HOST=]KIND",
+            help="Give all hosts, or one as in n1=rhel, the parts of ubuntu (systemd-resolved, networkd, cloud-init, "
+            "sudo-rs) or of rhel (firewalld, NetworkManager), on Debian 13.",
+            autocompletion=_kinds,
         ),
     ] = None,
     variables: Annotated[
@@ -167,7 +183,7 @@ def up(
     with reporting("lab up", output) as report:
         from scaler.errors import InputError
         from scaler.gateways.local.store import cache_dir
-        from scaler.lab import inventory, lab, pythons, roles
+        from scaler.lab import inventory, kinds, lab, pythons, roles
         from scaler.lab.components import store as component_store
         from scaler.lab.layout import Lab
         from scaler.lab.layouts import build, combinations, docker
@@ -190,6 +206,12 @@ def up(
             raise InputError(
                 f"{', '.join(both)}: a virtual machine has Debian's Python",
                 hint="give --python only to containers, like --python m1=3.6",
+            )
+        host_kinds = kinds.requested(like or (), wanted)
+        if both := [host for host in host_kinds if host in vms or host in interpreters]:
+            raise InputError(
+                f"{', '.join(both)}: --like goes neither with --vm nor with --python",
+                hint="give them to different hosts, as in --like n1=rhel --python n2=3.6",
             )
         given = network.variables() | assignments(variables or ())
         inventory.must_agree(Lab(name), balancer=loadbalancer, vip=vip, given=given)
@@ -216,6 +238,7 @@ def up(
             ssh_network=ssh_network,
             pythons=interpreters,
             vms=vms,
+            kinds=host_kinds,
         )
         if installer:
             build.ensure(Lab(name), hosts, installer, store, versions, report.say, vip=vip, choices=choices)

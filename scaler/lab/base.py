@@ -7,7 +7,7 @@ import json
 import shutil
 import tempfile
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from filelock import FileLock
 
@@ -169,19 +169,45 @@ def image_path(cache: Path, content: str) -> Path:
     return cache.absolute() / "lab" / f"base-{hashlib.sha256(content.encode()).hexdigest()[:12]}"
 
 
+class Additions(NamedTuple):
+    """What an image has beyond the base image: packages, files, symbolic links and enabled units."""
+
+    packages: Sequence[str]
+    files: Mapping[str, str]
+    links: Mapping[str, str]
+    units: Sequence[str]
+
+
 def ensure_base(cache: Path, release: str, progress: Callable[[str], None]) -> Path:
     """Build the image of the containers unless it exists."""
 
     def build(rootfs: Path) -> None:
         progress(f"building the hosts' base image, Debian {release} (once, about a minute)")
-        hooks = [f"--essential-hook={hook}" for hook in _NO_DAEMONS]
-        bootstrap(rootfs, release, _PACKAGES.split(), "--variant=minbase", *hooks)
-        configure(rootfs, _REMOVED, _FILES)
-        (rootfs / "usr/local/sbin/scaler-lab-early").chmod(0o755)
-        do(["systemctl", f"--root={rootfs}", "--quiet", "disable", *_UNITS_OFF.split()])
-        do(["systemctl", f"--root={rootfs}", "--quiet", "enable", "scaler-lab-early.service"])
+        _build(rootfs, release, Additions(packages=(), files={}, links={}, units=()))
 
     return ensure_image(base_path(cache, release), build)
+
+
+def ensure_extended(cache: Path, release: str, additions: Additions, progress: Callable[[str], None]) -> Path:
+    """Build an image of containers with ``additions`` unless it exists."""
+
+    def build(rootfs: Path) -> None:
+        progress(f"building an image of Debian {release} with {', '.join(additions.packages)} (once, a few minutes)")
+        _build(rootfs, release, additions)
+
+    return ensure_image(image_path(cache, recipe(release) + json.dumps(additions, sort_keys=True)), build)
+
+
+def _build(rootfs: Path, release: str, additions: Additions) -> None:
+    hooks = [f"--essential-hook={hook}" for hook in _NO_DAEMONS]
+    bootstrap(rootfs, release, [*_PACKAGES.split(), *additions.packages], "--variant=minbase", *hooks)
+    configure(rootfs, _REMOVED, {**_FILES, **additions.files})
+    (rootfs / "usr/local/sbin/scaler-lab-early").chmod(0o755)
+    for name, target in additions.links.items():
+        (rootfs / name).unlink(missing_ok=True)
+        (rootfs / name).symlink_to(target)
+    do(["systemctl", f"--root={rootfs}", "--quiet", "disable", *_UNITS_OFF.split()])
+    do(["systemctl", f"--root={rootfs}", "--quiet", "enable", "scaler-lab-early.service", *additions.units])
 
 
 def ensure_image(base: Path, build: Callable[[Path], None]) -> Path:

@@ -10,7 +10,7 @@ from ipaddress import IPv4Interface
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.lab import cgroups, network
+from scaler.lab import cgroups, kinds, network
 from scaler.lab.base import HOST_SETTINGS, PRODUCT_UUID
 from scaler.lab.disk import REAL
 from scaler.lab.machine import LabMachine
@@ -167,6 +167,10 @@ class NspawnHost(LabMachine):
             self._add_ssh_network(self.spec.ssh_address)
         if self.spec.python:
             self._replace_python(self.spec.python)
+        if self.spec.kind:
+            for name, text in kinds.host_files(self.spec, self.subnet).items():
+                # NetworkManager ignores a connection that other users can read.
+                self._write(name, text, mode=0o600 if name.endswith(".nmconnection") else 0o644)
         self.disk.seeded()
 
     def _add_ssh_network(self, address: IPv4Address) -> None:

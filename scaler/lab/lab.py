@@ -17,6 +17,7 @@ from scaler.lab.base import RELEASES, ensure_base
 from scaler.lab.disk import Disk, mounts_below, share, unmount_below, wait_for_loops
 from scaler.lab.host import NspawnHost
 from scaler.lab.keys import ensure_key
+from scaler.lab.kinds import ensure_image
 from scaler.lab.layout import CGROUP_ROOT, DEFAULT_PARENT, RUNTIME, Lab, check_name
 from scaler.lab.record import LabRecord
 from scaler.lab.vm import image
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from ipaddress import IPv4Address, IPv4Network
     from pathlib import Path
 
+    from scaler.lab.layout import HostKind
     from scaler.lab.machine import LabMachine
 
 T = TypeVar("T")
@@ -84,6 +86,7 @@ def up(  # noqa: PLR0913 - the options of a lab
     ssh_network: bool = False,
     pythons: Mapping[str, Path] | None = None,
     vms: Collection[str] = (),
+    kinds: Mapping[str, HostKind] | None = None,
 ) -> tuple[LabMachine, ...]:
     """Create the lab and ``hosts``, and return them when all answer on SSH. Existing hosts stay as they are."""
     require_tools(vms=bool(vms))
@@ -97,11 +100,16 @@ def up(  # noqa: PLR0913 - the options of a lab
         vm_base = known.vm_base if known else None
         if (vms or vm_base) and not (vm_base and vm_base.is_dir()):
             vm_base = image.ensure(cache, RELEASES[debian], progress)
+        kind_bases = dict(known.kind_bases) if known else {}
+        for kind in (*kind_bases, *(kinds or {}).values()):
+            if kind not in kind_bases or not kind_bases[kind].is_dir():
+                kind_bases[kind] = ensure_image(cache, kind, progress)
         with _machine_locked():
             known = known or LabRecord(
                 subnet=_free_subnet(lab), base=base, disk_bytes=disk_bytes, subnets=subnets, ssh_network=ssh_network
             )
-            known = known.model_copy(update={"base": base, "vm_base": vm_base}).with_hosts(hosts, pythons, vms)
+            known = known.model_copy(update={"base": base, "vm_base": vm_base, "kind_bases": kind_bases})
+            known = known.with_hosts(hosts, pythons, vms, kinds)
             record.save(lab, known)
             share(lab.root)
             progress(f"bridge {lab.bridge}, {known.subnet}")
@@ -186,7 +194,7 @@ def _hosts(lab: Lab, known: LabRecord) -> tuple[LabMachine, ...]:
     return tuple(
         VirtualMachine(lab, spec, part, Disk(lab.host_dir(spec.name), known.disk_bytes, known.vm_base))
         if spec.vm and known.vm_base
-        else NspawnHost(lab, spec, part, Disk(lab.host_dir(spec.name), known.disk_bytes, known.base))
+        else NspawnHost(lab, spec, part, Disk(lab.host_dir(spec.name), known.disk_bytes, known.base_of(spec)))
         for spec in known.hosts
         for part in known.parts
         if spec.address in part

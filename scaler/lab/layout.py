@@ -6,6 +6,7 @@ import hashlib
 import os
 import re
 from dataclasses import dataclass, field
+from enum import StrEnum
 from ipaddress import IPv4Address, IPv4Network  # noqa: TC003  (a record of hosts is read by pydantic)
 from pathlib import Path
 
@@ -27,12 +28,20 @@ def _parent() -> Path:
     return Path(os.environ.get(PARENT_VARIABLE) or DEFAULT_PARENT).absolute()
 
 
+class HostKind(StrEnum):
+    """A distribution whose parts a host has."""
+
+    ubuntu = "ubuntu"
+    rhel = "rhel"
+
+
 @dataclass(frozen=True)
 class LabHost:
     """What never changes for a host: its name, IP address and MAC address.
 
     ``ssh_address`` is its address on a second network for SSH. ``python`` is the interpreter of this machine that
-    replaces the host's own. With ``vm`` it is a virtual machine, otherwise a container.
+    replaces the host's own. With ``vm`` it is a virtual machine, otherwise a container. Without a ``kind`` it is
+    plain Debian.
     """
 
     name: str
@@ -41,6 +50,7 @@ class LabHost:
     ssh_address: IPv4Address | None = None
     python: Path | None = None
     vm: bool = False
+    kind: HostKind | None = None
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pydantic import BaseModel, ConfigDict, ValidationError
 
 from scaler.errors import InputError, LabError
-from scaler.lab.layout import LabHost, place
+from scaler.lab.layout import HostKind, LabHost, place
 from scaler.lab.roles import WORKER, role_of
 
 if TYPE_CHECKING:
@@ -27,6 +27,7 @@ class LabRecord(BaseModel):
     subnet: IPv4Network
     base: Path
     vm_base: Path | None = None
+    kind_bases: dict[HostKind, Path] = {}
     disk_bytes: int
     subnets: int = 1
     ssh_network: bool = False
@@ -43,11 +44,25 @@ class LabRecord(BaseModel):
         last = self.parts[0][-2]
         return "" if any(host.address == last for host in self.hosts) else str(last)
 
+    def base_of(self, container: LabHost) -> Path:
+        """Return the image below the disk of ``container``."""
+        return self.kind_bases[container.kind] if container.kind else self.base
+
     def with_hosts(
-        self, names: Sequence[str], pythons: Mapping[str, Path] | None = None, vms: Collection[str] = ()
+        self,
+        names: Sequence[str],
+        pythons: Mapping[str, Path] | None = None,
+        vms: Collection[str] = (),
+        kinds: Mapping[str, HostKind] | None = None,
     ) -> LabRecord:
         """Return the record with ``names`` added. New hosts get the next address, existing ones keep theirs."""
         hosts, pythons = list(self.hosts), pythons or {}
+        kinds = kinds or {}
+        if others := [host.name for host in hosts if kinds.get(host.name, host.kind) != host.kind]:
+            raise InputError(
+                f"{', '.join(others)}: created as another kind of host",
+                hint="give --like only new hosts, as in --workers 4 --like n4=rhel, or take the lab down first",
+            )
         if others := [host.name for host in hosts if pythons.get(host.name, host.python) != host.python]:
             raise InputError(
                 f"{', '.join(others)}: created with another Python",
@@ -60,11 +75,13 @@ class LabRecord(BaseModel):
             )
         if vms and self.ssh_network:
             raise InputError("--vm and --ssh-network do not go together", hint="make a lab for each")
+        if kinds and self.ssh_network:
+            raise InputError("--like and --ssh-network do not go together", hint="make a lab for each")
         for name in names:
             if all(host.name != name for host in hosts):
                 part = self.parts[self.subnets - 1 if role_of(name) == WORKER and name[-1] in "02468" else 0]
                 ssh_address = place(name, self.parts[-1], len(hosts)).address if self.ssh_network else None
-                new = place(name, part, len(hosts))
+                new = replace(place(name, part, len(hosts)), kind=kinds.get(name))
                 hosts.append(replace(new, ssh_address=ssh_address, python=pythons.get(name), vm=name in vms))
         return self.model_copy(update={"hosts": tuple(hosts)})
 
