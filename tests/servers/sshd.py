@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 PASSWORD = "let me in"
 ROOT_PASSWORD = "open 'sesame'"
 # It refuses what the real one refuses: a wrong password, and -n if it needs one.
+# With the file "rust" it is sudo-rs 0.2.5, which takes the end of its input for an empty password.
 SUDO = """\
 #!/bin/sh
 while :; do
@@ -34,12 +35,26 @@ while :; do
     *) break ;;
   esac
 done
-if [ -e "$(dirname "$0")/needs-password" ]; then
-  [ -z "$silent" ] || { echo "sudo: a password is required" >&2; exit 1; }
-  printf %s "$prompt" >&2
-  IFS= read -r given
-  echo "$given" >> "$(dirname "$0")/attempts"
-  [ "$given" = "open 'sesame'" ] || { echo "sudo: 1 incorrect password attempt" >&2; exit 1; }
+here=$(dirname "$0")
+if [ -e "$here/rust" ]; then
+  [ -z "$prompt" ] || prompt="[sudo: $prompt] Password: "
+  missing="sudo-rs: interactive authentication is required"
+  wrong="sudo: Authentication failed, try again."
+else
+  missing="sudo: a password is required"
+  wrong="Sorry, try again."
+fi
+if [ -e "$here/needs-password" ]; then
+  [ -z "$silent" ] || { echo "$missing" >&2; exit 1; }
+  for attempt in 1 2 3; do
+    printf %s "$prompt" >&2
+    IFS= read -r given || [ -e "$here/rust" ] || { echo "sudo: 1 incorrect password attempt" >&2; exit 1; }
+    [ ! -e "$here/rust" ] || echo >&2
+    echo "$given" >> "$here/attempts"
+    [ "$given" != "open 'sesame'" ] || break
+    [ $attempt != 3 ] || { echo "sudo-rs: Maximum 3 incorrect authentication attempts" >&2; exit 1; }
+    echo "$wrong" >&2
+  done
 fi
 exec "$@"
 """

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 import secrets
 import shlex
+from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 
 import paramiko
@@ -14,7 +16,6 @@ from scaler.gateways.ssh.errors import (
 )
 from scaler.gateways.ssh.login import (
     describe_error,
-    send_input,
 )
 from scaler.model.inventory import DEFAULT_PYTHON
 
@@ -27,6 +28,21 @@ if TYPE_CHECKING:
 _SUDO_SECONDS = 20.0
 # Read up to the line with the mark, which is $0, then run the command with the rest.
 _SKIP = 'while IFS= read -r line && [ "$line" != "$0" ]; do :; done; exec "$@"'
+_PROMPT = "scaler-sudo-prompt"
+_ACCEPTED = "scaler-sudo-accepted"
+# Run sudo, which is $0, and kill it at its second prompt: sudo-rs takes the end of its input for more wrong passwords.
+# It is one line, for login shells like csh.
+_TRY_ONCE = (
+    f'prompt=$(printf "{_PROMPT}\\n "); '
+    f"""sh -c 'echo $$; exec "$@"' sh "$0" -S -p "$prompt" -- echo {_ACCEPTED} 2>&1 | """
+    "{ read -r pid; asked=; while read -r line; do "
+    f'case $line in *{_PROMPT}*) [ -z "$asked" ] || kill -9 "$pid"; asked=1;; esac; '
+    'printf "%s\\n" "$line"; done; }'
+)
+# sudo-rs puts its own text around the prompt.
+_SHOWN_PROMPT = re.compile(rf"(\[sudo: )?{_PROMPT}\s*(\] \w+:)?")
+# sudo also reports a host name that is not in DNS, and a program that does not exist.
+_REFUSAL = re.compile(r"(?m)^sudo[\w.-]*: (?!unable to resolve host|cannot execute|.*: command not found)")
 # RHEL 8 has only platform-python, unless python3 was installed.
 _FIND_PYTHON = (
     f'for p in {DEFAULT_PYTHON} /usr/libexec/platform-python; do [ -x $p ] && exec $p "$@"; done; exec python3 "$@"'
@@ -59,19 +75,38 @@ def check_sudo_password(host: Host, client: paramiko.SSHClient) -> None:
     if password is None or not host.connection.needs_sudo:
         return
     try:
-        writer, reader, errors = client.exec_command("sudo -S -p '' -- true", timeout=_SUDO_SECONDS)
-        send_input(writer, f"{password.get_secret_value()}\n")
-        err = errors.read().decode(errors="replace")
-        status = reader.channel.recv_exit_status()
+        output = _try_password(client, "sudo", password.get_secret_value())
     except (TimeoutError, paramiko.SSHException, OSError, EOFError) as e:
         raise UnreachableError(f"{host.name}: sudo does not answer: {describe_error(e, _SUDO_SECONDS)}") from e
-    if status != 0:
-        raise _no_root(host, err)
+    if output.count(_PROMPT) > 1:
+        raise SudoError(
+            f"{host.name}: {host.connection.user} cannot become root: the password is not accepted",
+            hint="correct ansible_become_password",
+        )
+    if not any(line.endswith(_ACCEPTED) for line in output.splitlines()):
+        raise _no_root(host, _SHOWN_PROMPT.sub("", output))
+
+
+def _try_password(client: paramiko.SSHClient, program: str, password: str) -> str:
+    """Return sudo's output. Its input stays open until it ends, or asks again."""
+    writer, reader, _ = client.exec_command(shlex.join(["sh", "-c", _TRY_ONCE, program]), timeout=_SUDO_SECONDS)
+    output = b""
+    with closing(reader.channel) as channel:
+        # A sudo that needs no password may have ended already.
+        with suppress(OSError):
+            writer.write(f"{password}\n")
+        while block := channel.recv(4096):
+            output += block
+            if output.count(_PROMPT.encode()) > 1:
+                channel.shutdown_write()
+        if channel.recv_exit_status() < 0:
+            raise EOFError
+    return output.decode(errors="replace")
 
 
 def must_have_become_root(host: Host, status: int, errors: str) -> None:
     """Raise SudoError if the exit status and the standard error of a command are those of sudo's refusal."""
-    if host.connection.needs_sudo and status == 1 and "\nsudo:" in f"\n{errors}":
+    if host.connection.needs_sudo and status == 1 and _REFUSAL.search(errors):
         raise _no_root(host, errors)
 
 

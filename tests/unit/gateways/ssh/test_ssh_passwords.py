@@ -20,9 +20,11 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 
-@pytest.fixture
-def host(tmp_path: Path) -> Iterator[Host]:
+@pytest.fixture(params=["sudo", "sudo-rs"])
+def host(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Host]:
     with sshd(tmp_path) as served:
+        if request.param == "sudo-rs":
+            (tmp_path / "bin" / "rust").touch()
         yield served
 
 
@@ -43,7 +45,7 @@ def test_a_command_gets_its_input_and_not_the_password(tmp_path: Path, host: Hos
 
 def test_a_wrong_password_for_sudo_is_tried_once(tmp_path: Path, host: Host) -> None:
     (tmp_path / "bin" / "needs-password").touch()
-    with pytest.raises(SudoError, match="w1: ops cannot become root: sudo: 1 incorrect password attempt") as caught:
+    with pytest.raises(SudoError, match="w1: ops cannot become root: the password is not accepted") as caught:
         ParamikoSsh(tmp_path / "known_hosts").run(changed(host, sudo_password=SecretStr("wrong")), ["true"])
     assert "ansible_become_password" in caught.value.hint
     assert (tmp_path / "bin" / "attempts").read_text() == "wrong\n"
@@ -73,3 +75,30 @@ def test_a_playbook_logs_in_and_becomes_root_with_the_passwords_below_a_long_dir
     assert (tmp_path / "done").exists()
     assert (tmp_path / "bin" / "attempts").read_text() == f"{ROOT_PASSWORD}\n"
     assert PASSWORD not in str(run.results)
+
+
+def test_a_missing_password_is_reported_as_that(tmp_path: Path, host: Host) -> None:
+    (tmp_path / "bin" / "needs-password").touch()
+    with pytest.raises(SudoError, match="is required"):
+        ParamikoSsh(tmp_path / "known_hosts").run(changed(host, sudo_password=None), ["true"])
+
+
+@pytest.mark.parametrize("line", ["sudo: unable to resolve host w1", "sudo-rs: 'containerd': command not found"])
+def test_other_messages_of_sudo_are_no_refusal(tmp_path: Path, host: Host, line: str) -> None:
+    with closing(ParamikoSsh(tmp_path / "known_hosts")) as ssh:
+        assert ssh.run(host, ["sh", "-c", 'echo "$0" >&2; exit 1', line]).status == 1
+
+
+def playbook_failure(directory: Path, host: Host, **variables: str) -> str:
+    playbook = directory / "play.yml"
+    playbook.write_text("- hosts: workers\n  tasks:\n    - scaler_command: {argv: [id]}\n")
+    with closing(RunnerPlaybooks(directory / "known_hosts", directory)) as playbooks:
+        return playbooks.run(str(playbook), [host], variables, group="workers")["w1"].failure
+
+
+@pytest.mark.ansible
+def test_a_playbook_fails_at_once_with_a_wrong_password(tmp_path: Path, host: Host) -> None:
+    (tmp_path / "bin" / "needs-password").touch()
+    host = changed(host, sudo_password=SecretStr("wrong"))
+    assert "Incorrect sudo password" in playbook_failure(tmp_path, host, ansible_become_method="sudo")
+    assert (tmp_path / "bin" / "attempts").read_text().split() == ["wrong"]
