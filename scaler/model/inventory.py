@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import os
+import re
 from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal
@@ -65,6 +66,11 @@ FailureDomain = Annotated[LabelValue, Field(min_length=1), BeforeValidator(numbe
 _IF_SET: Any = Field(default=None, exclude_if=lambda value: value is None)
 
 
+def program_or_none(value: object) -> str | None:
+    """Return ``value`` if it is the name or path of a program, and no command line or Jinja expression."""
+    return value if isinstance(value, str) and re.fullmatch(r"[\w/][\w/.+-]*", value) else None
+
+
 class Connection(WrittenValue):
     """How Ansible and paramiko connect to a host; ``address`` can be a DNS name."""
 
@@ -75,6 +81,7 @@ class Connection(WrittenValue):
     jump: SshEndpoint | None = None
     jump_user: User = "root"
     python: RemotePath = DEFAULT_PYTHON
+    sudo_exe: Annotated[str | None, BeforeValidator(program_or_none)] = _IF_SET
     # Never part of a journal, a plan or any other output.
     password: SecretStr | None = Field(default=None, exclude=True, repr=False)
     sudo_password: SecretStr | None = Field(default=None, exclude=True, repr=False)
@@ -88,6 +95,11 @@ class Connection(WrittenValue):
     def needs_sudo(self) -> bool:
         """Return whether root commands need sudo."""
         return self.user != "root"
+
+    @property
+    def sudo(self) -> str:
+        """Return the program that runs commands as root."""
+        return self.sudo_exe or "sudo"
 
 
 class Subject(Value):

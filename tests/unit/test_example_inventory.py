@@ -28,6 +28,7 @@ CONNECTION = {
     "jump_user": "ssh_jump_user",
     "python": "ansible_python_interpreter",
     "password": "ansible_password",
+    "sudo_exe": "ansible_become_exe",
     "sudo_password": "ansible_become_password",
 }
 

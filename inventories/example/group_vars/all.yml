@@ -320,6 +320,9 @@ runc_version: "1.4.5"
 # ansible_password: ""
 # ansible_become_password: ""
 
+# Name or path of sudo on the host, like sudo.ws. The program must take the options of sudo.
+# ansible_become_exe: sudo
+
 # TCP port of SSH.
 # ansible_port: 22
 

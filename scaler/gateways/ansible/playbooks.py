@@ -286,6 +286,8 @@ def _of_host(host: Host) -> dict[str, Any]:
         facts["ansible_ssh_private_key_file"] = str(connection.key)
     if connection.password:
         facts["ansible_password"] = connection.password.get_secret_value()
+    if connection.sudo_exe:
+        facts["ansible_become_exe"] = connection.sudo_exe
     if connection.sudo_password:
         facts["ansible_become_password"] = connection.sudo_password.get_secret_value()
     return facts

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
 # PAM delays the response to a wrong password.
 _SUDO_SECONDS = 20.0
+_NOT_FOUND = 127
 # Read up to the line with the mark, which is $0, then run the command with the rest.
 _SKIP = 'while IFS= read -r line && [ "$line" != "$0" ]; do :; done; exec "$@"'
 _PROMPT = "scaler-sudo-prompt"
@@ -63,9 +64,9 @@ def as_root(connection: Connection, argv: Sequence[str]) -> tuple[str, str]:
     if not connection.needs_sudo:
         return f"echo {BEGIN}; {shlex.join(argv)}", ""
     if connection.sudo_password is None:
-        return f"echo {BEGIN}; sudo -n -- {shlex.join(argv)}", ""
+        return f"echo {BEGIN}; {connection.sudo} -n -- {shlex.join(argv)}", ""
     mark = secrets.token_hex(8)
-    line = shlex.join(["sudo", "-S", "-p", "", "--", "sh", "-c", _SKIP, mark, *argv])
+    line = shlex.join([connection.sudo, "-S", "-p", "", "--", "sh", "-c", _SKIP, mark, *argv])
     return f"echo {BEGIN}; {line}", f"{connection.sudo_password.get_secret_value()}\n{mark}\n"
 
 
@@ -75,7 +76,7 @@ def check_sudo_password(host: Host, client: paramiko.SSHClient) -> None:
     if password is None or not host.connection.needs_sudo:
         return
     try:
-        output = _try_password(client, "sudo", password.get_secret_value())
+        output = _try_password(client, host.connection.sudo, password.get_secret_value())
     except (TimeoutError, paramiko.SSHException, OSError, EOFError) as e:
         raise UnreachableError(f"{host.name}: sudo does not answer: {describe_error(e, _SUDO_SECONDS)}") from e
     if output.count(_PROMPT) > 1:
@@ -106,13 +107,19 @@ def _try_password(client: paramiko.SSHClient, program: str, password: str) -> st
 
 def must_have_become_root(host: Host, status: int, errors: str) -> None:
     """Raise SudoError if the exit status and the standard error of a command are those of sudo's refusal."""
-    if host.connection.needs_sudo and status == 1 and _REFUSAL.search(errors):
+    if not host.connection.needs_sudo:
+        return
+    if (status == 1 and _REFUSAL.search(errors)) or (status == _NOT_FOUND and _lacks_sudo(host, errors)):
         raise _no_root(host, errors)
+
+
+def _lacks_sudo(host: Host, errors: str) -> bool:
+    return bool(re.search(rf"{re.escape(host.connection.sudo)}: (command )?(not found|No such file)", errors))
 
 
 def _no_root(host: Host, errors: str) -> SudoError:
     user = host.connection.user
-    return SudoError(
-        f"{host.name}: {user} cannot become root: {' '.join(errors.split()) or 'sudo failed'}",
-        hint=f"give {user} NOPASSWD in sudoers, without requiretty, or set ansible_become_password",
-    )
+    hint = f"give {user} NOPASSWD in sudoers, without requiretty, or set ansible_become_password"
+    if _lacks_sudo(host, errors):
+        hint = f"install {host.connection.sudo} there, or set ansible_become_exe to the path of sudo"
+    return SudoError(f"{host.name}: {user} cannot become root: {' '.join(errors.split()) or 'sudo failed'}", hint=hint)

@@ -135,7 +135,7 @@ class Remedies:
         words += (
             ["-p", str(connection.port)] if connection.port != type(connection).model_fields["port"].default else []
         )
-        remote = shlex.join([*(["sudo"] if connection.needs_sudo else []), *command])
+        remote = shlex.join([*([connection.sudo] if connection.needs_sudo else []), *command])
         return shlex.join([*words, f"{connection.user}@{connection.address}", remote])
 
 

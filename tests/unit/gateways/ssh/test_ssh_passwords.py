@@ -102,3 +102,21 @@ def test_a_playbook_fails_at_once_with_a_wrong_password(tmp_path: Path, host: Ho
     host = changed(host, sudo_password=SecretStr("wrong"))
     assert "Incorrect sudo password" in playbook_failure(tmp_path, host, ansible_become_method="sudo")
     assert (tmp_path / "bin" / "attempts").read_text().split() == ["wrong"]
+
+
+@pytest.mark.ansible
+def test_commands_and_playbooks_use_the_program_in_ansible_become_exe(tmp_path: Path, host: Host) -> None:
+    (tmp_path / "bin" / "needs-password").touch()
+    (tmp_path / "bin" / "sudo").rename(tmp_path / "bin" / "sudo.ws")
+    host = changed(host, sudo_exe="sudo.ws")
+    with closing(ParamikoSsh(tmp_path / "known_hosts")) as ssh:
+        assert ssh.run(host, ["true"]).status == 0
+    assert playbook_failure(tmp_path, host) == ""
+    assert (tmp_path / "bin" / "attempts").read_text() == f"{ROOT_PASSWORD}\n" * 3
+
+
+@pytest.mark.parametrize("password", [None, SecretStr(ROOT_PASSWORD)])
+def test_a_missing_sudo_is_reported_as_that(tmp_path: Path, host: Host, password: SecretStr | None) -> None:
+    with pytest.raises(SudoError, match="/no/sudo") as caught:
+        ParamikoSsh(tmp_path / "known_hosts").run(changed(host, sudo_exe="/no/sudo", sudo_password=password), ["true"])
+    assert "ansible_become_exe" in caught.value.hint
