@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from scaler.install.reference import binaries, units
+from scaler.install.reference import binaries, route_keeper, units
 from scaler.install.reference.images import import_command
 
 if TYPE_CHECKING:
@@ -51,6 +51,8 @@ def install_variables(
         source, file = private / f"file-{number}", model.files[path]
         source.write_bytes(text.encode("latin-1"))
         files.append({"dest": values.fill(path), "src": source, "mode": file.mode, "secret": file.secret})
+        if path == route_keeper.UNIT_PATH:
+            files[-1]["runs_python"] = True
     for name, path in credentials(model).items():
         files.append({"dest": values.fill(path), "src": private / name, "mode": "0600", "secret": True})
     # The kubelet replaces this link when it renews its certificate, and refuses to replace a file.

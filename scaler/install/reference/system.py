@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.gateways.ssh import host_script, on_each
-from scaler.install.reference import bundle
+from scaler.install.reference import bundle, route_keeper
 from scaler.install.reference.build import OPTIONAL
 from scaler.model.base import Value
 from scaler.model.worker_model import NodeValues
@@ -97,7 +97,7 @@ def _paths_to_compare(system: System, known: Collection[str]) -> list[str]:
 
     A file is known by its path, by a parent directory, or by its name, like the link that enables a known unit.
     """
-    names = {*known, *(_BALANCER if _BALANCER_DROP_IN in system.files else ())}
+    names = {*known, route_keeper.UNIT, *(_BALANCER if _BALANCER_DROP_IN in system.files else ())}
     return [
         str(path)
         for path in map(PurePosixPath, system.files)

@@ -107,6 +107,7 @@ def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -
     pod_networks = context.cluster.settings.pod_cidr
     old_text = host_files.read(context.ssh, host, entries.file)
     new_text = old_text
+    kernel_routes = []
     templates = _route_templates(context, host, entries)
     for address, pod_network in by_family(routes, split_pair(pod_networks)).items():
         cidr = routes[address]
@@ -119,10 +120,13 @@ def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -
             new_text = entry_lines.with_route(new_text, pod_networks, address, new_line, entries.after)
         except ValueError:
             raise StepError(f"{entries.file} has no routes to pods, unlike that of the reference node") from None
-        _set_kernel_route(context, host, address, cidr, pod_network)
+        kernel_routes.append((address, cidr, pod_network))
     if new_text != old_text:
         change = host_files.TextChange(entries.file, old_text, new_text)
         host_files.replace(context.ssh, host, change, reload=host_files.RELOAD_SYSTEMD)
+    # The file comes first, since scaler-keep-routes restores a deleted route that is still in it.
+    for address, cidr, pod_network in kernel_routes:
+        _set_kernel_route(context, host, address, cidr, pod_network)
 
 
 def _route_templates(context: StepContext, host: Host, entries: NodeEntries) -> list[str]:
