@@ -114,11 +114,14 @@ def _check_host(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: 
     request: dict[str, object] = {"balancers": programs, "joins": is_new_balancer, "balancer_files": files}
     facts = _read_system_facts(ssh, host, request)
 
-    balancer_violations = list(components.balancer_violations(facts))
+    variables = cluster.variables_of(host)
+    balancer_violations = list(components.balancer_violations(variables, facts))
+    if is_new_balancer:
+        balancer_violations += components.wrong_nginx_paths(variables, facts)
     if host not in plan.joining:
         # scaler installs no packages on hosts that are in service: drop the automatic fix of each violation.
         balancer_violations = [violation._replace(preparation=None) for violation in balancer_violations]
-    python_violations = list(system.old_python(facts))
+    python_violations = list(system.old_python(variables, facts))
     violations_by_check = {"system": python_violations, "balancer": balancer_violations}
     if is_new_balancer and facts.firewalld:
         interface = interface_of(ssh, host, host.address)

@@ -83,6 +83,8 @@ class Boot(Value):
     """What a reboot does: sources of swap, and the files that set sysctls to 0 or block kernel modules."""
 
     swaps: tuple[str, ...] = ()
+    # The commands of systemctl that keep swap off.
+    swap_commands: tuple[tuple[str, ...], ...] = (("systemctl", "mask", "swap.target"),)
     sysctls: dict[str, str] = Field(default={})
     modules: dict[str, str] = Field(default={})
 
@@ -108,6 +110,7 @@ class SystemFacts(Value):
     """
 
     os_id: str = ""
+    os_like: str = ""
     os_version: str = ""
     python: str = ""
     balancers: dict[str, str] = Field(default={})
@@ -119,6 +122,8 @@ class SystemFacts(Value):
     network_manager: NetworkManager | None = None
     networkd_deletes_routes: bool = False
     memory_bytes: int = 0
+    # The directories whose programs fapolicyd always allows; None if it blocks nothing.
+    fapolicyd_allows: tuple[str, ...] | None = None
 
 
 class DockerFacts(Value):
@@ -177,6 +182,8 @@ class HostFacts(SystemFacts):
     files: tuple[str, ...] = ()
     nft: str = ""
     modules: dict[str, Literal["there", "absent", "unknown"]] = Field(default={})
+    # The requested modules that were built for the running kernel, but are not on the disk.
+    uninstalled_modules: tuple[str, ...] = ()
     programs: tuple[str, ...] | None = None
     links: tuple[Link, ...] = ()
     # The requested units that are active.

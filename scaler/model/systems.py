@@ -3,13 +3,20 @@
 from __future__ import annotations
 
 from functools import cache
+from typing import TYPE_CHECKING
 
 import yaml
 
 from scaler import assets
+from scaler.host.distribution import choose_family
 from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.preparation import Preparation
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from scaler.model.facts import SystemFacts
 
 TABLE = assets.PLAYBOOKS / "roles" / "cluster" / "defaults" / "main.yml"
 DEFAULT = "debian"
@@ -31,10 +38,17 @@ class OperatingSystem(Value):
     ca_trust_command: tuple[str, ...]
     nginx_user: str
     nginx_modules: str
+    # Set by of_host: the key in the table; empty for an unknown system, whose package names are only a guess.
+    family: str = ""
 
     def install_command(self, purpose: str) -> str:
         """Return the command line that installs the packages for ``purpose``."""
         return " ".join([*self.install, *self.packages[purpose]])
+
+    def installation(self, purpose: str) -> Preparation | None:
+        """Return the preparation that installs the packages for ``purpose``; None if their names are not known."""
+        packages = self.packages.get(purpose) if self.family else None
+        return Preparation(packages=packages) if packages else None
 
 
 @cache
@@ -44,22 +58,21 @@ def systems() -> dict[str, OperatingSystem]:
     return {name: OperatingSystem.model_validate(row) for name, row in parsed["_operating_systems"].items()}
 
 
-def family(os_id: str) -> str:
-    """Return the name of the family with the ID ``os_id`` in /etc/os-release, empty if there is none."""
-    return next((name for name, system in systems().items() if os_id.lower() in system.ids), "")
+def family(os_id: str, os_like: str = "", configured: str = "") -> str:
+    """Return the ``configured`` family, or else that of ID or ID_LIKE in /etc/os-release; empty if there is none."""
+    ids_by_family = {name: system.ids for name, system in systems().items()}
+    return choose_family(ids_by_family, configured, os_id, os_like)
 
 
-def find_system(os_id: str, os_version: str = "") -> OperatingSystem:
-    """Return the family of ``os_id``; Debian for an unknown one, since messages need some package name."""
-    system = systems()[family(os_id) or DEFAULT]
-    has_no_dnf = family(os_id) == "rhel" and versions.parts(os_version)[:1] == (7,)
-    return system.model_copy(update={"install": ("yum", *system.install[1:])}) if has_no_dnf else system
-
-
-def installation(os_id: str, purpose: str) -> Preparation | None:
-    """Return the preparation that installs the packages for ``purpose``; None if their names are not known."""
-    packages = find_system(os_id).packages.get(purpose) if family(os_id) else None
-    return Preparation(packages=packages) if packages else None
+def of_host(variables: Mapping[str, object], facts: SystemFacts) -> OperatingSystem:
+    """Return the system of a host; Debian for an unknown one, since messages need some package name."""
+    name = family(facts.os_id, facts.os_like, str(variables.get("operating_system", "")))
+    system = systems()[name or DEFAULT]
+    install = system.install
+    # RHEL 7 has no dnf, and neither have relatives with their own numbers, like Amazon Linux 2.
+    if name == "rhel" and versions.parts(facts.os_version)[:1] in {(2,), (7,)}:
+        install = ("yum", *install[1:])
+    return system.model_copy(update={"family": name, "install": install})
 
 
 def is_old_python(version: str) -> bool:
@@ -67,7 +80,7 @@ def is_old_python(version: str) -> bool:
     return versions.parts(version) < versions.parts(PYTHON)
 
 
-def python_remedy(os_id: str, os_version: str) -> str:
+def python_remedy(system: OperatingSystem) -> str:
     """Return how a host gets a Python that scaler can use."""
-    install = " ".join([*find_system(os_id, os_version).install, "python3"])
+    install = " ".join([*system.install, "python3"])
     return f"set ansible_python_interpreter to a Python {PYTHON} or newer, or run there: {install}"

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal, NamedTuple
 
 from scaler.discovery import find_modules
+from scaler.model import systems
 from scaler.model.base import Value
 from scaler.model.facts import HostFacts, NodeSetup
 from scaler.model.inventory import Cluster, Host
@@ -80,6 +81,11 @@ class NewHost(NamedTuple):
         return self.cluster.variables_of(self.host, master=self.becomes != "workers")
 
     @property
+    def system(self) -> systems.OperatingSystem:
+        """Return the package names and paths of the host's distribution."""
+        return systems.of_host(self.variables, self.facts)
+
+    @property
     def kubelet_config(self) -> dict[str, Any]:
         """Return the settings of the host's kubelet that are the operator's."""
         own = self.model.kubelet_config if self.model else self.variables.get("kubelet_config")
@@ -122,7 +128,8 @@ class Violation(NamedTuple):
         if self.preparation and prepare:
             fields["warning"] = True
         elif self.preparation:
-            fields |= {"preparation": None, "message": f"{self.message} ({_OFFER})"}
+            condition = ", if the host reaches a package repository" if self.preparation.packages else ""
+            fields |= {"preparation": None, "message": f"{self.message} ({_OFFER}{condition})"}
         return Finding(check=check, host=host, **fields)
 
 

@@ -53,7 +53,9 @@ def violations(cluster: Cluster, target: Cluster, host: Host, facts: BalancerFac
         same_endpoint = member and settings.api_endpoint == cluster.settings.api_endpoint
         yield Violation(why, BY_HAND if same_endpoint else f"{_OTHER_HOST}, or disable that service if it is unused")
         return
-    yield from components.balancer_violations(facts)
+    yield from components.balancer_violations(target.variables_of(host), facts)
+    if not own_ports:
+        yield from components.wrong_nginx_paths(target.variables_of(host), facts)
     keepalived = facts.files.get("keepalived", "")
     other_vip = "scaler-check-api" in keepalived and f" {settings.vip}/" not in keepalived
     if not member and (other_vip or (own_ports and port not in own_ports)):

@@ -31,10 +31,8 @@ def directory_of(cluster: Cluster, host: Host) -> str:
 def _check(subject: NewHost) -> Iterator[Violation]:
     settings, present = subject.cluster.settings, subject.facts.files
     plugins = cni.driver_for(settings.cni).plugins
-    directory, system = (
-        directory_of(subject.cluster, subject.host),
-        systems.find_system(subject.facts.os_id, subject.facts.os_version),
-    )
+    directory = directory_of(subject.cluster, subject.host)
+    system = subject.system
     missing = [plugin for plugin in plugins if f"{directory}/{plugin}" not in present]
     if not missing or settings.cni_plugins_version or subject.model:
         return
@@ -43,7 +41,7 @@ def _check(subject: NewHost) -> Iterator[Violation]:
     else:
         install = system.install_command("cni_plugins")
         remedy = f"set cni_plugins_version, or {install} and set cni_bin_dir: {system.cni_dir}"
-    preparation = systems.installation(subject.facts.os_id, "cni_plugins") if directory == system.cni_dir else None
+    preparation = system.installation("cni_plugins") if directory == system.cni_dir else None
     yield Violation(
         f"{directory} has no CNI plugin {', '.join(missing)}: pods could not start", remedy, preparation=preparation
     )

@@ -10,7 +10,7 @@ from scaler.plan import skew
 from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Mapping
 
     from scaler.model.facts import SystemFacts
     from scaler.model.inventory import Cluster, Host
@@ -28,21 +28,33 @@ def balancer_programs(cluster: Cluster, host: Host, *, worker: bool) -> list[str
     return []
 
 
-def balancer_violations(facts: SystemFacts) -> Iterator[Violation]:
+def balancer_violations(variables: Mapping[str, object], facts: SystemFacts) -> Iterator[Violation]:
     """Yield a violation for each program that is missing or too old."""
     for name, version in facts.balancers.items():
         if not version:
-            install = systems.find_system(facts.os_id, facts.os_version).install_command(name)
+            system = systems.of_host(variables, facts)
             yield Violation(
                 f"/usr/sbin/{name} is not installed, or does not run",
-                install,
-                preparation=systems.installation(facts.os_id, name),
+                system.install_command(name),
+                preparation=system.installation(name),
             )
         elif versions.parts(version) < versions.parts(_OLDEST_BALANCERS[name]):
             yield Violation(
                 f"has {name} {version}, {_OLDEST_BALANCERS[name]} or newer is needed",
                 f"install a newer one as /usr/sbin/{name}, or set loadbalancer: external",
             )
+
+
+def wrong_nginx_paths(variables: Mapping[str, object], facts: SystemFacts) -> Iterator[Violation]:
+    """Yield a violation if a new nginx would get Debian's user and modules on another distribution."""
+    if "nginx" not in facts.balancers or variables.keys() & {"operating_system", "nginx_user"}:
+        return
+    family = systems.of_host(variables, facts).family
+    if family not in {"", systems.DEFAULT}:
+        yield Violation(
+            f"runs {facts.os_id}, but nginx would get Debian's user and modules",
+            f"set operating_system: {family} for it",
+        )
 
 
 def _check_model(subject: NewHost) -> Iterator[Violation]:
@@ -52,7 +64,7 @@ def _check_model(subject: NewHost) -> Iterator[Violation]:
         return
     for path, package in model.packages.items():
         if path not in facts.files:
-            installable = systems.family(facts.os_id) and package[:1].isalnum()
+            installable = subject.system.family and package[:1].isalnum()
             yield Violation(
                 f"{path} is missing, which {model.reference} uses",
                 f"install the package {package}",
@@ -77,7 +89,7 @@ def _check_skew(subject: NewHost) -> Iterator[Violation]:
 
 
 CHECKS = [
-    Check("balancer", lambda subject: balancer_violations(subject.facts)),
+    Check("balancer", lambda subject: balancer_violations(subject.variables, subject.facts)),
     Check("model", _check_model, of_nodes=True),
     Check("skew", _check_skew, of_nodes=True),
 ]

@@ -3,26 +3,42 @@
 from __future__ import annotations
 
 import re
+import shlex
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from scaler.host.unit_files import parse_unit
-from scaler.model import versions
+from scaler.model import kernel_packages, versions
 from scaler.model.preparation import Preparation
 from scaler.preflight import Check, NewHost, Violation, resolv_conf
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator
+
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.worker_model import WorkerModel
 
 SYSCTLS = ("net.ipv4.ip_forward", "net.bridge.bridge-nf-call-iptables")
 # Without one of these the kubelet stops at once ("cgroups not enabled").
 CONTROLLERS = {1: {"cpu", "cpuacct", "cpuset", "memory", "devices", "freezer"}, 2: {"cpu", "cpuset", "memory", "pids"}}
 # The default of host_modules.
 HOST_MODULES = ["overlay", "br_netfilter", "nf_conntrack"]
+# The kernel loads these modules for kube-proxy's rules.
+IPTABLES_MODULES = (
+    "nft_compat",
+    "xt_addrtype",
+    "xt_comment",
+    "xt_conntrack",
+    "xt_mark",
+    "xt_MASQUERADE",
+    "xt_nat",
+    "xt_statistic",
+)
 
 _LISTED = re.compile(r"(?m)^[ \t]*([\w-]+)")
 _MODPROBE = re.compile(r"\S*modprobe (.*)")
 _SWAP_OFF = Preparation(swap_off=True)
+_EDIT_FSTAB = r"sed -i --follow-symlinks -E '/^\s*[^#[:space:]]+\s+\S+\s+swap(\s|$)/s/^/# /' /etc/fstab"
 _BOOT = "boot it with systemd.unified_cgroup_hierarchy=1"
 _OWN_SYSCTLS = "/etc/sysctl.d/90-kubernetes.conf"
 
@@ -45,6 +61,9 @@ def _check_kernel(subject: NewHost) -> Iterator[Violation]:
             yield Violation(
                 f"sysctl {name} cannot be written", "make /proc/sys writable, or use a host that is not a container"
             )
+    further = loaded_at_join(subject.cluster, subject.host, subject.model) - set(HOST_MODULES)
+    for violation in uninstalled_modules(subject, further, "the node loads at boot"):
+        yield violation._replace(warning=True)
     path = resolv_conf.required_file(subject.cluster, subject.host, subject.model)
     if path and not (facts.resolv_conf if path == resolv_conf.DEFAULT else path in facts.files):
         resolved = "install systemd-resolved, and run there: systemctl enable --now systemd-resolved"
@@ -54,15 +73,32 @@ def _check_kernel(subject: NewHost) -> Iterator[Violation]:
         )
 
 
+def missing_module(subject: NewHost, module: str, message: str) -> Violation:
+    """Return the violation about a ``module`` that the running kernel lacks, with its package if that is known."""
+    system = subject.system
+    packages = kernel_packages.extra_modules(system.family, subject.facts)
+    if not packages:
+        remedy = f"install the kernel's modules or reboot into a new kernel: modprobe {module} must work"
+        return Violation(message, remedy)
+    remedies = [shlex.join([*system.install, *packages]), kernel_packages.newer_kernel_remedy(packages)]
+    return Violation(message, "; ".join(filter(None, remedies)), preparation=Preparation(packages=packages))
+
+
+def uninstalled_modules(subject: NewHost, modules: Collection[str], purpose: str) -> Iterator[Violation]:
+    """Yield a violation if some of ``modules`` are in a package of the kernel that the host lacks."""
+    missing = [module for module in subject.facts.uninstalled_modules if module in modules]
+    if missing and not subject.facts.container:
+        yield missing_module(subject, missing[0], f"its kernel has no {', '.join(missing)}, which {purpose}")
+
+
 def _not_loaded(subject: NewHost, module: str, effect: str) -> Iterator[Violation]:
     """Yield a violation about a ``module`` that is not loaded, unless the join will load it."""
     if subject.facts.container:
         yield Violation(effect, f"run on the machine of this container: modprobe {module}")
-    elif subject.facts.modules.get(module) != "there":
-        yield Violation(
-            effect, f"install the kernel's modules or reboot into a new kernel: modprobe {module} must work"
-        )
-    elif module not in _loaded_at_join(subject):
+        return
+    if subject.facts.modules.get(module) != "there":
+        yield missing_module(subject, module, f"{effect}: its kernel has no {module}")
+    if module not in loaded_at_join(subject.cluster, subject.host, subject.model):
         by_hand = f"modprobe {module} && echo {module} > /etc/modules-load.d/{module}.conf"
         yield Violation(effect, by_hand if subject.model else f"add {module} to host_modules, or run there: {by_hand}")
 
@@ -77,12 +113,12 @@ def _modules_in(texts: dict[str, str]) -> Iterator[str]:
                 yield from modprobe[1].split()
 
 
-def _loaded_at_join(subject: NewHost) -> set[str]:
+def loaded_at_join(cluster: Cluster, host: Host, model: WorkerModel | None) -> set[str]:
     """Return the modules that the host's new files load: host_modules, or the lists and units of the worker model."""
-    if subject.model:
-        names = list(_modules_in(subject.model.texts))
+    if model:
+        names = list(_modules_in(model.texts))
     else:
-        given = subject.cluster.variables_of(subject.host).get("host_modules")
+        given = cluster.variables_of(host).get("host_modules")
         names = list(map(str, given)) if isinstance(given, list) else HOST_MODULES
     return {name.replace("-", "_") for name in names}
 
@@ -105,12 +141,18 @@ def _old_kernel(subject: NewHost) -> Iterator[Violation]:
             yield Violation(f"has kernel {facts.kernel}: {row.why}", remedy, warning=row.effect != "fatal")
 
 
+def _swap_remedy(subject: NewHost) -> str:
+    """Return a command line that turns swap off, now and at boot, as --prepare does."""
+    return " && ".join(["swapoff -a", *map(shlex.join, subject.facts.boot.swap_commands), _EDIT_FSTAB])
+
+
 def _check_swap(subject: NewHost) -> Iterator[Violation]:
     """Check that swap is off, since the kubelet refuses to start with it."""
     if subject.facts.swaps and subject.kubelet_config.get("failSwapOn") is not False:
+        remedy = _swap_remedy(subject)
         yield Violation(
             f"swap is on: {', '.join(subject.facts.swaps)}",
-            "swapoff -a, and take it out of fstab (or disable zram)",
+            f"turn it off on the machine of this container: {remedy}" if subject.facts.container else remedy,
             # The swap that a container sees is that of its machine.
             preparation=None if subject.facts.container else _SWAP_OFF,
         )
@@ -122,7 +164,7 @@ def _check_reboot(subject: NewHost) -> Iterator[Violation]:
     if boot.swaps and not subject.facts.swaps and subject.kubelet_config.get("failSwapOn") is not False:
         yield Violation(
             f"swap is off now, but the kubelet would not start after a reboot: {', '.join(boot.swaps)}",
-            "comment out that line, or disable that unit",
+            _swap_remedy(subject),
             preparation=_SWAP_OFF,
         )
     for name, path in boot.sysctls.items():

@@ -7,9 +7,9 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
-from scaler.model import proxy, systems, versions
+from scaler.model import proxy, versions
 from scaler.model.network import on_one_subnet, overlapping
-from scaler.preflight import Check, NewHost, Violation, calico_names
+from scaler.preflight import Check, NewHost, Violation, calico_names, kernel
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -27,8 +27,8 @@ _INTERFACES = {
     "calico": ("cali*", "tunl*", "vxlan.calico"),
     "cilium": ("cilium_*", "lxc*"),
 }
-# The kernels of these distributions have old version numbers, but many features of newer kernels.
-_BACKPORTED = {"rhel", "centos", "rocky", "almalinux", "ol", "openeuler", "kylin"}
+# The kernels of these families have old version numbers, but many features of newer kernels.
+_BACKPORTED = {"rhel", "openeuler", "kylin"}
 
 
 def _check_network(subject: NewHost) -> Iterator[Violation]:
@@ -212,7 +212,10 @@ def _proxy_needs(subject: NewHost, mode: str, scheduler: str) -> Iterator[Violat
         yield Violation(why, "set kubernetes_version to a newer patch, or use mode iptables")
     if why := proxy.warning(mode, version):
         yield Violation(why, warning=True)
-    yield from _unmet_needs(subject, proxy.needs(mode, scheduler))
+    needs = proxy.needs(mode, scheduler)
+    yield from _unmet_needs(subject, needs)
+    if "iptables" in needs.programs:
+        yield from kernel.uninstalled_modules(subject, kernel.IPTABLES_MODULES, "iptables needs")
     if proxy.wants_conntrack(mode, version):
         why = "which kube-proxy before 1.32 needs to remove connections to deleted UDP endpoints"
         yield from _missing_program(subject, "conntrack", why, warning=True)
@@ -223,13 +226,12 @@ def _missing_program(subject: NewHost, program: str, why: str, *, warning: bool 
 
     Yield nothing if the probe did not check for programs.
     """
-    facts, system = subject.facts, systems.find_system(subject.facts.os_id, subject.facts.os_version)
+    facts = subject.facts
     if facts.programs is not None and program not in facts.programs:
+        system = subject.system
         purpose = "bird" if program == "birdc" else program
         remedy = system.install_command(purpose) if purpose in system.packages else "install the distribution's package"
-        yield Violation(
-            f"{program} is not installed, {why}", remedy, warning, systems.installation(facts.os_id, purpose)
-        )
+        yield Violation(f"{program} is not installed, {why}", remedy, warning, system.installation(purpose))
 
 
 def _unmet_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:
@@ -238,10 +240,7 @@ def _unmet_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:
     for module, what in needs.modules.items():
         match facts.modules.get(module, "unknown"):
             case "absent":
-                yield Violation(
-                    f"its kernel has no {module}, which {what} needs",
-                    f"install the kernel's modules (modprobe {module} must work), or another kernel",
-                )
+                yield kernel.missing_module(subject, module, f"its kernel has no {module}, which {what} needs")
             case "unknown":
                 yield Violation(
                     f"cannot check for the kernel module {module}, which {what} needs",
@@ -254,7 +253,7 @@ def _unmet_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:
         yield Violation(
             f"its kernel is {facts.kernel}, {needs.kernel} is needed by {needs.kernel_for}",
             "boot a newer kernel",
-            warning=facts.os_id in _BACKPORTED,
+            warning=subject.system.family in _BACKPORTED and facts.os_id != "fedora",
         )
     for unit, what in needs.conflicting_units.items():
         if unit in facts.active:

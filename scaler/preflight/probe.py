@@ -82,6 +82,7 @@ def request(
         ],
         "resolv_confs": resolv_conf.files_to_read(cluster, [host], model),
         "modules": MODULES,
+        "further_modules": sorted({*kernel.IPTABLES_MODULES, *kernel.loaded_at_join(cluster, host, model)}),
         "programs": PROGRAMS,
         "units": UNITS,
         "services": services,

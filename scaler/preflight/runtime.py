@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import node_inputs
-from scaler.model import systems, versions
+from scaler.model import versions
 from scaler.model.docker import DAEMON_JSON, Docker, docker_of
 from scaler.model.versions import facts
 from scaler.preflight import Check, NewHost, Violation
@@ -41,11 +41,11 @@ def _check_runtime(subject: NewHost) -> Iterator[Violation]:
     distribution = settings.runtime_source == "distribution"
     version = subject.facts.containerd if distribution else settings.containerd_version or ""
     if not version:
-        install = systems.find_system(subject.facts.os_id, subject.facts.os_version).install_command("containerd")
+        install = subject.system.install_command("containerd")
         yield Violation(
             "containerd is not installed",
             f"{install}; or set runtime_source: store",
-            preparation=systems.installation(subject.facts.os_id, "containerd"),
+            preparation=subject.system.installation("containerd"),
         )
         return
     if not versions.parts(version):

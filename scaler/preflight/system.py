@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import shlex
+from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from scaler.model import systems, versions
+from scaler.model import containerd_config, systems, versions
 from scaler.model.names import ARCHITECTURES
-from scaler.preflight import Check, NewHost, Violation
+from scaler.preflight import Check, NewHost, Violation, cni_plugins
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Mapping
 
     from scaler.model.facts import SystemFacts
 
@@ -18,14 +20,16 @@ _SYSTEMD = "235"
 # etcd warns from 1 s on; leases and tokens become unreliable beyond 2 s.
 FAIL_SECONDS = 2.0
 WARN_SECONDS = 0.5
+# Its number is lower than those of the rules that deny untrusted libraries, scripts and programs.
+_FAPOLICYD_RULES = "/etc/fapolicyd/rules.d/35-kubernetes.rules"
 
 
-def old_python(facts: SystemFacts) -> Iterator[Violation]:
+def old_python(variables: Mapping[str, object], facts: SystemFacts) -> Iterator[Violation]:
     """Yield a violation if scaler's modules do not run on the host's Python."""
     if facts.python and systems.is_old_python(facts.python):
         yield Violation(
             f"has Python {facts.python}, {systems.PYTHON} is needed",
-            systems.python_remedy(facts.os_id, facts.os_version),
+            systems.python_remedy(systems.of_host(variables, facts)),
         )
 
 
@@ -41,27 +45,56 @@ def _architecture(subject: NewHost) -> Iterator[Violation]:
         )
 
 
+def _distribution(subject: NewHost) -> Iterator[Violation]:
+    """Warn if the host's distribution is unknown, or is not the one for which the roles choose paths."""
+    facts = subject.facts
+    name = f"{facts.os_id or 'unknown'} {facts.os_version}".strip()
+    detected = systems.family(facts.os_id, facts.os_like)
+    configured = subject.variables.get("operating_system")
+    is_kylin_desktop = detected == "kylin" and configured == "debian"
+    if not detected and not configured:
+        yield Violation(
+            f"runs {name}, whose package names and paths scaler does not know; {systems.DEFAULT}'s are used",
+            "set operating_system to the most similar supported system",
+            warning=True,
+        )
+    elif detected and detected != (configured or systems.DEFAULT) and not is_kylin_desktop:
+        affected = "package names and paths" if configured else "paths"
+        yield Violation(
+            f"runs {name}, and its operating_system is {configured or systems.DEFAULT}: {affected} may be wrong",
+            f"set operating_system: {detected} for it",
+            warning=True,
+        )
+
+
+def _check_fapolicyd(subject: NewHost) -> Iterator[Violation]:
+    """Warn if fapolicyd may block the programs that no package has installed."""
+    allowed = subject.facts.fapolicyd_allows
+    if allowed is None:
+        return
+    directories = {str(subject.cluster.settings.bin_dir)}
+    if subject.model:
+        directories.update(str(PurePosixPath(path).parent) for path in subject.model.programs)
+    if subject.is_node:
+        directories.add(cni_plugins.directory_of(subject.cluster, subject.host))
+        directories.update([containerd_config.root_of(subject.variables), "/run/containerd", "/var/lib/kubelet"])
+    prefixes = sorted(directory.rstrip("/") + "/" for directory in directories)
+    blocked = [prefix for prefix in prefixes if not prefix.startswith(allowed)]
+    if blocked:
+        write = f"printf 'allow perm=any all : dir=%s\\n' {shlex.join(blocked)} >> {_FAPOLICYD_RULES}"
+        # A plan shows only the message of a warning.
+        yield Violation(
+            "fapolicyd may block programs that are not from a package, like containerd's shim and etcd; "
+            f"to allow them: {write} && systemctl restart fapolicyd",
+            warning=True,
+        )
+
+
 def _check_system(subject: NewHost) -> Iterator[Violation]:
     """Check that the binaries run on the host's operating system."""
     facts = subject.facts
     yield from _architecture(subject)
-    name = f"{facts.os_id or 'unknown'} {facts.os_version}".strip()
-    family, configured = (
-        systems.family(facts.os_id),
-        str(subject.host.variables.get("operating_system", systems.DEFAULT)),
-    )
-    if not family:
-        yield Violation(
-            f"runs {name}, whose package names and paths scaler does not know; {configured}'s are used",
-            "set operating_system to the most similar supported system",
-            warning=True,
-        )
-    elif family != configured:
-        yield Violation(
-            f"runs {name}, and its operating_system is {configured}: package names and paths may be wrong",
-            f"set operating_system: {family} for it",
-            warning=True,
-        )
+    yield from _distribution(subject)
     if not facts.systemd:
         yield Violation("does not run systemd", "use a host with systemd")
     systemd = versions.parts(facts.systemd_version)
@@ -70,7 +103,7 @@ def _check_system(subject: NewHost) -> Iterator[Violation]:
             f"has systemd {facts.systemd_version}; the units of masters and etcd members need {_SYSTEMD}",
             "use a newer system, like RHEL 8 or Ubuntu 20.04",
         )
-    yield from old_python(facts)
+    yield from old_python(subject.variables, facts)
 
 
 def _check_container(subject: NewHost) -> Iterator[Violation]:
@@ -120,5 +153,6 @@ def _check_clock(subject: NewHost) -> Iterator[Violation]:
 CHECKS = [
     Check("system", _check_system),
     Check("container", _check_container, of_nodes=True),
+    Check("fapolicyd", _check_fapolicyd),
     Check("clock", _check_clock),
 ]

@@ -15,8 +15,10 @@ from pydantic import ValidationError
 from scaler.errors import PreflightError, ScalerError, StepError
 from scaler.gateways import host_sources, pinning
 from scaler.gateways.timeouts import factor
+from scaler.host.distribution import parse_release
 from scaler.model import systems
 from scaler.model.base import Value
+from scaler.model.facts import SystemFacts
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -138,9 +140,9 @@ def must_be_usable(ssh: Ssh, host: Host, failed: str = "scripts cannot run") -> 
     if version and not systems.is_old_python(version[1]):
         return
     release = ssh.run(host, ["cat", "/etc/os-release"], timeout=20).out
-    names = dict(re.findall(r"""(?m)^(ID|VERSION_ID)=["']?([^"'\s]*)""", release))
+    system = systems.of_host(host.variables, SystemFacts.model_validate(parse_release(release)))
     found = f"it is Python {version[1]}" if version else " ".join(result.err.split())[-200:] or "it prints no version"
     raise PreflightError(
         f"{host.name}: {failed} with {host.connection.python}: {found}; Python {systems.PYTHON} or newer is needed",
-        hint=systems.python_remedy(names.get("ID", ""), names.get("VERSION_ID", "")),
+        hint=systems.python_remedy(system),
     )

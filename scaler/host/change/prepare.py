@@ -5,43 +5,110 @@ import re
 import shlex
 import shutil
 import subprocess
+import time
 from itertools import chain
-from typing import Iterator, List
+from typing import Iterator, List, NamedTuple, Optional
 
 from scaler.host.change import files
 from scaler.host.common import SYSTEM_PATH, Json, read_bytes
-from scaler.host.read.boot import swap_units, zram_settings
+from scaler.host.distribution import choose_family, read_release
+from scaler.host.read.boot import swap_commands
 from scaler.host.read.system import state
-from scaler.host.timeouts import scaled
+from scaler.host.timeouts import limit_text, scaled
 
 FSTAB = "/etc/fstab"
 SWAP_LINE = re.compile(rb"(?m)^(?=[ \t]*[^#\s]\S*[ \t]+\S+[ \t]+swap(?!\S))")
 # Debian's packages start these services with a sample configuration. They are disabled after the installation; scaler
 # later starts the services that the host needs.
 DAEMONS = ("bird.service", "haproxy.service", "nginx.service")
-# No questions, and no restarts of other services.
-UNATTENDED = {"DEBIAN_FRONTEND": "noninteractive", "NEEDRESTART_MODE": "l", "LC_ALL": "C"}
+# No questions, no restarts of other services, and no translated messages.
+UNATTENDED = {"DEBIAN_FRONTEND": "noninteractive", "NEEDRESTART_MODE": "l", "LC_ALL": "C", "LANGUAGE": "C"}
+# On a new machine, automatic updates may hold a lock for minutes. This limit is for all locks together.
 LOCK_SECONDS = 600
+RETRY_SECONDS = 2.0
+# No package manager waits by itself: apt would wait only for dpkg's locks, and dnf and yum without a limit.
+INSTALL = {
+    "apt-get": "-qq -o DPkg::Lock::Timeout=0 -o Dpkg::Options::=--force-confold "
+    "install --no-remove --no-install-recommends",
+    "dnf": "install --assumeyes --setopt=exit_on_lock=True",
+    "yum": "install --assumeyes --setopt=exit_on_lock=True",
+    "zypper": "--non-interactive install",
+}
+# apt, yum and rpm have no exit status for a busy lock.
+LOCKED = re.compile(
+    "Could not get lock"  # apt
+    "|locked by"  # dpkg, debconf, dnf 4, zypper
+    "|holding the yum lock"
+    "|Failed to obtain rpm transaction lock"  # dnf 5
+    "|transaction lock on .*Resource temporarily unavailable"  # rpm
+)
+REPORTED_LINES = 8
+
+
+class CommandResult(NamedTuple):
+    """A program that has ended."""
+
+    command: str
+    status: int
+    output: str
+
+
+def execute(argv: List[str]) -> CommandResult:
+    command = " ".join(map(shlex.quote, argv))
+    env = {**os.environ, **UNATTENDED, "PATH": SYSTEM_PATH}
+    done = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=env)
+    return CommandResult(command, done.returncode, done.stdout.decode(errors="replace").strip())
+
+
+def failure_of(result: CommandResult) -> Json:
+    """Return the command and the end of its output; nothing after a success."""
+    return {"command": result.command, "output": last_lines(result.output)} if result.status else {}
+
+
+def last_lines(output: str) -> str:
+    return " / ".join(output.splitlines()[-REPORTED_LINES:])
 
 
 def run(argv: List[str]) -> Json:
-    """Run a program; if it fails, return the command and the end of its output."""
-    env = {**os.environ, **UNATTENDED, "PATH": SYSTEM_PATH}
-    done = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=env)
-    end = " / ".join(done.stdout.decode(errors="replace").strip().splitlines()[-3:])
-    return {"command": " ".join(map(shlex.quote, argv)), "output": end} if done.returncode else {}
+    return failure_of(execute(argv))
 
 
-def install(packages: List[str]) -> Iterator[Json]:
+def retry_while_locked(argv: List[str], deadline: float) -> CommandResult:
+    """Run a package manager, and again while another process holds one of its locks."""
+    while True:
+        result = execute(argv)
+        if not result.status or not LOCKED.search(result.output):
+            return result
+        if time.monotonic() >= deadline:
+            return result._replace(output=result.output + "\nstill locked after " + limit_text(LOCK_SECONDS))
+        time.sleep(RETRY_SECONDS)
+
+
+def choose_manager(systems: Json, operating_system: str) -> str:
+    """Return the package manager of the host's family in ``systems``, or else any that is installed."""
+    release = read_release()
+    ids_by_family = {name: system["ids"] for name, system in systems.items()}
+    family = choose_family(ids_by_family, operating_system, release["os_id"], release["os_like"])
+    preferred = list(systems[family]["install"][:1]) if family else []
+    if preferred == ["dnf"]:
+        preferred.append("yum")
+    return next((name for name in (*preferred, *INSTALL) if shutil.which(name, path=SYSTEM_PATH)), "")
+
+
+def install(manager: str, packages: List[str]) -> Iterator[Json]:
+    """Install ``packages``, and yield the failure of each command."""
+    if not manager:
+        yield {"command": "command -v " + " ".join(INSTALL), "output": "none of %s is installed" % ", ".join(INSTALL)}
+        return
     unused = [unit for unit in DAEMONS if not any(state(unit))]
-    if shutil.which("apt-get", path=SYSTEM_PATH):
-        # A failed update of the package lists is reported only if the installation fails too.
-        update = run(["apt-get", "-qq", "update"])
-        options = ["-o", "DPkg::Lock::Timeout=%d" % scaled(LOCK_SECONDS), "-o", "Dpkg::Options::=--force-confold"]
-        failed = run(["apt-get", "-qq", *options, "install", "--no-remove", "--no-install-recommends", *packages])
-        yield failed and (update or failed)
-    else:
-        yield run(["dnf" if shutil.which("dnf", path=SYSTEM_PATH) else "yum", "install", "--assumeyes", *packages])
+    deadline = time.monotonic() + scaled(LOCK_SECONDS)
+    update = retry_while_locked(["apt-get", "-qq", "update"], deadline) if manager == "apt-get" else None
+    failure = failure_of(retry_while_locked([manager, *INSTALL[manager].split(), *packages], deadline))
+    # A broken source matters only if the installation fails too. For one that is unreachable, apt exits with 0.
+    if failure and update and update.output:
+        failure["output"] += "; before that, apt-get update reported: " + last_lines(update.output)
+        failure["command"] = "%s; %s" % (update.command, failure["command"])
+    yield failure
     yield from (run(["systemctl", "disable", "--now", unit]) for unit in unused if any(state(unit)))
 
 
@@ -51,12 +118,11 @@ def turn_swap_off() -> Iterator[Json]:
     fstab, count = SWAP_LINE.subn(b"# disabled by scaler: ", read_bytes(FSTAB))
     if count:
         files.write(os.path.realpath(FSTAB), fstab)
-    yield from (run(["systemctl", "disable", unit]) for unit in swap_units())
-    # systemd also finds swap partitions that fstab does not name.
-    yield run(["systemctl", "mask", "swap.target", *(["dev-zram0.swap"] if zram_settings() else [])])
+    yield from map(run, swap_commands())
 
 
-def apply(*, packages: List[str], swap_off: bool) -> Json:
+def apply(*, packages: List[str], swap_off: bool, systems: Optional[Json] = None, operating_system: str = "") -> Json:
     """Prepare the host; stop at the first command that fails, and return it."""
-    failures = chain(install(packages) if packages else (), turn_swap_off() if swap_off else ())
+    manager = choose_manager(systems or {}, operating_system)
+    failures = chain(install(manager, packages) if packages else (), turn_swap_off() if swap_off else ())
     return next(filter(None, failures), {})

@@ -1,6 +1,7 @@
 """Read a host's packet filter, its current boot, and the settings that a reboot applies."""
 
 import glob
+import json
 import os
 import re
 import shutil
@@ -21,6 +22,10 @@ RUNTIMES = ("containerd", "crio", "dockerd", "cri-dockerd")
 STARTED_BY = ("WantedBy", "RequiredBy", "BoundBy", "TriggeredBy")
 # The file of saved iptables rules that each unit loads at boot.
 SAVED_RULES = {"netfilter-persistent": "/etc/iptables/rules.v4", "iptables": "/etc/sysconfig/iptables"}
+# The type of a swap partition in a GPT, and the flag with which systemd leaves a partition alone.
+GPT_SWAP = "0657fd6d-a4ab-43c4-84e5-0933c84b4f4f"
+GPT_NO_AUTO = 1 << 63
+GPT_GENERATOR = "/systemd/system-generators/systemd-gpt-auto-generator"
 
 
 def lines(path: str) -> List[str]:
@@ -41,14 +46,68 @@ def enabled(pattern: str) -> List[str]:
     return sorted(name for name in names if not is_masked(name))
 
 
-def zram_settings() -> List[str]:
-    zram = filter(os.path.lexists, (top + "/systemd/zram-generator.conf" for top in ("/etc", "/usr/lib")))
-    return [path for path in list(zram)[:1] if "[zram0]" in lines(path) and not is_masked("dev-zram0.swap")]
+def zram_units() -> Dict[str, str]:
+    """Return the unmasked swap units that zram-generator creates, each with the file that configures it."""
+    main_files = [top + "/systemd/zram-generator.conf" for top in ("/etc", "/usr/local/lib", "/usr/lib")]
+    paths = list(filter(os.path.lexists, main_files))[:1] + configuration("/systemd/zram-generator.conf.d")
+    units = {}
+    for path in paths:
+        for device, section in re.findall(r"(?ms)^\[(zram\d+)\]$(.*?)(?=^\[|\Z)", "\n".join(lines(path))):
+            unit = "dev-%s.swap" % device
+            if "mount-point" not in section and not is_masked(unit):
+                units[unit] = path
+    return units
+
+
+def block_devices(device: Json) -> Iterator[Json]:
+    """Yield a device of lsblk, and all devices on it."""
+    yield device
+    for child in device.get("children", ()):
+        yield from block_devices(child)
+
+
+def discoverable_partitions() -> Iterator[str]:
+    """Yield the swap partitions that systemd-gpt-auto-generator will find on the disk of the root file system."""
+    is_installed = os.path.exists("/lib" + GPT_GENERATOR) and not os.path.lexists("/etc" + GPT_GENERATOR)
+    is_off = re.search(r"(?<!\S)systemd\.(gpt_auto|swap)=(0|no|false|off)\b", read_text("/proc/cmdline"))
+    has_fstab_entry = any(line.split()[2:3] == ["swap"] for line in lines("/etc/fstab"))
+    if not is_installed or is_off or has_fstab_entry or os.path.exists("/run/systemd/container"):
+        return
+    try:
+        listing = json.loads(output("lsblk", "--json", "--output", "NAME,PARTTYPE,PARTFLAGS,FSTYPE,MOUNTPOINT"))
+    except ValueError:
+        return
+    for disk in listing["blockdevices"]:
+        devices = list(block_devices(disk))
+        has_root = any(device["mountpoint"] == "/" for device in devices)
+        for device in devices:
+            is_swap = device["parttype"] == GPT_SWAP and device["fstype"] == "swap"
+            if has_root and is_swap and not int(device["partflags"] or "0", 16) & GPT_NO_AUTO:
+                yield device["name"]
+
+
+def generated_swap_units() -> List[str]:
+    """Return the swap units that generators add to swap.target at boot, except those from fstab and for zram."""
+    units = set()
+    for path in glob.glob("/run/systemd/generator*/swap.target.*/*.swap"):
+        # Their own settings are read instead, since those may have changed after the generators ran.
+        if not re.search("fstab-generator|zram-generator", read_text(path)):
+            units.add(os.path.basename(path))
+    if not units:
+        # A partition has no unit yet if fstab had swap when the generators ran.
+        units = {"dev-%s.swap" % name for name in discoverable_partitions()}
+    return sorted(unit for unit in units if not is_masked(unit))
 
 
 def swap_units() -> List[str]:
     patterns = ("*.swap", "zramswap.service", "zram-config.service", "dphys-swapfile.service")
     return [name for pattern in patterns for name in enabled(pattern)]
+
+
+def swap_commands() -> List[List[str]]:
+    """Return the commands that keep units from turning swap on at boot; swap.target starts all generated ones."""
+    disable = [["systemctl", "disable", unit] for unit in swap_units()]
+    return [*disable, ["systemctl", "mask", "swap.target", *zram_units()]]
 
 
 def swaps() -> Iterator[str]:
@@ -57,7 +116,9 @@ def swaps() -> Iterator[str]:
         commands = parse_unit(read_text(path)).values("ExecStartPre", "ExecStart")
         if any(re.search(r"swapoff +(-a|--all)", command) for command in commands):
             return
-    yield from zram_settings()
+    yield from sorted(set(zram_units().values()))
+    if not is_masked("swap.target"):
+        yield from ("the generated unit " + name for name in generated_swap_units())
     for words in [] if is_masked("swap.target") else map(str.split, lines("/etc/fstab")):
         if words[2:3] == ["swap"] and "noauto" not in "".join(words[3:4]).split(","):
             if not is_masked(output("systemd-escape", "--path", "--suffix=swap", words[0]).strip()):
@@ -109,7 +170,12 @@ def dropping_chains() -> Dict[str, bool]:
 
 def read(names_of_sysctls: Iterable[str]) -> Json:
     return {
-        "boot": {"swaps": list(swaps()), "sysctls": sysctls(names_of_sysctls), "modules": blocked_modules()},
+        "boot": {
+            "swaps": list(swaps()),
+            "swap_commands": swap_commands(),
+            "sysctls": sysctls(names_of_sysctls),
+            "modules": blocked_modules(),
+        },
         "firewall": {"rules": rules(), "dropping": dropping_chains()},
     }
 

@@ -10,7 +10,7 @@ import shutil
 import socket
 import stat
 import time
-from typing import Any, Dict, List, Tuple
+from typing import Any, Dict, List, Set, Tuple
 
 from scaler.host.common import (
     SYSTEM_PATH,
@@ -111,6 +111,18 @@ def cgroups() -> Tuple[int, List[str]]:
     return 1, [words[0] for words in lines if words[-1] == "1"]
 
 
+def module_names(index: str) -> Set[str]:
+    """Return the modules in a file like modules.dep."""
+    return {os.path.basename(line.split(":")[0]).split(".")[0].replace("-", "_") for line in index.splitlines()}
+
+
+def uninstalled_modules(names: List[str]) -> List[str]:
+    """Return those of ``names`` that were built for the running kernel, but are in a package that the host lacks."""
+    index = "/lib/modules/%s/modules." % platform.release()
+    uninstalled = module_names(text(index + "order")) - module_names(text(index + "dep"))
+    return [name for name in names if name in uninstalled]
+
+
 def kernel_modules(symbols: Dict[str, str]) -> Dict[str, str]:
     """Return "there", "absent" or "unknown" for each kernel module; ``symbols`` has their CONFIG_ names.
 
@@ -124,7 +136,7 @@ def kernel_modules(symbols: Dict[str, str]) -> Dict[str, str]:
     listed = "/lib/modules/%s/modules." % release
     loadable = "" if text("/proc/sys/kernel/modules_disabled") == "1" else text(listed + "dep")
     files = text(listed + "builtin") + "\n" + loadable
-    names = {os.path.basename(line.split(":")[0]).split(".")[0].replace("-", "_") for line in files.splitlines()}
+    names = module_names(files)
     states = {}
     for name, symbol in symbols.items():
         there = symbol in built_in or name in names or os.path.isdir("/sys/module/" + name)
@@ -204,6 +216,7 @@ def read(**request: Any) -> Json:
         "files": [path for path in request["files"] if os.path.exists(path)],
         "nft": re.sub(r"^nftables v| .*", "", output("nft", "--version")),
         "modules": kernel_modules(request["modules"]),
+        "uninstalled_modules": uninstalled_modules(request.get("further_modules", [])),
         "programs": [name for name in request["programs"] if shutil.which(name, path=SYSTEM_PATH)],
         "links": links(),
         "setup": read_setup(request.get("resolv_confs", [])),

@@ -13,6 +13,7 @@ from scaler.host.common import (
     output,
     read_text,
 )
+from scaler.host.distribution import read_release
 from scaler.host.read.records import written_entries
 from scaler.host.unit_files import parse_unit
 
@@ -117,6 +118,17 @@ def networkd_deletes_routes() -> bool:
     return parse_unit(configuration).value("ManageForeignRoutes").lower() not in ("no", "false", "off", "0")
 
 
+def fapolicyd_allows() -> Optional[List[str]]:
+    """Return the directories whose programs fapolicyd always allows; None if it is off or permissive."""
+    settings = read_text("/etc/fapolicyd/fapolicyd.conf")
+    if not any(state("fapolicyd.service")) or re.search(r"(?m)^\s*permissive\s*=\s*1", settings):
+        return None
+    rules = read_text("/etc/fapolicyd/fapolicyd.rules") or read_text("/etc/fapolicyd/compiled.rules")
+    # The first rule that matches decides.
+    reachable = re.split(r"(?m)^deny\w* perm=(?:any|execute) all : all", rules)[0]
+    return re.findall(r"(?m)^allow perm=any all : dir=(\S+)\s*$", reachable)
+
+
 def may_be_edited(paths: Iterable[str]) -> bool:
     """Return whether any of ``paths`` may have changed since scaler wrote it; scaler_bundle does the exact check."""
     records = written_entries(RECORDS)
@@ -128,10 +140,8 @@ def may_be_edited(paths: Iterable[str]) -> bool:
 
 
 def read(*, balancers: List[str], joins: bool, balancer_files: Sequence[str] = ()) -> Json:
-    release = dict(re.findall(r"""(?m)^(\w+)=["']?([^"'\r\n]*)""", read_text("/etc/os-release")))
     facts: Json = {
-        "os_id": release.get("ID", ""),
-        "os_version": release.get("VERSION_ID", ""),
+        **read_release(),
         "python": platform.python_version(),
         "balancers": {name: version_in(query("/usr/sbin/" + name, "-v")) for name in balancers},
     }
@@ -147,6 +157,7 @@ def read(*, balancers: List[str], joins: bool, balancer_files: Sequence[str] = (
             firewalld=firewalld(),
             network_manager=network_manager(),
             networkd_deletes_routes=networkd_deletes_routes(),
+            fapolicyd_allows=fapolicyd_allows(),
             memory_bytes=os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"),
         )
     return facts

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 from scaler import preflight
 from scaler.errors import StepError
 from scaler.gateways.ssh import host_script
+from scaler.host.change.prepare import INSTALL, LOCK_SECONDS
+from scaler.model import kernel_packages, systems
 from scaler.model.base import Value
 from scaler.plan.recipes import prepare_hosts
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
@@ -18,8 +20,8 @@ if TYPE_CHECKING:
     from scaler.model.preparation import Preparation
     from scaler.steps.base import Failures, StepContext
 
-# On a new machine, automatic updates may hold the package manager's lock for minutes.
-_SECONDS = 900
+# The wait for the package manager's locks does not shorten the time for the installation.
+_SECONDS = LOCK_SECONDS + 900
 
 
 class _Result(Value):
@@ -62,11 +64,16 @@ def _repeat_checks(context: StepContext, host: Host) -> Sequence[preflight.Findi
 
 def _apply_preparation(context: StepContext, host: Host, preparation: Preparation) -> None:
     """Install packages and turn swap off; raises StepError with the command that has failed."""
+    request = {
+        **preparation.model_dump(),
+        "systems": {name: system.model_dump() for name, system in systems.systems().items()},
+        "operating_system": context.cluster.variables_of(host).get("operating_system", ""),
+    }
     failure = host_script.change(
         context.ssh,
         host,
         "prepare.apply",
-        preparation.model_dump(),
+        request,
         _Result,
         failed="cannot be prepared",
         timeout=_SECONDS,
@@ -74,8 +81,10 @@ def _apply_preparation(context: StepContext, host: Host, preparation: Preparatio
     if not failure.command:
         return
     hint = f"run on {host.name}: {failure.command}"
-    if failure.command.startswith(("apt", "dnf", "yum")):
+    if failure.command.startswith(tuple(INSTALL)):
         hint = f"check the host's package sources; {hint}"
+        if newer_kernel := kernel_packages.newer_kernel_remedy(preparation.packages):
+            hint += f"; {newer_kernel}"
     raise StepError(f"cannot be prepared: {failure.output}", hint=hint)
 
 

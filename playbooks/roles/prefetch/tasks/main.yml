@@ -4,9 +4,11 @@
     name: cluster
     tasks_from: declare
 
-# By the package manager's program: Ansible's modules need its bindings, which belong to the system's old Python.
 - name: Install the distribution's container runtime
-  scaler_command:
-    argv: "{{ ['sh', '-c', _prefetch_install, 'install'] + prefetch_packages }}"
+  scaler_packages:
+    names: "{{ prefetch_packages }}"
+    systems: "{{ _operating_systems }}"
+    # hostvars has no defaults of roles: unless the inventory sets the variable, the host decides.
+    operating_system: "{{ hostvars[inventory_hostname].operating_system | default('') }}"
     unless: [containerd, --version]
   when: runtime_source == 'distribution'

@@ -110,3 +110,27 @@ def test_a_load_balancer_in_service_gets_no_packages(there: FakeControlPlane) ->
     there.fakes.ssh.machines["lb1"].facts["balancers"] = {"haproxy": ""}
     result = run_json("add-master", "m4", "--allow-even", "--prepare", "--yes")
     assert (result["exit_code"], "--prepare" in result["error"]["message"]) == (4, False)
+
+
+@pytest.mark.parametrize("in_repository", [True, False])
+def test_rocky_10_gets_its_kernel_modules_or_a_way_to_them(site: Site, *, in_repository: bool) -> None:  # noqa: F811
+    site.servers["s1"].switch(on=True)
+    facts = site.live.fakes.ssh.machines["s1"].facts
+    facts.update(os_id="rocky", kernel="6.12.0-55.el10.x86_64")
+    facts["modules"]["br_netfilter"] = "absent"
+    facts["sysctls"]["net.bridge.bridge-nf-call-iptables"] = "absent"
+
+    def dnf(_: Host, argv: list[str], stdin: str) -> SshResult | None:
+        if argv[-1] != "prepare.apply":
+            return None
+        if in_repository and request_of(stdin)["packages"] == ["kernel-modules-extra-6.12.0-55.el10.x86_64"]:
+            facts["modules"]["br_netfilter"] = "there"
+            return SshResult(0, "{}", "")
+        return SshResult(0, json.dumps({"command": "dnf install", "output": "No match for argument"}), "")
+
+    site.live.fakes.ssh.programs.insert(0, dnf)
+    _, data = scaler("add-node s1 --prepare --yes")
+    if in_repository:
+        assert data["added"] == ["s1"]
+    else:
+        assert data["failed"] == {"s1": naming("No match", "kernel-modules-extra && reboot")}

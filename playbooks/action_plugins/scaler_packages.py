@@ -1,0 +1,9 @@
+"""Run ``library/scaler_packages.py`` with the host's own Python."""
+
+from scaler.gateways.ansible.host_modules import HostModule
+
+
+class ActionModule(HostModule):
+    """The controller's half of ``scaler_packages``."""
+
+    module = "scaler_packages"
