@@ -3,8 +3,6 @@
 import re
 from typing import Dict, Mapping, Sequence
 
-from scaler.host.common import read_text
-
 
 def parse_release(text: str) -> Dict[str, str]:
     """Return the facts in the text of an os-release file."""
@@ -14,10 +12,6 @@ def parse_release(text: str) -> Dict[str, str]:
         "os_like": fields.get("ID_LIKE", ""),
         "os_version": fields.get("VERSION_ID", ""),
     }
-
-
-def read_release() -> Dict[str, str]:
-    return parse_release(read_text("/etc/os-release") or read_text("/usr/lib/os-release"))
 
 
 def choose_family(ids_by_family: Mapping[str, Sequence[str]], configured: str, os_id: str, os_like: str) -> str:

@@ -72,13 +72,13 @@ def describe(entries: Iterable[HostPackages]) -> list[tuple[str, str]]:
     groups: dict[HostPackages, list[str]] = {}
     for entry in entries:
         groups.setdefault(entry.model_copy(update={"host": ""}), []).append(entry.host)
-    lines = []
+    lines: list[tuple[str, str]] = []
     for entry, names in groups.items():
         packages = ", ".join(entry.packages)
         message = f"missing system packages: {packages}"
         step = f"with a mirror or the installation media as package source, run there: {entry.command}"
         if entry.not_asked:
-            message = f"could not be asked for system packages ({entry.not_asked}); it needs: {packages or 'unknown'}"
+            message = f"could not be asked for system packages: {entry.not_asked}; it needs: {packages or 'unknown'}"
             alternative = f"; or, {step}" if packages else ""
             step = f"fix the cause and repeat the check{alternative}"
         if newer_kernel := kernel_packages.newer_kernel_remedy(entry.packages):

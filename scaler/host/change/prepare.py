@@ -11,9 +11,9 @@ from typing import Iterator, List, NamedTuple, Optional
 
 from scaler.host.change import files
 from scaler.host.common import SYSTEM_PATH, Json, read_bytes
-from scaler.host.distribution import choose_family, read_release
+from scaler.host.distribution import choose_family
 from scaler.host.read.boot import swap_commands
-from scaler.host.read.system import state
+from scaler.host.read.system import read_release, state
 from scaler.host.timeouts import limit_text, scaled
 
 FSTAB = "/etc/fstab"
@@ -45,7 +45,7 @@ LOCKED = re.compile(
 REPORTED_LINES = 8
 
 
-class CommandResult(NamedTuple):
+class _Result(NamedTuple):
     """A program that has ended."""
 
     command: str
@@ -53,14 +53,14 @@ class CommandResult(NamedTuple):
     output: str
 
 
-def execute(argv: List[str]) -> CommandResult:
+def execute(argv: List[str]) -> _Result:
     command = " ".join(map(shlex.quote, argv))
     env = {**os.environ, **UNATTENDED, "PATH": SYSTEM_PATH}
     done = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=env)
-    return CommandResult(command, done.returncode, done.stdout.decode(errors="replace").strip())
+    return _Result(command, done.returncode, done.stdout.decode(errors="replace").strip())
 
 
-def failure_of(result: CommandResult) -> Json:
+def failure_of(result: _Result) -> Json:
     """Return the command and the end of its output; nothing after a success."""
     return {"command": result.command, "output": last_lines(result.output)} if result.status else {}
 
@@ -73,7 +73,7 @@ def run(argv: List[str]) -> Json:
     return failure_of(execute(argv))
 
 
-def retry_while_locked(argv: List[str], deadline: float) -> CommandResult:
+def retry_while_locked(argv: List[str], deadline: float) -> _Result:
     """Run a package manager, and again while another process holds one of its locks."""
     while True:
         result = execute(argv)

@@ -13,7 +13,7 @@ from scaler.host.common import (
     output,
     read_text,
 )
-from scaler.host.distribution import read_release
+from scaler.host.distribution import parse_release
 from scaler.host.read.records import written_entries
 from scaler.host.unit_files import parse_unit
 
@@ -32,6 +32,10 @@ def state(unit: str) -> Tuple[bool, bool]:
     """Return whether a unit runs, and whether it starts at boot."""
     shown = query("systemctl", "show", "-p", "ActiveState", "-p", "UnitFileState", unit).split()
     return "ActiveState=active" in shown, "UnitFileState=enabled" in shown
+
+
+def read_release() -> Json:
+    return parse_release(read_text("/etc/os-release") or read_text("/usr/lib/os-release"))
 
 
 def glibc() -> str:

@@ -60,7 +60,9 @@ def test_a_host_that_cannot_be_asked_needs_all_of_its_role(variables: dict[str, 
     assert expected <= set(entries["n1"].packages)
     assert entries["lb1"].command == "dnf install --assumeyes haproxy python3"
     assert entries["e1"].packages == ("python3",)
-    assert naming("n1, n2", "scaler trust", *expected) in [line for line, _ in packages.describe(entries.values())]
+    assert naming("n1, n2", "scaler trust", *sorted(expected)) in [
+        line for line, _ in packages.describe(entries.values())
+    ]
 
 
 def test_an_adopted_cluster_needs_the_packages_of_its_model(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -158,7 +158,7 @@ def test_a_fault_is_found_by_its_check_with_its_reason(check: str, fault: dict[s
 
 def test_every_check_has_a_fault_that_it_finds() -> None:
     names = [check.name for checks in find_modules("scaler.preflight", "CHECKS").values() for check in checks]
-    only_warning = {"networkd", "running_nodes"}
+    only_warning = {"fapolicyd", "networkd", "running_nodes"}
     assert sorted(names) == sorted({check for check, _, _ in FAULTS} | only_warning)
 
 
