@@ -155,6 +155,8 @@ class FakeSsh:
             case [_, "-", "etcd.start.set_timeout"]:
                 machine.extended_start = request_of(stdin)["seconds"]
                 return SshResult(0, "{}", "")
+            case [_, "-", "node.cloud_init.read"]:
+                return returned(rewrites=False, template="")
             case [_, "-", "running.read"]:
                 return machine.runs()
             case [_, "-", "node.rejoin.read"]:

@@ -1,11 +1,12 @@
-"""Name the hosts of an inventory that scaler does not use, so that a mistyped group does not hide them."""
+"""Name the hosts and the become variables of an inventory that scaler does not use, so that no mistake is hidden."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.errors import InputError
-from scaler.gateways.inventory import groups
+from scaler.gateways.inventory import connections, groups
+from scaler.model.inventory import program_or_none
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -37,6 +38,7 @@ def warnings(
 ) -> Iterator[str]:
     """Yield a warning for each group with hosts that are in no known group, or that seem meant for an empty one.
 
+    Then yield one for each become variable that scaler ignores.
     ``names`` and ``inside`` have the name in the inventory and the hosts of each known group.
     """
     known = {name for members in inside.values() for name in members}
@@ -48,6 +50,34 @@ def warnings(
             yield f"{some(lost)}: ignored, {where}; {advice}"
         elif meant and not inside[meant] and group not in names.values():
             yield f"{some(members)}: in the unknown group '{group}'; did you mean '{names[meant]}', which is empty?"
+    yield from _become_warnings({name: inventory["_meta"]["hostvars"].get(name, {}) for name in sorted(known)})
+
+
+def _become_warnings(variables_by_host: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:
+    hosts_by_warning: dict[str, list[str]] = {}
+    for host, values in variables_by_host.items():
+        for variable, value in values.items():
+            if variable.startswith(("ansible_become", "ansible_sudo_")) and (why := _why_ignored(variable, value)):
+                users = {str(values.get(name) or "root") for name in connections.VARIABLES["user"]}
+                if users != {"root"}:
+                    hosts_by_warning.setdefault(f"{variable} is ignored: {why}", []).append(host)
+    for warning, names in hosts_by_warning.items():
+        yield f"{some(names)}: {warning}"
+
+
+def _why_ignored(variable: str, value: object) -> str:
+    """Return why a become variable has no effect; empty if it has, or if it asks for what scaler does anyway."""
+    if value is None or value == "":
+        return ""
+    if variable.endswith("_exe"):
+        return (
+            "" if program_or_none(value) else "scaler runs sudo; set it to a name or path, without arguments or Jinja"
+        )
+    if variable == "ansible_become":
+        return "scaler needs root, and uses sudo" if str(value).lower() in {"false", "no", "off", "0"} else ""
+    if variable in connections.NAMES or set(str(value).split()) <= {"root", "-H", "-S", "-n"}:
+        return ""
+    return "scaler runs sudo with its own options"
 
 
 def no_masters(path: object, inventory: Mapping[str, Any], *, ini: bool) -> InputError:

@@ -14,7 +14,7 @@ from scaler.facts.components.unit_files import resolve_command
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local import text
 from scaler.gateways.ssh import on_each
-from scaler.install import etcd_servers
+from scaler.install import etc_hosts, etcd_servers
 from scaler.install.credentials import must_be_private
 from scaler.install.masters import CONTROLLER_PORTS, MasterInstaller
 from scaler.install.reference import (
@@ -142,6 +142,7 @@ class ReferenceMasters(MasterInstaller):
             warnings=(
                 *result.warnings,
                 *system.warnings(session.ssh, source, hosts, known),
+                *etc_hosts.warnings(session.ssh, session.cluster, hosts, result.entries),
                 *route_warnings(result.entries, state, hosts),
             ),
         )

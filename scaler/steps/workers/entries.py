@@ -9,6 +9,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import host_files, host_script, on_each
 from scaler.gateways.ssh.addresses import node_ip6
+from scaler.install import etc_hosts
 from scaler.install.workers import IPV6_ADDRESSES, POD_CIDRS
 from scaler.model import entry_lines
 from scaler.model.endpoints import by_family, split_pair
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-_HOSTS = "/etc/hosts"
+_CLOUD_INIT = "Where cloud-init rewrites /etc/hosts at boot, change its template too."
 
 
 def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -70,7 +71,7 @@ def _write_entries(
 
     def write(name: str) -> None:
         if name in blocks_by_host:
-            _write_etc_hosts(context, hosts_by_name[name], blocks_by_host[name])
+            etc_hosts.write(context.ssh, hosts_by_name[name], blocks_by_host[name], context.warn)
         if name in routes_on:
             _write_routes(context, hosts_by_name[name], routes)
 
@@ -79,22 +80,12 @@ def _write_entries(
     return {name: error.message for name, error in errors.items() if error}
 
 
-def _write_etc_hosts(context: StepContext, host: Host, blocks: Mapping[str, str]) -> None:
-    """Replace the block of each node in /etc/hosts on ``host``; an empty block is deleted."""
-    old = host_files.read(context.ssh, host, _HOSTS)
-    new = old
-    for node, block in blocks.items():
-        new = entry_lines.with_block(new, node, block)
-    if new != old:
-        host_files.replace(context.ssh, host, host_files.TextChange(_HOSTS, old, new))
-
-
 def _remove_installer_lines(context: StepContext, master: Host, nodes: Sequence[str]) -> list[str]:
     """Delete the installer's lines for ``nodes``; return the nodes that other lines still name."""
-    old = host_files.read(context.ssh, master, _HOSTS)
+    old = host_files.read(context.ssh, master, etc_hosts.PATH)
     new = reduce(entry_lines.without_installer_line, nodes, old)
     if new != old:
-        host_files.replace(context.ssh, master, host_files.TextChange(_HOSTS, old, new))
+        host_files.replace(context.ssh, master, host_files.TextChange(etc_hosts.PATH, old, new))
     return sorted(entry_lines.names_in(new).intersection(nodes))
 
 
@@ -180,6 +171,7 @@ class AddEntries:
         lines = ["Add the new node, the existing nodes and the reference node's entries to /etc/hosts on the host."]
         if entries.names_on:
             lines.append(f"Add the new node to /etc/hosts on {', '.join(entries.names_on)}.")
+        lines.append(_CLOUD_INIT)
         if entries.routes_on:
             lines.append(
                 f"Add a route to the node's pod CIDR on {', '.join(entries.routes_on)}; save it in {entries.file}."
@@ -234,6 +226,7 @@ class RemoveEntries(NoUndo):
         lines = [f"Delete scaler's lines for it from /etc/hosts on {', '.join(('the host', *entries.names_on))}."]
         if entries.names_on:
             lines.append("On the masters, delete kubeasz's line for it too. Lines written by hand stay.")
+        lines.append(_CLOUD_INIT)
         if entries.routes_on:
             lines.append(f"Delete the route to its pods, also in {entries.file}, on {', '.join(entries.routes_on)}.")
         return lines
@@ -247,7 +240,9 @@ class RemoveEntries(NoUndo):
             if isinstance(left, ScalerError):
                 failures[name] = left.message
             elif left:
-                context.postpone(_HOSTS, f"delete {', '.join(left)} on {name}: scaler keeps lines written by hand")
+                context.postpone(
+                    etc_hosts.PATH, f"delete {', '.join(left)} on {name}: scaler keeps lines written by hand"
+                )
         for name, why in failures.items():
             context.postpone(name, f"delete the name or route of {', '.join(nodes)} there: {why}")
         return {}

@@ -130,6 +130,7 @@ class Hosts(FakeSsh):
             "balancer.read": self._balancer,
             "components.read": lambda *args: self._adopt(*args)["set_up"],
             "files.read": self._files,
+            "node.cloud_init.read": lambda *_: {},
             "identity.read": lambda *_: {"hostname": name, "files": {}},
             "pod_files.read": self._pod_files,
             "pod_files.contents": lambda *_: {"files": {CNI_KEY: {"text": self.guide.cni_key}}},

@@ -43,6 +43,8 @@ def hosts_files(live: FakeSession, text: str) -> dict[str, str]:
             return returned()
         if "paths.read_text" in argv:
             return returned(text=files[on.name])
+        if "node.cloud_init.read" in argv:
+            return returned(rewrites=False)
         outputs = {"getent": "", "cat": files[on.name]}
         return SshResult(0, outputs[argv[0]], "")
 

@@ -14,6 +14,7 @@ from scaler.gateways.local.process import last_words
 from scaler.gateways.ssh import host_script, is_away
 from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.host.change.power import BOOT_ID, LOG
+from scaler.install import etc_hosts
 from scaler.maintenance.reboot.recipe import REPAIR, REPAIRED_ANNOTATION
 from scaler.maintenance.reboot.steps.service import must_be_spared
 from scaler.model.base import Value
@@ -141,6 +142,7 @@ def _reboot(context: StepContext, host: Host) -> None:
         power.switch_off(context.cluster, host, context.clock)
         power.switch_on(context.cluster, host, context.clock)
         return
+    etc_hosts.prepare_boot(context.ssh, host, context.warn)
     # Another member may have failed while the command ran.
     must_be_spared(context, host)
     old = context[_BOOT_IDS][host.name] = how.boot_ids.get(host.name) or _boot_id(context, host)

@@ -99,6 +99,7 @@ def test_the_address_of_a_host_that_is_off_is_read_after_its_boot(tmp_path: Path
 
 def test_existing_nodes_get_both_routes_until_a_rollback(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     context, files = registered(tmp_path), {OTHER: ROUTES.format(2), "/etc/hosts": ""}
+    monkeypatch.setattr("scaler.install.etc_hosts._update_template", lambda *_: None)
     monkeypatch.setattr(host_files, "read", lambda _ssh, _host, path: files[path])
     monkeypatch.setattr(host_files, "replace", lambda _ssh, _host, change, **_: files.update({change.path: change.new}))
     context[POD_CIDRS]["n9"] = "10.244.9.0/24,fd00:2::900/120"

@@ -81,6 +81,8 @@ class Site:
             pod["spec"] |= {"volumes": volumes, "containers": containers}
 
     def _run(self, on: Host, argv: list[str], stdin: str) -> SshResult:
+        if argv[-1] == "node.cloud_init.read":
+            return SshResult(0, "{}", "")
         if argv[-1] == "identity.read":
             return SshResult(0, json.dumps({"hostname": on.name, "files": {}}), "")
         root = str(self.top / on.name)

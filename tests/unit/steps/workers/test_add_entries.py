@@ -33,6 +33,8 @@ def test_new_masters_resolve_each_other_and_the_old_one_resolves_them(
         if "configuration.replace" in argv:
             files[on.name] = request_of(stdin)["text"].encode()
             return returned()
+        if "node.cloud_init.read" in argv:
+            return returned(rewrites=False)
         return returned(text=files[on.name].decode())
 
     fakes.ssh.programs.append(hosts_file)
