@@ -144,7 +144,7 @@ def test_they_work_after_a_reboot(cluster: AnyCluster) -> None:
 def test_they_work_after_their_network_services(cluster: AnyCluster, commands: dict[str, str]) -> None:
     for name, command in commands.items():
         shell(cluster, name, command)
-    assert_cluster_works(cluster, seconds=30)
+    assert_cluster_works(cluster)
     assert dns_pods(cluster).keys() == {UBUNTU, RHEL}
     assert shell(cluster, RHEL, "firewall-cmd --state") == "running\n"
 

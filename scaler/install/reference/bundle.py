@@ -61,6 +61,8 @@ def install_variables(
     static = units.without_install(model)
     files += [{"dest": f"{_AT_BOOT}/{unit}", "link": path} for unit, path in static.items()]
     names = [*loaders, *model.setup_units, *model.units]
+    # The reference works despite a bad line in its sysctls or modules, so the new worker may have it too.
+    optional_units = {*loaders, *model.setup_units}
     owners = {
         values.fill(path): dict(zip(("owner", "group"), owner.split(":"), strict=True))
         for path, owner in model.owners.items()
@@ -73,7 +75,7 @@ def install_variables(
             "store": binaries.directory(),
             "files": [{**file, **owners.get(file["dest"], {}), "units": names} for file in files],
             "units": [
-                {"name": name, "enabled": name not in {*loaders, *static}, "may_fail": name in model.setup_units}
+                {"name": name, "enabled": name not in {*loaders, *static}, "may_fail": name in optional_units}
                 for name in names
             ],
             "directories": [values.fill(path) for path in model.directories],
