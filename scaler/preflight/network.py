@@ -145,7 +145,7 @@ def _check_network_manager(subject: NewHost) -> Iterator[Violation]:
 
 
 def _check_networkd(subject: NewHost) -> Iterator[Violation]:
-    """Warn if systemd-networkd would delete the static routes of an adopted cluster, which nothing restores."""
+    """Warn if systemd-networkd would delete the static routes of an adopted cluster, which interrupts pods' traffic."""
     if subject.facts.networkd_deletes_routes and subject.model and subject.model.uses("peer_ip"):
         write = f"printf '[Network]\\nManageForeignRoutes=no\\n' > {_NETWORKD_DIRECTORY}/90-pod-routes.conf"
         yield Violation(

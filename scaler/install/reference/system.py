@@ -28,7 +28,7 @@ IDENTITY = re.compile(
     r"|/etc/(network|netplan|NetworkManager/system-connections|sysconfig/network-scripts|systemd/network|lvm|nvme)/"
     r"|.*\.(pid|log([.-]\d+)*(\.(gz|xz|bz2|zst))?)$"
 )
-_GENERATED = re.compile(r"/etc/(alternatives|ssl/certs|pki/ca-trust/extracted|cni|kubeasz)/")
+_GENERATED = re.compile(r"/etc/(alternatives|ssl/certs|pki/ca-trust/extracted|cni|kubeasz|cloud/templates)/")
 # scaler installs its own load balancer on each host that needs it. Only that HAProxy has the drop-in.
 _BALANCER_DROP_IN = "/etc/systemd/system/haproxy.service.d/scaler.conf"
 _BALANCER = (_BALANCER_DROP_IN, "/etc/haproxy", "/etc/keepalived", "haproxy.service", "keepalived.service")

@@ -5,9 +5,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.errors import LabError
-from scaler.lab import record
-from scaler.lab.layout import Lab
+from scaler.errors import InputError, LabError
+from scaler.lab import kinds, record
+from scaler.lab.layout import HostKind, Lab
 from scaler.lab.record import LabRecord
 
 if TYPE_CHECKING:
@@ -58,3 +58,19 @@ def test_the_address_for_a_vip_is_in_the_masters_subnet_and_belongs_to_no_host(
 ) -> None:
     lab = make(tmp_path).model_copy(update={"subnets": subnets}).with_hosts([f"m{n}" for n in range(hosts)])
     assert lab.vip_address == vip
+
+
+def test_a_host_keeps_its_kind_and_gets_the_image_of_it(tmp_path: Path) -> None:
+    images = {kind: tmp_path / kind for kind in HostKind}
+    requested = kinds.requested(["n2=rhel", "ubuntu"], ["n1", "n2"])
+    first = make(tmp_path).model_copy(update={"kind_bases": images}).with_hosts(["n1", "n2"], kinds=requested)
+    second = LabRecord.model_validate_json(first.model_dump_json()).with_hosts(["n1", "n2", "n3"])
+    assert [second.base_of(host) for host in second.hosts] == [tmp_path / "ubuntu", tmp_path / "rhel", tmp_path]
+    with pytest.raises(InputError, match="n3"):
+        second.with_hosts(["n3"], kinds={"n3": HostKind.rhel})
+
+
+def test_a_record_without_kinds_has_plain_hosts() -> None:
+    known = LabRecord.model_validate_json("""{"subnet": "10.213.0.0/24", "base": "/base", "disk_bytes": 1,
+        "hosts": [{"name": "m1", "address": "10.213.0.2", "mac": "02:5c:0a:d5:00:02"}]}""")
+    assert known.base_of(known.hosts[0]) == known.base
