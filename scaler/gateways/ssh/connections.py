@@ -51,6 +51,15 @@ class SshConnections:
         self._clients = SharedClients()
         self._jumps = SharedClients()
 
+    def connect(self, host: Host, *, to_jump: bool) -> None:
+        """Log in to ``host``, or only to its last jump host, unless that connection is open."""
+        jump = hop_of(host.connection).via
+        if to_jump and jump:
+            with self._jump_source(jump) as source:
+                source.clients.get(source.key, source.connect)
+        else:
+            self._client(host)
+
     def forward(
         self, host: Host, address: str, port: int, *, from_jump: bool, seconds: float | None = None
     ) -> paramiko.Channel:
@@ -126,13 +135,19 @@ class SshConnections:
 
     def _forward_from_jump(self, jump: Hop, address: str, port: int, seconds: float | None = None) -> paramiko.Channel:
         """All hosts share one connection to a jump host: MaxSessions does not count forwarded connections."""
+        with self._jump_source(jump) as source:
+            return source.forward(address, port, seconds)
+
+    @contextmanager
+    def _jump_source(self, jump: Hop) -> Iterator[_Source]:
+        """Yield a jump host, and mark its errors as those of a jump host."""
         names = login.HopNames(jump.address, f"its jump host ({jump})", jump.address)
 
         def connect() -> paramiko.SSHClient:
             return log_in(jump, self._known_hosts, names, link=self._link_to(jump), seconds=login.CONNECT_TIMEOUT)
 
         try:
-            return _Source(names.where, self._jumps, jump, connect).forward(address, port, seconds)
+            yield _Source(names.where, self._jumps, jump, connect)
         except UnreachableError as e:
             if type(e) is UnreachableError:
                 raise JumpHostError(e.message, hint=e.hint) from e
