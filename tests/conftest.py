@@ -5,10 +5,14 @@ from __future__ import annotations
 import gc
 import os
 from functools import cache
+from typing import TYPE_CHECKING
 
 import pytest
 import typer.testing
 from hypothesis import settings
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 pytest_plugins = ["tests.declared_plans", "tests.figures", "tests.named_hosts", "tests.scheduling"]
 # A failed assertion shows its values also in the modules that tests share.
@@ -34,3 +38,12 @@ def pytest_collection_finish() -> None:
     """Keep the garbage collector from reading the modules and tests again and again: they stay until the end."""
     gc.collect()
     gc.freeze()
+
+
+@pytest.fixture(autouse=True)
+def _no_tunnel_to_made_up_hosts(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Outside the lab, an API server that is down must not make scaler log in to the hosts of a test's inventory."""
+    with pytest.MonkeyPatch.context() as patched:
+        if not request.node.get_closest_marker("lab"):
+            patched.setenv("SCALER_API_TUNNEL", "never")
+        yield

@@ -22,15 +22,20 @@ from scaler.drivers.installer.inventory import read as read_inventory
 from scaler.errors import InputError, PreflightError, UnreachableError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import connections
-from scaler.gateways.kube import Kube
+from scaler.gateways.kube import Kube, SilentServerError
+from scaler.gateways.kube.errors import TunnelError
 from scaler.gateways.local.files import new_directory, private_directory, sha256, write_atomically
 from scaler.gateways.local.places import roots
 from scaler.gateways.local.store import Binary, cache_dir
 from scaler.gateways.meter import Meter
+from scaler.gateways.parallel import catch_error
+from scaler.gateways.routes import Routes
 from scaler.gateways.ssh import LoginError, ParamikoSsh, SudoError
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.gateways.ssh.known_hosts import copy_other_hosts
 from scaler.gateways.timeouts import VARIABLE, factor, set_factor
+from scaler.gateways.tunnel.choice import TunnelChoice
+from scaler.gateways.tunnel.origins import SiteHosts
 from scaler.install.reference import stored
 from scaler.model import versions
 from scaler.model.base import input_error
@@ -189,14 +194,14 @@ def _read_cluster(
     hosts.trust_jump_hosts(login, first, known_hosts, accept)
     for error in hosts.trust(login, {first.name: [first.address]}, known_hosts, accept)[1].values():
         raise UnreachableError(error.message, hint=error.hint or "check address, port and sshd, or use --jump")
-    with closing(ParamikoSsh(known_hosts)) as ssh:
+    with closing(ParamikoSsh(known_hosts)) as ssh, closing(TunnelChoice(known_hosts)) as choice:
         progress(f"reading {address}")
         master = _read_first(ssh, first).model_copy(update={"address": reached})
         _must_be_a_master(master)
         variables.must_have_ipv4(master)
         version = _version(master)
         kubectl = _fetch_kubectl(ssh, first, master, version, progress)
-        kube = _connect(master, directory / "admin.kubeconfig", choices.administrator)
+        kube = _connect(ssh, first, master, directory / "admin.kubeconfig", choices, choice)
         progress("reading Nodes, Services and DaemonSets from the API")
         api = read_api(kube)
         master = master.model_copy(update={"address": _cluster_address(ssh, first, master, api)})
@@ -357,8 +362,28 @@ def _fetch_kubectl(
     return path
 
 
-def _connect(master: HostReading, target: Path, given: Administrator | None) -> Kube:
+def _connect(
+    ssh: ParamikoSsh, host: Host, master: HostReading, target: Path, choices: Choices, choice: TunnelChoice
+) -> Kube:
     """Write an administrator's kubeconfig to ``target``, and return a client that uses it with this master."""
+    mode = choices.settings.api_tunnel if choices.settings else "auto"
+    choice.use_hosts(SiteHosts(masters=(host,)), variables.api_server_port(master), mode)
+    _write_kubeconfig(master, target, choices.administrator)
+    kube = Kube.connect(target, routes=Routes(choice))
+    try:
+        kube.connection.tunnel_to("")
+    except TunnelError:
+        raise
+    except SilentServerError:
+        # Behind NAT, only port 22 may be open at the address that was given.
+        own = [address for address in interfaces(ssh, host) if not is_loopback(address)]
+        if own and master.address not in own:
+            _write_kubeconfig(master.model_copy(update={"address": own[0]}), target, choices.administrator)
+            return Kube.connect(target, routes=Routes(choice))
+    return kube
+
+
+def _write_kubeconfig(master: HostReading, target: Path, given: Administrator | None) -> None:
     errors = []
     chosen = ""
     for each in [given] if given else master.facts.administrators:
@@ -380,7 +405,6 @@ def _connect(master: HostReading, target: Path, given: Administrator | None) -> 
         )
     if chosen:
         write_atomically(target, chosen.encode(), mode=0o600)
-    return Kube.connect(target)
 
 
 def _server(master: HostReading) -> str:
@@ -462,7 +486,10 @@ def _working_endpoint(kube: Kube, settings: Settings | None) -> str:
 def _use_endpoint(path: Path, found: tuple[Variable, ...], kube: Kube) -> None:
     """Let the kubeconfig name the API endpoint, if it answers this machine there."""
     endpoint = str(next(each.value for each in found if each.name == "api_endpoint"))
-    if kube.at(endpoint).within(5).why_not_ready():
+    if catch_error(kube.at(endpoint).within(5).must_be_ready):
+        return
+    if kube.connection.tunnel_to(endpoint) and not kube.connection.tunnel_to(""):
+        # The master answers directly, so its address also works for a plain kubectl.
         return
     text = path.read_text(encoding="utf-8")
     config = kubeconfigs.with_server(text, endpoint)

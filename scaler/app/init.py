@@ -13,6 +13,7 @@ from scaler.drivers import cni
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.facts import existing
 from scaler.gateways.kube import manifests
+from scaler.gateways.kube.errors import TunnelError
 from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import scaled
 from scaler.install.binaries import binaries_for, etcd_binaries, kubectl_binary, master_binaries, worker_binaries
@@ -177,6 +178,8 @@ def _api_answers(session: Session) -> bool:
         return False
     try:
         session.kube.within(5).version()
+    except TunnelError:
+        raise
     except UnreachableError:
         return False
     return True

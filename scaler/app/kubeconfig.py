@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import TYPE_CHECKING
 
 import yaml
 
+from scaler.app.inventories import argument
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig, kubeconfig_export
 from scaler.gateways.local import files
+from scaler.gateways.tunnel.origins import SiteHosts
 from scaler.model.clouds import CloudCluster
 
 if TYPE_CHECKING:
@@ -36,7 +39,20 @@ def export(cluster: Cluster | CloudCluster) -> tuple[Exported, list[str]]:
     path = path_of(cluster)
     found = kubeconfig_export.export(path, cluster.name)
     plugin = found.plugin and f"this kubeconfig gets its credentials from {found.plugin}, which must be installed"
-    return found, [each for each in (kubeconfig.expiry_message(path), plugin) if each]
+    warnings = (kubeconfig.expiry_message(path), plugin, _tunnel_warning(cluster, found))
+    return found, [warning for warning in warnings if warning]
+
+
+def _tunnel_warning(cluster: Cluster | CloudCluster, exported: Exported) -> str:
+    """Return how to use the kubeconfig if the cluster may be reachable only by SSH; no host is contacted."""
+    if isinstance(cluster, CloudCluster) or exported.cluster.get("proxy-url") or cluster.settings.api_tunnel == "never":
+        return ""
+    if cluster.settings.api_tunnel == "auto" and not SiteHosts(cluster.masters).is_proxied():
+        return ""
+    return (
+        f"this kubeconfig has no SSH tunnel. If {exported.cluster.get('server')} does not answer directly, add the "
+        f"proxy-url of your own ssh -D, or use: scaler kubectl --cluster {shlex.quote(argument(cluster))} -- get nodes"
+    )
 
 
 def as_text(exported: Exported) -> str:

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from scaler.errors import PreflightError, ScalerError, UnreachableError
-from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
+from scaler.gateways.kube.errors import TunnelError
+from scaler.gateways.ssh import HostKeyError, JumpHostError, LoginError, SudoError, on_each
 from scaler.model.names import is_address
 from scaler.plan.plan import RecordedIdentity
 from scaler.steps.host_identity import other_owner, read_identity
@@ -57,6 +58,8 @@ def must_be_same(
     for host in hosts:
         result = results[host.name]
         node = state.node(host.name)
+        if isinstance(result, JumpHostError):
+            raise result
         if isinstance(result, ScalerError):
             if is_silent(result):
                 raise SilentHostError(host.name, result.message, hint=_absent_host_hint(host, node, group))
@@ -84,6 +87,8 @@ def must_be_lost(
     for host in hosts:
         found, node = results[host.name], state.node(host.name)
         answers = f"{host.name} is not dead: SSH answers there"
+        if isinstance(found, JumpHostError):
+            raise found
         if isinstance(found, ScalerError):
             if not is_silent(found):
                 raise PreflightError(f"{answers} ({found.message})", hint=_failed_login_hint(host, found))
@@ -141,8 +146,9 @@ def running_host_hint(host: Host, group: str) -> str:
 
 
 def is_silent(error: ScalerError) -> bool:
-    """Return whether nothing answered, as opposed to a refused key, login or sudo."""
-    return isinstance(error, UnreachableError) and not isinstance(error, HostKeyError | LoginError | SudoError)
+    """Return whether nothing answered, as opposed to a refused key, login or sudo, or a broken way there."""
+    other_faults = HostKeyError | LoginError | SudoError | JumpHostError | TunnelError
+    return isinstance(error, UnreachableError) and not isinstance(error, other_faults)
 
 
 def _belongs_elsewhere(cluster: Cluster, state: ClusterState, host: Host, identity: HostIdentity) -> str:

@@ -24,7 +24,7 @@ from scaler.engine.journal import read_facts, state_dir
 from scaler.engine.lease import StalePlanError
 from scaler.engine.runner import Runner, new_run_id
 from scaler.errors import InputError, NotOfferedError, ScalerError
-from scaler.gateways import inventory, tls
+from scaler.gateways import dns, inventory, tls
 from scaler.gateways.ansible.playbooks import RunnerPlaybooks
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.etcd import Etcdctl
@@ -33,9 +33,13 @@ from scaler.gateways.local.files import private_directory
 from scaler.gateways.local.store import Store
 from scaler.gateways.routes import Routes
 from scaler.gateways.ssh import ParamikoSsh, RetryingSsh
+from scaler.gateways.timeouts import scaled
+from scaler.gateways.tunnel.choice import TunnelChoice
+from scaler.gateways.tunnel.relay import as_socket
 from scaler.install.binaries import kubectl_binary
 from scaler.install.installer import choose as choose_installer
 from scaler.model.clouds import CloudCluster
+from scaler.model.endpoints import join_host_port
 from scaler.plan.earlier_rounds import EarlierRounds
 from scaler.plan.plan import Plan
 from scaler.steps.base import StepContext
@@ -95,6 +99,7 @@ class Session(Runner):
         """Return a session for ``cluster`` that shares the connections, and nothing that a plan or a run records."""
         session = copy.copy(self)
         session.cluster = cluster
+        session.routes.use(cluster)
         session.installer = choose_installer(cluster.settings)
         session.scratch = Path(tempfile.mkdtemp(dir=self.scratch))
         session.exempt_from_checks = set()
@@ -108,12 +113,12 @@ class Session(Runner):
         """Work on ``cluster`` from now on; its members that have only a DNS name get the addresses of their Nodes."""
         self.cluster = cluster
         endpoint.pin_cluster(cluster)
-        self.routes.add(cluster.hosts().values())
+        self.routes.use(cluster)
         if addresses.nodes_without_ip(cluster):
             # Without the API, the answers of DNS stay; every change compares them with etcd's members or the Nodes.
             with suppress(ScalerError):
                 self.cluster = addresses.from_nodes(cluster, self.kube)
-            self.routes.add(self.cluster.hosts().values())
+            self.routes.use(self.cluster)
         self.warnings = tuple(addresses.warnings(cluster, self.cluster))
 
     @property
@@ -166,6 +171,9 @@ class Session(Runner):
 
     def certificate_at(self, address: str, port: int) -> str:
         """Return the certificate (PEM) that a server presents in the TLS handshake."""
+        if tunnel := self.kube.connection.tunnel_to(join_host_port(address, port), tls.SECONDS):
+            forwarded = tunnel.connect(address, port, scaled(tls.SECONDS))
+            return tls.fetch_certificate(address, port, as_socket(forwarded.channel))
         return tls.fetch_certificate(self.routes.to(address, port), port)
 
     def member_ids_added_by_scaler(self) -> set[int]:
@@ -206,6 +214,8 @@ class Session(Runner):
         # Register each host's SSH address, as a fallback if this machine cannot reach its address in the cluster.
         hosts_to_reach = [*self.cluster.hosts().values(), *plan.hosts]
         self.routes.add(hosts_to_reach)
+        if self.routes.choice and plan.adds_to == "masters":
+            self.routes.choice.add_masters(plan.hosts)
         # plan.dead names the permanently lost hosts; leave them out of the etcd client and the masters.
         etcd = self.etcd
         if plan.dead:
@@ -382,12 +392,14 @@ def opened(cluster: Cluster) -> Iterator[Session]:
     ssh = ParamikoSsh(cluster.settings.known_hosts, cluster.hosts())
     with (
         closing(ssh),
+        closing(TunnelChoice(cluster.settings.known_hosts)) as choice,
+        dns.site_resolver(choice.lookup),
         private_directory() as private,
         closing(RunnerPlaybooks(cluster.settings.known_hosts, private)) as playbooks,
     ):
         scratch = private / "credentials"
         scratch.mkdir(mode=0o700)
-        session = Session(cluster, ssh, playbooks, store_of(cluster), SystemClock(), scratch)
+        session = Session(cluster, ssh, playbooks, store_of(cluster), SystemClock(), scratch, routes=Routes(choice))
         session.use(cluster)
         yield session
 

@@ -11,6 +11,8 @@ from scaler.autoscaler import node_groups
 from scaler.autoscaler.model import GroupSnapshot
 from scaler.gateways import kube, pins
 from scaler.gateways.kube import JsonObject, Kube, endpoint, resources
+from scaler.gateways.routes import Routes
+from scaler.gateways.tunnel.choice import TunnelChoice
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
@@ -36,11 +38,17 @@ class Poller:
         # Empty, so that the first poll reads the inventory again: it may have changed since the caller read it.
         self._stamp: Stamp = ()
         self._cluster = cluster
-        endpoint.pin_cluster(cluster)
-        self._kube = Kube.connect(cluster.settings.admin_kubeconfig)
+        # Its tunnel stays open until the process ends.
+        self._routes = Routes(TunnelChoice(cluster.settings.known_hosts))
+        self._kube = self._connect()
         self._has_answered = False
         # Whether each Node was cordoned when it was last seen without the autoscaler's taint.
         self._cordoned: dict[str, bool] = {}
+
+    def _connect(self) -> Kube:
+        endpoint.pin_cluster(self._cluster)
+        self._routes.use(self._cluster)
+        return Kube.connect(self._cluster.settings.admin_kubeconfig, routes=self._routes)
 
     def untaint(self, hosts: Sequence[str]) -> None:
         """Remove the autoscaler's taint and cordon from Nodes that stay: they get no pods, and count as deleted."""
@@ -65,8 +73,7 @@ class Poller:
         stamp = _stamp(self._cluster.directory)
         if stamp != self._stamp:
             self._cluster = read_cluster(self._name)
-            endpoint.pin_cluster(self._cluster)
-            self._kube = Kube.connect(self._cluster.settings.admin_kubeconfig)
+            self._kube = self._connect()
             self._stamp = stamp
         if not self._has_answered:
             # The operator may have corrected a kubeconfig that never worked.

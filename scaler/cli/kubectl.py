@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import os
+import signal
+from contextlib import suppress
 
 import typer
 
@@ -14,19 +15,24 @@ def kubectl(context: typer.Context, cluster: Cluster) -> None:
     """Run kubectl as the cluster's administrator."""
     with reporting("kubectl", Output.text):
         from scaler.app.kubeconfig import path_of
+        from scaler.app.kubectl import run
         from scaler.app.session import any_kubectl_of, read_any
-        from scaler.gateways.kube import WITHOUT_PROXY, kubeconfig
-        from scaler.model.clouds import CloudCluster
+        from scaler.gateways.kube import kubeconfig
 
         known = read_any(cluster)
-        path = path_of(known)
-        if expired := kubeconfig.expiry_message(path):
-            typer.echo(f"warning: {expired}", err=True)
-        binary = any_kubectl_of(known)
-        argv = [str(binary), *kubeconfig.kubectl_options(path), *context.args]
-        # The API of a managed cluster may be behind the operator's proxy.
-        overrides = {} if isinstance(known, CloudCluster) else WITHOUT_PROXY
-        os.execve(binary, argv, {**os.environ, **overrides})  # noqa: S606 - the terminal becomes kubectl's own
+        if expired := kubeconfig.expiry_message(path_of(known)):
+            _warn(expired)
+        status = run(known, any_kubectl_of(known), context.args, _warn)
+    if status < 0:
+        # End by the same signal as kubectl. SIGKILL has no handler to reset.
+        with suppress(OSError):
+            signal.signal(-status, signal.SIG_DFL)
+        signal.raise_signal(-status)
+    raise typer.Exit(status)
+
+
+def _warn(message: str) -> None:
+    typer.echo(f"warning: {message}", err=True)
 
 
 def register(app: typer.Typer) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections import deque
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
@@ -14,13 +14,15 @@ from scaler.gateways.timeouts import limit_text
 from scaler.model.names import node_address
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable, Iterator
 
     from scaler.model.inventory import Cluster, Host, Settings
 
 # For all names together. Longer than one retry of the system's resolver, which asks its second server after 5 s.
 SECONDS = 8.0
 _AT_ONCE = 64
+# A process works on one cluster, so all threads use the last one.
+_SITE_RESOLVERS: list[Callable[[str], list[str]]] = []
 
 
 def lookup(name: str) -> list[str]:
@@ -30,6 +32,21 @@ def lookup(name: str) -> list[str]:
     except (OSError, UnicodeError) as e:
         raise InputError(f"{name} does not resolve on this machine: {getattr(e, 'strerror', None) or e}") from e
     return list(dict.fromkeys(str(answer[4][0]) for answer in answers))
+
+
+@contextmanager
+def site_resolver(resolver: Callable[[str], list[str]]) -> Iterator[None]:
+    """Let ``lookup_in_site`` use ``resolver``."""
+    _SITE_RESOLVERS.append(resolver)
+    try:
+        yield
+    finally:
+        _SITE_RESOLVERS.remove(resolver)
+
+
+def lookup_in_site(name: str) -> list[str]:
+    """Return the addresses that the cluster's hosts get for ``name``; none unless the API is reached through SSH."""
+    return _SITE_RESOLVERS[-1](name) if _SITE_RESOLVERS else []
 
 
 def resolve(hosts: Iterable[Host], settings: Settings) -> list[Host]:

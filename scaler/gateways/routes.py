@@ -1,4 +1,4 @@
-"""Choose the address at which this machine reaches a server on a host that has two."""
+"""Choose how this machine reaches a server: at one of the two addresses of its host, or through SSH."""
 
 from __future__ import annotations
 
@@ -6,13 +6,17 @@ import socket
 from collections import Counter
 from typing import TYPE_CHECKING
 
+from scaler.gateways.ssh import JumpHostError
+from scaler.gateways.ssh.hops import hop_of
 from scaler.gateways.timeouts import scaled
 from scaler.model.endpoints import is_loopback
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.model.inventory import Host
+    from scaler.gateways.tunnel.choice import Handshake, TunnelChoice
+    from scaler.gateways.tunnel.forwarding import Tunnel
+    from scaler.model.inventory import Cluster, Host
 
 _SECONDS = 1.0
 
@@ -20,28 +24,52 @@ _SECONDS = 1.0
 class Routes:
     """Prefer a host's address in the cluster; use its address for SSH if this machine has no route to the former."""
 
-    def __init__(self) -> None:
-        self._others: dict[str, str] = {}
+    def __init__(self, choice: TunnelChoice | None = None) -> None:
+        self.choice = choice
+        self._others: dict[str, Host] = {}
         self._chosen: dict[tuple[str, int], str] = {}
 
     def __bool__(self) -> bool:
         """Return whether any host has two addresses."""
         return bool(self._others)
 
+    def use(self, cluster: Cluster) -> None:
+        """Record the hosts of ``cluster``, and let the tunnel forward from them."""
+        self.add(cluster.hosts().values())
+        if self.choice:
+            self.choice.use(cluster)
+
     def add(self, hosts: Iterable[Host]) -> None:
-        """Record the addresses for SSH of ``hosts``, except those that lead to a gateway and not to the host."""
-        direct = {host.address: host.connection.address for host in hosts if host.connection.jump is None}
-        users = Counter(direct.values())
-        self._others |= {
-            own: ssh for own, ssh in direct.items() if ssh != own and users[ssh] == 1 and not is_loopback(ssh)
-        }
+        """Record the ``hosts`` with another address for SSH, unless that leads to a gateway and not to the host."""
+        direct = {host.address: host for host in hosts if host.connection.jump is None}
+        users = Counter(host.connection.address for host in direct.values())
+        for address, host in direct.items():
+            if host.connection.address != address and users[host.connection.address] == 1:
+                self._others[address] = host
+
+    def tunnel_to(self, address: str, port: int, handshake: Handshake, seconds: float) -> Tunnel | None:
+        """Return the SSH tunnel if the API server needs it; raises SilentServerError if no way leads there."""
+        if self.choice and self.choice.needs_tunnel((address, port), handshake, seconds, self._second_address):
+            return self.choice.tunnel
+        return None
+
+    def _second_address(self, address: str) -> str:
+        """Return the host's address for SSH; empty if this machine cannot use it for other ports."""
+        if address not in self._others:
+            return ""
+        try:
+            hop = hop_of(self._others[address].connection)
+        except JumpHostError:
+            return ""
+        return hop.address if hop.is_direct and hop.address != address and not is_loopback(hop.address) else ""
 
     def to(self, address: str, port: int) -> str:
         """Return the address to connect to for ``port`` of the host with ``address`` in the cluster."""
-        if address not in self._others or (address, port) in self._chosen:
+        second_address = self._second_address(address)
+        if not second_address or (address, port) in self._chosen:
             return self._chosen.get((address, port), address)
         refused = []
-        for candidate in (address, self._others[address]):
+        for candidate in (address, second_address):
             try:
                 socket.create_connection((candidate, port), timeout=scaled(_SECONDS)).close()
             except ConnectionRefusedError:

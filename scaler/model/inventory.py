@@ -60,6 +60,7 @@ DEFAULT_PYTHON = "/usr/bin/python3"
 # The variables with the size of a node's pod CIDR, in the order of ``Settings.pod_networks``.
 NODE_MASKS = ("pod_cidr_node_mask", "pod_cidr_node_mask_ipv6")
 _GROUPS = ("masters", "etcd", "workers", "loadbalancers", "standby")
+ApiTunnel = Literal["auto", "always", "never"]
 FailureDomain = Annotated[LabelValue, Field(min_length=1), BeforeValidator(number_as_text)]
 
 # Left out of a journal unless it is set, so that earlier releases can read the journals of hosts without it.
@@ -270,6 +271,7 @@ class Settings(WrittenValue):
     lease_seconds: int = Field(default=60, ge=12)
     timeout_factor: TimeoutFactor = 1.0
     reconnect_seconds: int = Field(default=60, ge=0)
+    api_tunnel: ApiTunnel = "auto"
     pools: dict[PoolName, MachinePool] = Field(default={})
     pool_resources_seconds: int = Field(default=600, ge=0)
     hooks: tuple[Hook, ...] = Field(default=(), exclude_if=lambda hooks: not hooks)

@@ -83,6 +83,10 @@ api_endpoint: 192.0.2.10:6443
 # Increase it if machines take minutes to boot. The other hosts of the step wait as well.
 # reconnect_seconds: 60
 
+# Whether requests to the API go through SSH: always, never, or with auto where a server does not answer directly.
+# SCALER_API_TUNNEL overrides it on one machine.
+# api_tunnel: auto
+
 # Domain of Services. Change it before scaler init only.
 # cluster_domain: cluster.local
 

@@ -127,13 +127,13 @@ def warnings(cluster: Cluster, leaving: Sequence[Host], moves: Sequence[Endpoint
 
 
 def addresses_of(name: str) -> set[str]:
-    """Return the addresses that this machine gets for ``name``, which can be an address itself."""
+    """Return the addresses that this machine, or else the site, gets for ``name``, which can be an address itself."""
     if is_address(name):
         return {name}
     try:
         return set(dns.lookup(name))
     except InputError:
-        return set()
+        return set(dns.lookup_in_site(name))
 
 
 def resolve_names(names: Iterable[str]) -> dict[str, set[str]]:

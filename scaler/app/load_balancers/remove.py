@@ -12,7 +12,7 @@ from scaler.app.load_balancers.checks import read_hosts
 from scaler.drivers import lb
 from scaler.errors import GuardError, PreflightError, ScalerError
 from scaler.facts import balancer_host
-from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh import JumpHostError, on_each
 from scaler.model.endpoints import is_loopback
 from scaler.model.summaries import host_list, shown
 from scaler.plan.endpoint import find_owner, redundant_endpoint_hint, single_point_warnings
@@ -87,6 +87,8 @@ def _read_leaving(session: Session, hosts: Sequence[Host], *, dead: bool) -> dic
     results = on_each(hosts, lambda host: balancer_host.inspect(session.ssh, host, cluster.settings))
     for host in hosts:
         found = results[host.name]
+        if isinstance(found, JumpHostError):
+            raise found
         if isinstance(found, ScalerError) and is_silent(found):
             if not dead:
                 raise PreflightError(found.message, hint=f"if it is permanently lost, use --dead; {_UNCHANGED}")

@@ -123,9 +123,11 @@ class Kube:
             raise KubeError("/readyz: the response is not that of an API server")
 
     def why_not_ready(self) -> str:
-        """Probe /readyz once; return why that fails, or an empty text."""
+        """Probe /readyz once; return why that fails, or an empty text. Raises TunnelError if that is unknown."""
         try:
             self.must_be_ready()
+        except errors.TunnelError:
+            raise
         except ScalerError as e:
             return e.message
         return ""
@@ -522,7 +524,10 @@ class Kube:
                 e.repeated = repeated
                 raise
 
-        return retry(self._clock, attempt, when=lambda e: isinstance(e, UnreachableError), attempts=self._attempts)
+        def repeats(error: ScalerError) -> bool:
+            return isinstance(error, UnreachableError) and not isinstance(error, errors.TunnelForbiddenError)
+
+        return retry(self._clock, attempt, when=repeats, attempts=self._attempts)
 
     @contextmanager
     def _open(  # noqa: PLR0913 - all but four are named

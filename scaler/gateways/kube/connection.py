@@ -13,7 +13,7 @@ import ssl
 import threading
 import time
 import urllib.request
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import datetime
 from functools import cache, lru_cache
 from http import HTTPStatus
@@ -24,18 +24,22 @@ import httpx2 as httpx
 from scaler.errors import InputError
 from scaler.gateways import pins
 from scaler.gateways.kube import kubeconfig, pool
-from scaler.gateways.kube.errors import ExpiredError, NoAnswerError, PluginError, SilentServerError
+from scaler.gateways.kube.errors import ExpiredError, NoAnswerError, PluginError, SilentServerError, TunnelError
 from scaler.gateways.kube.kubeconfig_export import Exported, export
 from scaler.gateways.kube.transport import ApiTransport, ClientTls
 from scaler.gateways.local.process import NotStartedError, ProcessError, run
 from scaler.gateways.timeouts import Exact, limit_text, scaled
+from scaler.gateways.tunnel.backend import TunnelBackend
+from scaler.gateways.tunnel.proxy import serve_proxy
 from scaler.model.endpoints import is_loopback
 
 if TYPE_CHECKING:
+    import socket
     from collections.abc import Iterator
     from pathlib import Path
 
     from scaler.gateways.routes import Routes
+    from scaler.gateways.tunnel.forwarding import Tunnel
 
 PLUGIN_SECONDS = 60.0
 _CONNECT_SECONDS = 10.0
@@ -104,7 +108,7 @@ class Plugin:
 class ApiConnection:
     """The way to the API server of the kubeconfig ``path``, whose first context is read again when it changes.
 
-    ``routes`` choose the address of a host that has two. HTTPS_PROXY and NO_PROXY count only with ``proxy_variables``.
+    ``routes`` choose a host's address, or the SSH tunnel. HTTPS_PROXY and NO_PROXY count only with ``proxy_variables``.
     """
 
     def __init__(self, path: Path, routes: Routes | None = None, *, proxy_variables: bool = False) -> None:
@@ -114,16 +118,41 @@ class ApiConnection:
 
     def locate(self, server: str) -> tuple[httpx.URL, str]:
         """Return the URL of ``server`` (HOST:PORT, or the kubeconfig's), and the name that its certificate has."""
-        return self._locate(self._context(), server)
+        url, name, _ = self._locate(self._context(), server, scaled(_CONNECT_SECONDS))
+        return url, name
 
-    def _locate(self, context: Exported, server: str) -> tuple[httpx.URL, str]:
+    def tunnel_to(self, server: str, seconds: float = _CONNECT_SECONDS) -> Tunnel | None:
+        """Return the SSH tunnel if ``server`` needs it; raises SilentServerError if no way leads there."""
+        return None if self._routes is None else self._locate(self._context(), server, scaled(seconds))[2]
+
+    @contextmanager
+    def proxy_for_kubectl(self, server: str) -> Iterator[str]:
+        """Yield the ``proxy-url`` with which other programs reach ``server``; empty if they need no tunnel."""
+        tunnel = self.tunnel_to(server)
+        with ExitStack() as stack:
+            yield stack.enter_context(serve_proxy(tunnel)) if tunnel else ""
+
+    def _locate(self, context: Exported, server: str, seconds: float) -> tuple[httpx.URL, str, Tunnel | None]:
         address = server or str(context.cluster.get("server") or "")
         try:
             url = httpx.URL(address if "://" in address else f"https://{address}")
         except httpx.InvalidURL as e:
             raise InputError(f"{self.path}: the server {address!r} is not a URL") from e
-        name = context.cluster.get("tls-server-name") or url.host
-        return (url.copy_with(host=self._routes.to(url.host, url.port or 443)) if self._routes else url), name
+        fixed_name = context.cluster.get("tls-server-name")
+        name = fixed_name or url.host
+        port = url.port or 443
+        if self._routes is None:
+            return url, name, None
+        if self._routes.choice and url.scheme == "https" and not context.cluster.get("proxy-url"):
+            # Without a credential plugin: that of scaler kubectl may need the terminal.
+            tls, _ = self._tls(context.model_copy(update={"user": {}}) if context.plugin else context, None)
+
+            def handshake(connection: socket.socket, host: str) -> None:
+                tls.context.wrap_socket(connection, server_hostname=fixed_name or host).close()
+
+            if tunnel := self._routes.tunnel_to(url.host, port, handshake, seconds):
+                return url, name, tunnel
+        return url.copy_with(host=self._routes.to(url.host, port)), name, None
 
     @contextmanager
     def open(
@@ -134,29 +163,35 @@ class ApiConnection:
         With ``reuse``, it may go over the connection of an earlier request, and may be sent twice.
         """
         context = self._context()
-        url, name = self._locate(context, server)
+        connect_seconds = min(timeout, scaled(_CONNECT_SECONDS))
+        url, name, tunnel = self._locate(context, server, connect_seconds)
         request.url = url.copy_with(raw_path=url.raw_path.rstrip(b"/") + request.url.raw_path)
-        request.headers["Host"] = address = url.netloc.decode()
-        timeouts = httpx.Timeout(timeout, connect=min(timeout, scaled(_CONNECT_SECONDS)))
+        request.headers["Host"] = url.netloc.decode()
+        timeouts = httpx.Timeout(timeout, connect=connect_seconds)
         request.extensions = {"timeout": timeouts.as_dict(), "sni_hostname": name}
-        try:
-            with self._send(context, request, reuse=reuse) as response:
-                yield response
-        except httpx.TimeoutException as e:
-            seconds = timeouts.connect if isinstance(e, httpx.ConnectTimeout) else timeout
-            raise NoAnswerError(f"no answer from {address} within {limit_text(Exact(seconds or 0))}") from e
-        except httpx.RequestError as e:
-            cause = f"the proxy answered {e}" if isinstance(e, httpx.ProxyError) else str(e).split("] ", 1)[-1]
-            raise SilentServerError(f"{address}: {cause or 'the connection was closed'}") from e
+        network = TunnelBackend(tunnel) if tunnel else None
+        with _explaining(request, network), ExitStack() as stack:
+            try:
+                response = stack.enter_context(self._send(context, request, network, reuse=reuse))
+            except httpx.RequestError as e:
+                if not (_can_be_repeated(request, e) and network and network.last and network.last.is_cut()):
+                    raise
+                response = stack.enter_context(self._send(context, request, network, reuse=reuse))
+            yield response
 
     @contextmanager
-    def _send(self, context: Exported, request: httpx.Request, *, reuse: bool) -> Iterator[httpx.Response]:
+    def _send(
+        self, context: Exported, request: httpx.Request, network: TunnelBackend | None, *, reuse: bool
+    ) -> Iterator[httpx.Response]:
         user, rejected = context.user, None
         if user.get("as"):
             groups = [("Impersonate-Group", group) for group in user.get("as-groups") or ()]
             request.headers.update([("Impersonate-User", user["as"]), *groups])
         while True:
-            route, credentials = self._route(context, request, rejected)
+            tls, credentials = self._tls(context, rejected)
+            url = request.url
+            proxy = self._proxy(context, url)
+            route = _Route(url.scheme, url.netloc, request.extensions["sni_hostname"], tls, proxy, network)
             if credentials.token and request.url.scheme == "https":
                 request.headers["Authorization"] = f"Bearer {credentials.token}"
             with (_send_shared if reuse else _send_alone)(route, request) as response:
@@ -170,20 +205,26 @@ class ApiConnection:
                 yield response
                 return
 
-    def _route(
-        self, context: Exported, request: httpx.Request, rejected: Credentials | None
-    ) -> tuple[_Route, Credentials]:
-        cluster, url = context.cluster, request.url
-        try:
+    def _tls(self, context: Exported, rejected: Credentials | None) -> tuple[ClientTls, Credentials]:
+        with self._checking_kubeconfig():
             credentials = _credentials(context, rejected)
-            ca = base64.b64decode(cluster.get("certificate-authority-data") or "")
-            tls = _tls(ca, credentials.key_pair, verify=not cluster.get("insecure-skip-tls-verify"))
-            proxy = cluster.get("proxy-url") or (_proxy_for(url) if self._proxy_variables else None)
+            ca = base64.b64decode(context.cluster.get("certificate-authority-data") or "")
+            verify = not context.cluster.get("insecure-skip-tls-verify")
+            return _tls(ca, credentials.key_pair, verify=verify), credentials
+
+    def _proxy(self, context: Exported, url: httpx.URL) -> str | None:
+        with self._checking_kubeconfig():
+            proxy = context.cluster.get("proxy-url") or (_proxy_for(url) if self._proxy_variables else None)
             if proxy:
                 httpx.Proxy(proxy)
+            return proxy
+
+    @contextmanager
+    def _checking_kubeconfig(self) -> Iterator[None]:
+        try:
+            yield
         except (ssl.SSLError, ValueError, httpx.InvalidURL) as e:
             raise InputError(f"{self.path}: its CA, client certificate, key or proxy cannot be used: {e}") from e
-        return _Route(url.scheme, url.netloc, request.extensions["sni_hostname"], tls, proxy), credentials
 
     def _context(self) -> Exported:
         """Return the context with its files; it is read again each minute, and if the kubeconfig changes."""
@@ -212,9 +253,34 @@ class _Route(NamedTuple):
     server_name: str
     tls: ClientTls
     proxy: str | None
+    network: TunnelBackend | None
 
     def transport(self) -> httpx.BaseTransport:
-        return ApiTransport(self.address.decode(), self.tls, self.proxy)
+        return ApiTransport(self.address.decode(), self.tls, self.proxy, self.network)
+
+
+@contextmanager
+def _explaining(request: httpx.Request, network: TunnelBackend | None) -> Iterator[None]:
+    """Turn the errors of httpx into scaler's, which name the server and the way to it."""
+    try:
+        yield
+    except httpx.RequestError as e:
+        address = request.url.netloc.decode()
+        if network and network.last:
+            address += f" (through SSH on {network.last.origin})"
+            if network.last.is_cut():
+                raise TunnelError(f"{address}: SSH was lost during the request") from e
+        if isinstance(e, httpx.TimeoutException):
+            seconds = request.extensions["timeout"]["connect" if isinstance(e, httpx.ConnectTimeout) else "read"]
+            raise NoAnswerError(f"no answer from {address} within {limit_text(Exact(seconds))}") from e
+        cause = f"the proxy answered {e}" if isinstance(e, httpx.ProxyError) else str(e).split("] ", 1)[-1]
+        raise SilentServerError(f"{address}: {cause or 'the connection was closed'}") from e
+
+
+def _can_be_repeated(request: httpx.Request, error: httpx.RequestError) -> bool:
+    """Return whether ``request`` was not sent, or changes nothing; an upgrade may run a command in a pod."""
+    is_read = request.method == "GET" and "Upgrade" not in request.headers
+    return is_read or isinstance(error, httpx.ConnectError | httpx.ConnectTimeout)
 
 
 @contextmanager
@@ -232,7 +298,7 @@ def _send_shared(route: _Route, request: httpx.Request) -> Iterator[httpx.Respon
         request.extensions["timeout"] = short
         try:
             response = _exchange(idle, request)
-        except httpx.RequestError:
+        except (httpx.RequestError, NoAnswerError):
             response = None
         request.extensions["timeout"] = timeouts
         if response is not None and _is_serving(response):

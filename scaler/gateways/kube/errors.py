@@ -122,6 +122,20 @@ class NoAnswerError(SilentServerError):
     """A request timed out, which says nothing about the server's health."""
 
 
+class TunnelError(NoAnswerError):
+    """The SSH tunnel is down. The server may be running, so no guard may count it as down."""
+
+    summary = "the SSH tunnel to the API server does not work"
+
+    def __init__(self, why: str, hint: str = "") -> None:
+        super().__init__(why)
+        self.hint = hint or "check SSH to the masters and to their jump host"
+
+
+class TunnelForbiddenError(TunnelError):
+    """Each sshd that could forward a connection to the server forbids that."""
+
+
 _BY_STATUS: dict[int, type[KubeError]] = {
     HTTPStatus.UNAUTHORIZED: UnauthorizedError,
     HTTPStatus.FORBIDDEN: ForbiddenError,

@@ -86,18 +86,46 @@ def export(path: Path, name: str, pin: pins.Pin | None = None) -> Exported:
 
 
 @contextmanager
-def pinned_environment(path: Path, directory: Path) -> Iterator[dict[str, str]]:
+def pinned_environment(path: Path, directory: Path, proxy_url: str = "") -> Iterator[dict[str, str]]:
     """Yield the variables that keep a program in ``directory`` with the command's cluster.
 
     If its kubectl would take the current context from ``path``, KUBECONFIG names a copy with the pinned context.
     """
-    first, *others = (os.environ.get("KUBECONFIG") or str(Path.home() / ".kube" / "config")).split(os.pathsep)
     pin = pins.find(path)
-    if not (pin and pin.identity) or (directory / first).resolve() != path.resolve():
+    if not ((proxy_url or (pin and pin.identity)) and is_default(path, directory)):
         yield pins.environment()
         return
-    config = export(path, "pinned-by-scaler").document()
-    config["current-context"] = config["contexts"][0]["name"] = pin.identity.context
+    with private_copy(path, proxy_url) as copy:
+        yield {**pins.environment(), "KUBECONFIG": os.pathsep.join([str(copy), *_default_files()[1:]])}
+
+
+def is_default(path: Path, directory: Path) -> bool:
+    """Return whether a kubectl in ``directory`` takes its current context from ``path``."""
+    return (directory / _default_files()[0]).resolve() == path.resolve()
+
+
+def _default_files() -> list[str]:
+    return (os.environ.get("KUBECONFIG") or str(Path.home() / ".kube" / "config")).split(os.pathsep)
+
+
+@contextmanager
+def kubectl_options_with(path: Path, proxy_url: str) -> Iterator[list[str]]:
+    """Yield kubectl's options for the command's context in ``path``, with a ``proxy_url`` if that is not empty."""
+    if not proxy_url:
+        yield kubeconfig.kubectl_options(path)
+        return
+    with private_copy(path, proxy_url) as copy:
+        yield [f"--kubeconfig={copy}"]
+
+
+@contextmanager
+def private_copy(path: Path, proxy_url: str) -> Iterator[Path]:
+    """Yield a temporary copy of the kubeconfig whose current context is the command's, with ``proxy_url`` if any."""
+    exported = export(path, "pinned-by-scaler")
+    if proxy_url:
+        exported = exported.model_copy(update={"cluster": {**exported.cluster, "proxy-url": proxy_url}})
+    config = exported.document()
+    config["current-context"] = config["contexts"][0]["name"] = str(kubeconfig.document(path)["current-context"])
     # The program may choose another context itself.
     with suppress(InputError, OSError, ValidationError):
         file = _File.model_validate(safe_yaml.load(path, text.read(path))).model_dump(mode="json")
@@ -108,7 +136,7 @@ def pinned_environment(path: Path, directory: Path) -> Iterator[dict[str, str]]:
                     own.append({"name": each["name"], kind: _embedded(path, each[kind] or {})})
     with private_directory() as private:
         write_atomically(private / "config", json.dumps(config).encode(), mode=0o600)
-        yield {**pins.environment(), "KUBECONFIG": os.pathsep.join([str(private / "config"), *others])}
+        yield private / "config"
 
 
 def _named(path: Path, kind: str, entries: Sequence[_Entry], name: object) -> _Entry:

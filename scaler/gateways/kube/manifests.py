@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
 from scaler.gateways.kube import KubeError
-from scaler.gateways.kube.kubeconfig import WITHOUT_PROXY, kubectl_options
+from scaler.gateways.kube.kubeconfig import WITHOUT_PROXY
+from scaler.gateways.kube.kubeconfig_export import kubectl_options_with
 from scaler.gateways.local import safe_yaml, text
 from scaler.gateways.local.process import run
 from scaler.gateways.local.store import cache_dir
@@ -40,12 +41,16 @@ def read(path: Path) -> list[JsonObject]:
 def apply(kubectl: Path, kube: Kube, objects: Sequence[JsonObject]) -> None:
     """Apply ``objects`` server-side with kubectl, exactly as their authors expect; raises KubeError."""
     url, name = kube.connection.locate(kube.server)
-    where = [*kubectl_options(kube.connection.path), f"--server={url}", f"--tls-server-name={name}"]
+    where = [f"--server={url}", f"--tls-server-name={name}"]
     timeout = f"--request-timeout={scaled_int(20)}s"
     how = ["--server-side", "--force-conflicts", timeout, f"--cache-dir={cache_dir() / 'kubectl'}"]
     document = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-    argv = [str(kubectl), "apply", *where, *how, "-f", "-"]
-    done = run(argv, stdin=document, timeout=120, env=WITHOUT_PROXY, check=False)
+    with (
+        kube.connection.proxy_for_kubectl(kube.server) as proxy_url,
+        kubectl_options_with(kube.connection.path, proxy_url) as options,
+    ):
+        argv = [str(kubectl), "apply", *options, *where, *how, "-f", "-"]
+        done = run(argv, stdin=document, timeout=120, env=WITHOUT_PROXY, check=False)
     if done.status:
         raise KubeError(f"the manifests could not be applied: {done.err.strip() or f'exit status {done.status}'}")
 

@@ -9,7 +9,7 @@ import tempfile
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import httpx2 as httpx
 
@@ -17,6 +17,9 @@ from scaler.errors import UnreachableError
 from scaler.gateways import trust
 from scaler.gateways.kube.errors import SilentServerError
 from scaler.gateways.tls import web_context
+
+if TYPE_CHECKING:
+    from httpcore2 import NetworkBackend
 
 _CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 
@@ -88,12 +91,14 @@ def _system_cas() -> list[str]:
 class ApiTransport(httpx.BaseTransport):
     """A connection to ``address``."""
 
-    def __init__(self, address: str, tls: ClientTls, proxy: str | None) -> None:
+    def __init__(self, address: str, tls: ClientTls, proxy: str | None, network: NetworkBackend | None = None) -> None:
         self._address = address
         via = httpx.Proxy(proxy) if proxy else None
         if via and via.url.scheme == "https":
             via.ssl_context = web_context()
         self._transport = httpx.HTTPTransport(verify=tls.context, proxy=via, trust_env=False)
+        if network:
+            self._transport._pool._network_backend = network  # noqa: SLF001 - httpx does not pass this option on
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         """Send ``request``; raises UntrustedServerError if the server's certificate is refused."""

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.kube import ForbiddenError, UnauthorizedError
+from scaler.gateways.kube.errors import TunnelError
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.upgrade import checks, recipe
@@ -54,8 +55,8 @@ def needs_recovery(session: Session) -> bool:
 
 def _is_api_down(session: Session) -> bool:
     error = catch_error(session.kube.within(10).must_be_ready)
-    # A wrong kubeconfig says nothing about the API.
-    return error is not None and not isinstance(error, InputError | UnauthorizedError | ForbiddenError)
+    # A wrong kubeconfig or a broken tunnel says nothing about the API.
+    return error is not None and not isinstance(error, InputError | UnauthorizedError | ForbiddenError | TunnelError)
 
 
 def _is_being_restored(session: Session) -> bool:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-from contextlib import suppress
+from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
-from scaler.gateways.kube.kubeconfig_export import pinned_environment
+from scaler.gateways.kube.kubeconfig_export import is_default, pinned_environment
 from scaler.gateways.local import process
 from scaler.gateways.timeouts import Exact
 from scaler.plan.recipes.hooks import UNDO
@@ -113,13 +113,27 @@ def _call_hook(
         return None, broken[hook]
     directory = context.cluster.directory
     try:
-        with pinned_environment(context.cluster.settings.admin_kubeconfig, directory) as env:
+        with _environment(context) as env:
             status, out, err = process.call(hook.command, request, Exact(hook.timeout), directory, **env)
     except process.ProcessError as e:
         broken[hook] = f"skipped after its failure for {host.name}: {e.message}"
         return None, e.message
     output = process.last_words(err.strip() or out)
     return status, f"exit status {status}: {output or 'no output'}"
+
+
+@contextmanager
+def _environment(context: StepContext) -> Iterator[dict[str, str]]:
+    """Yield the variables with which a hook's kubectl reaches the same cluster as scaler, on the same way."""
+    path = context.cluster.settings.admin_kubeconfig
+    directory = context.cluster.directory
+    proxy_url = ""
+    with ExitStack() as stack:
+        if is_default(path, directory):
+            # A hook must also run while the API is down.
+            with suppress(ScalerError):
+                proxy_url = stack.enter_context(context.kube.connection.proxy_for_kubectl(""))
+        yield stack.enter_context(pinned_environment(path, directory, proxy_url))
 
 
 def _request(context: StepContext, action: HookAction, host: Host) -> dict[str, object]:

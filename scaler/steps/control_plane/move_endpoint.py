@@ -8,6 +8,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways import inventory
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import endpoint, lease
+from scaler.gateways.kube.errors import TunnelError
 from scaler.gateways.timeouts import limit_text
 from scaler.steps.control_plane.api_servers import READY_SECONDS
 
@@ -70,6 +71,8 @@ def failure_at(kube: Kube, server: str) -> str:
         kube.at(server).within(10).must_be_ready()
         # /readyz may answer without credentials.
         lease.read(kube.at(server))
+    except TunnelError:
+        raise
     except ScalerError as e:
         return e.message
     return ""

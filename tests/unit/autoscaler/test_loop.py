@@ -44,7 +44,7 @@ def test_only_the_autoscalers_cordon_is_removed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, restarted: bool
 ) -> None:
     api, cluster = FakeKube(FakeClock()), Fleet().inspect().cluster.model_copy(update={"directory": tmp_path})
-    monkeypatch.setattr(Kube, "connect", lambda _: api)
+    monkeypatch.setattr(Kube, "connect", lambda _, **__: api)
     managers = {"web-1": "cluster-autoscaler", "web-2": "kubectl", "web-3": "scaler"}
     for name, manager in managers.items():
         api.add_node(name)["spec"] = {"unschedulable": manager == "kubectl"}

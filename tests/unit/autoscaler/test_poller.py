@@ -54,7 +54,7 @@ def polling(inventory: Path, api: FakeKube, reads: list[str], monkeypatch: pytes
         return cluster
 
     monkeypatch.setattr(poller, "read_cluster", read)
-    monkeypatch.setattr(Kube, "connect", lambda _: api)
+    monkeypatch.setattr(Kube, "connect", lambda _, **__: api)
     return Poller("prod", cluster, FakeClock())
 
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
+from scaler.gateways.kube.errors import TunnelError
 from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.certs.steps import files
@@ -76,7 +77,11 @@ def _restart_in_turn(context: StepContext, host: Host, *, interrupted: bool) -> 
 
 def _ready(context: StepContext) -> set[str]:
     masters = {master.name: master for master in context.masters}
-    return {name for name, ready in run_each(masters, lambda n: is_ready(context, masters[n])).items() if ready is True}
+    results = run_each(masters, lambda name: is_ready(context, masters[name]))
+    for result in results.values():
+        if isinstance(result, TunnelError):
+            raise result
+    return {name for name, ready in results.items() if ready is True}
 
 
 class RecoverControlPlane(FixedDescription, NoUndo):

@@ -1,0 +1,1 @@
+"""Reach API servers through SSH, where this machine does not reach them directly."""
