@@ -27,7 +27,7 @@ unexport CI
 
 # What the lab and the tests take from Debian: programs that make hosts, and what builds theirs where none are downloaded.
 PACKAGES := git mmdebstrap systemd-container iproute2 iptables ipset nftables e2fsprogs openssh-client util-linux mount procps \
-    golang-go gcc libc6-dev libseccomp-dev pkgconf python3-venv debian-archive-keyring
+    golang-go gcc libc6-dev libseccomp-dev pkgconf python3-venv debian-archive-keyring skopeo
 # What the build of Kubernetes 1.20 takes besides.
 OLD := dpkg-dev golang-github-modern-go-reflect2-dev
 

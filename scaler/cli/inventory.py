@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 commands = command_group("inventory", "Create, show and check the inventory of a cluster.")
 
 _OFFLINE = (
-    "run the same command on a machine with internet access, then copy binaries.sha256 and the store of binaries; "
+    "list what to bring from a machine with internet access: scaler inventory check --offline; "
     "or add lines '<sha256>  <path>' by hand"
 )
 _NEW = """Examples:
@@ -247,22 +247,34 @@ def show(flags: ClusterFlags) -> None:
 
 
 @commands.command("check", epilog="Example: scaler inventory check --cluster prod")
-def check(flags: ClusterFlags) -> None:
+def check(
+    *,
+    offline: Annotated[
+        bool | None,
+        typer.Option(
+            "--offline/--online",
+            help="Also list the binaries, images and system packages that are missing without internet access. "
+            "This is the default with SCALER_OFFLINE, and once images were imported.",
+        ),
+    ] = None,
+    flags: ClusterFlags,
+) -> None:
     """Report all mistakes in an inventory.
 
-    This includes its jobs and the files that it names. No host is contacted.
+    This includes its jobs and the files that it names. Hosts are contacted only offline, to read their packages.
     Exit code 0: no mistakes. 3: mistakes.
     """
     with reporting("inventory check", flags.output) as report:
         from scaler.app.inventory import check as use_case
         from scaler.cli.output import inventory_view
 
-        checked = use_case.check(flags.cluster, _check_jobs)
+        checked = use_case.check(flags.cluster, _check_jobs, offline=offline)
         data = {
             "mistakes": [{"message": each.message, "hint": each.hint} for each in checked.mistakes],
             "todo": [each._asdict() for each in checked.todo],
             "warnings": list(checked.warnings),
             "ignored_hosts": [each._asdict() for each in checked.ignored],
+            "offline": checked.offline.data if checked.offline else None,
         }
 
         def show() -> None:
@@ -273,6 +285,8 @@ def check(flags: ClusterFlags) -> None:
             inventory_view.warn(checked.warnings)
             for each in checked.todo:
                 typer.echo(f"{shown(each.what)}\n  next: {each.next}")
+            if checked.offline and checked.offline.is_complete:
+                typer.echo("no binary, image or system package is missing offline")
 
         report.result(data, show, checked.error)
 

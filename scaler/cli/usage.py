@@ -34,7 +34,7 @@ SECTIONS = {
     "API endpoint": ("set-endpoint", "add-loadbalancer", "remove-loadbalancer"),
     "Inspect": ("status", "verify", "lint", "runs", "unlock", "kubectl"),
     "Automate": ("job", "autoscaler"),
-    "Set up": ("inventory", "adopt", "trust", "init", "kubeconfig", "lab", "completion", "help", "version"),
+    "Set up": ("inventory", "offline", "adopt", "trust", "init", "kubeconfig", "lab", "completion", "help", "version"),
 }
 _NAME_WIDTH = 26
 # Users copy a line that has a command or a path.

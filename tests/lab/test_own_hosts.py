@@ -73,7 +73,7 @@ def test_the_page_ends_with_three_masters_behind_one_endpoint_a_worker_and_dns(h
     variables = {k: v for k, v in yaml.safe_load(hosts.variables.read_text()).items() if OF_THE_LAB.fullmatch(k)}
     words = [f"--set={k}={v if isinstance(v, str) else json.dumps(v)}" for k, v in variables.items()]
     shell(f"{new} {shlex.join(words)}")
-    # As the page says for a machine without internet access.
+    # The lab's binaries are not the published ones.
     shutil.copy(hosts.where.inventory / "binaries.sha256", tmp_path / "inventories" / "prod")
     for line in others:
         print(shell(line + " --yes" * bool(re.match(r"scaler (init|add-)", line))))  # noqa: T201 - for a failure

@@ -1,4 +1,4 @@
-"""Check an inventory and the files beside it without contacting any host, and report all mistakes at once."""
+"""Check an inventory and the files beside it, and report all mistakes at once."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app import trust
 from scaler.app.inventories import place_of, read_managed
 from scaler.app.inventory import digests, networks
+from scaler.app.offline import missing
 from scaler.drivers import cni, lb
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import inventory
@@ -43,6 +44,7 @@ class Checked(NamedTuple):
     todo: tuple[Todo, ...] = ()
     warnings: tuple[str, ...] = ()
     ignored: Sequence[IgnoredHost] = ()
+    offline: missing.MissingOffline | None = None
 
     @property
     def error(self) -> InputError | None:
@@ -50,8 +52,16 @@ class Checked(NamedTuple):
         return all_mistakes(self.mistakes) if self.mistakes else None
 
 
-def check(name: str, more: Callable[[Cluster | CloudCluster], tuple[list[InputError], list[str]]]) -> Checked:
-    """Check the inventory of cluster ``name``; ``more`` returns mistakes and warnings of other files beside it."""
+def check(
+    name: str,
+    more: Callable[[Cluster | CloudCluster], tuple[list[InputError], list[str]]],
+    *,
+    offline: bool | None = False,
+) -> Checked:
+    """Check the inventory of cluster ``name``; ``more`` returns mistakes and warnings of other files beside it.
+
+    If ``offline`` is None, the environment and the inventory decide whether the site has internet access.
+    """
     try:
         if managed := read_managed(name):
             return _check_managed(managed, *more(managed))
@@ -67,12 +77,27 @@ def check(name: str, more: Callable[[Cluster | CloudCluster], tuple[list[InputEr
     warnings = (*found.warnings, *_endpoint_warnings(cluster), *other_warnings)
     if not of_settings:
         warnings += tuple(networks.warnings(cluster))
-    return Checked(cluster, mistakes, () if mistakes else tuple(_todo(cluster, name)), warnings, found.ignored)
+    checked = Checked(cluster, mistakes, (), warnings, found.ignored)
+    if offline is None:
+        offline = not mistakes and missing.is_offline(cluster.settings)
+    if offline:
+        return _check_offline(checked, cluster, name)
+    return checked if mistakes else checked._replace(todo=tuple(_todo(cluster, name, None)))
+
+
+def _check_offline(checked: Checked, cluster: Cluster, name: str) -> Checked:
+    """Add what is missing offline, also beside mistakes: a machine outside the site lacks the keys."""
+    try:
+        lacking = missing.find(cluster)
+        todo = tuple(_todo(cluster, name, lacking))
+    except ScalerError as e:
+        return checked._replace(mistakes=checked.mistakes or (e,))
+    return checked._replace(todo=todo, warnings=(*checked.warnings, *lacking.warnings), offline=lacking)
 
 
 def _check_managed(cluster: CloudCluster, mistakes: Sequence[ScalerError], warnings: Sequence[str]) -> Checked:
-    if missing := catch_error(partial(must_have_kubeconfig, cluster)):
-        warnings = [missing.with_hint, *warnings]
+    if error := catch_error(partial(must_have_kubeconfig, cluster)):
+        warnings = [error.with_hint, *warnings]
     else:
         mistakes = [*_errors([partial(kubeconfig.read, cluster.settings.admin_kubeconfig)]), *mistakes]
     return Checked(cluster, tuple(mistakes), warnings=tuple(warnings))
@@ -131,7 +156,7 @@ def _must_exist(path: Path) -> None:
         raise InputError(f"{path}: no such file", hint="correct the path in the inventory")
 
 
-def _todo(cluster: Cluster, name: str) -> Iterator[Todo]:
+def _todo(cluster: Cluster, name: str, offline: missing.MissingOffline | None) -> Iterator[Todo]:
     """Yield what commands need and a new inventory does not have yet, in the order of the first day."""
     settings, option = cluster.settings, f"--cluster {shlex.quote(name)}"
     for host in cluster.hosts().values():
@@ -139,8 +164,11 @@ def _todo(cluster: Cluster, name: str) -> Iterator[Todo]:
             yield Todo(f"{host.name}: {host.unresolved}", "correct DNS, or set its node_ip")
     if unknown := trust.unknown(cluster):
         yield Todo(f"{settings.known_hosts} has no SSH key of " + host_list(unknown), f"scaler trust {option}")
-    if lacking := digests.find_missing(cluster).published:
-        yield Todo(f"{settings.binaries_manifest} lacks {len(lacking)} digests", f"scaler inventory digests {option}")
+    if offline:
+        yield from map(Todo._make, offline.describe(name))
+    elif lacking := digests.find_missing(cluster).published:
+        what = f"{settings.binaries_manifest} lacks {len(lacking)} digests"
+        yield Todo(f"{what} (without internet access, check with --offline)", f"scaler inventory digests {option}")
     if not settings.admin_kubeconfig.exists():
         yield Todo(
             f"{settings.admin_kubeconfig} is missing",

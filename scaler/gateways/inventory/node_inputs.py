@@ -45,9 +45,9 @@ def read_registries(cluster: Cluster, host: Host, *, master: bool = False) -> di
     for name, access in cluster.registries_of(host, master=master).items():
         entry = access.model_dump(exclude_none=True)
         if access.ca:
-            entry["pem"] = _read_certificates(cluster.local_path(access.ca), f"registries: {name}: ca")
+            entry["pem"] = read_certificates(cluster.local_path(access.ca), f"registries: {name}: ca")
         if access.username:
-            entry["password"] = _read_password(name, access)
+            entry["password"] = read_password(name, access)
         registries[name] = entry
     return registries
 
@@ -96,7 +96,8 @@ def _ca_path(registry: str) -> str:
     return f"{CERTS_DIRECTORY}/{registry}/ca.crt"
 
 
-def _read_password(registry: str, access: RegistryAccess) -> str:
+def read_password(registry: str, access: RegistryAccess) -> str:
+    """Return the password from the inventory or the environment; raises InputError without one."""
     variable = access.password_variable
     if access.password and not variable:
         return access.password.get_secret_value()
@@ -108,7 +109,7 @@ def _read_password(registry: str, access: RegistryAccess) -> str:
     return os.environ[variable]
 
 
-def _read_certificates(path: Path, where: str) -> str:
+def read_certificates(path: Path, where: str) -> str:
     """Return only the certificates of a file, as PEM: without a private key or a byte order mark."""
     content = _read_file(path, where)
     try:

@@ -26,8 +26,10 @@ from scaler.gateways.inventory import (
 )
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.sources import OWN_FILE
+from scaler.gateways.local import text
 from scaler.gateways.local.places import inventory_of, passed_over
 from scaler.gateways.timeouts import set_factor
+from scaler.model import imported_images
 from scaler.model.base import input_error
 from scaler.model.inventory import Cluster, Host, Settings
 from scaler.model.summaries import FEW, host_list, shown
@@ -238,7 +240,7 @@ def _build_cluster(
     with mistakes.collected():
         _must_agree(found)
     with mistakes.collected():
-        settings = _build_settings(found, master)
+        settings = _with_imported_images(_build_settings(found, master))
     if mistakes:
         return None
     set_factor(settings.timeout_factor)
@@ -278,6 +280,17 @@ def _must_agree(found: _RawInventory) -> None:
             f"{found.place('registries', name)}: registries is set for {name}, but not for {lacking[0]}",
             hint="set it in group_vars/all.yml: for the whole cluster, or in one of the pools",
         )
+
+
+def _with_imported_images(settings: Settings) -> Settings:
+    """Add the imported images in the manifest of binaries to ``images``; the store reports faults of that file."""
+    try:
+        lines = [line.strip() for line in text.read(settings.binaries_manifest).splitlines()]
+    except (OSError, InputError):
+        return settings
+    imported = imported_images.among(line for line in lines if not line.startswith("#"))
+    paths = [image.path() for image in imported.values() if image.path() not in settings.images]
+    return settings.model_copy(update={"images": (*settings.images, *paths)}) if paths else settings
 
 
 def _build_settings(found: _RawInventory, master: str) -> Settings:

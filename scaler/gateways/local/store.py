@@ -20,6 +20,7 @@ from scaler.gateways.local import releases, text
 from scaler.gateways.local.files import replace, sha256, write_atomically
 from scaler.gateways.local.places import CACHE_VARIABLE, cache_dir
 from scaler.host.digests import digest_of
+from scaler.model import imported_images
 from scaler.model.base import Detail
 
 if TYPE_CHECKING:
@@ -68,11 +69,16 @@ class Store:
     def __init__(self, settings: Settings, cluster: str = "") -> None:
         self._source = settings.binaries
         self._manifest_file = settings.binaries_manifest
-        self._adds = f"scaler inventory digests --cluster {shlex.quote(cluster or settings.cluster_name)}"
+        option = f"--cluster {shlex.quote(cluster or settings.cluster_name)}"
+        self._adds = f"scaler inventory digests {option}"
+        self._offline_hint = (
+            f"without internet access, list all that is missing: scaler inventory check --offline {option}"
+        )
         remote = self._source.startswith(("http://", "https://"))
         self.root = cache_dir() / "store" if remote else Path(self._source.removeprefix("file://"))
         self._remote = self._source.rstrip("/") if remote else None
         self.from_releases = self._remote == type(settings).model_fields["binaries"].default
+        self.has_mirror = remote and not self.from_releases
         self._seen: dict[Binary, Path] = {}
         self._downloading = threading.Lock()
 
@@ -95,6 +101,8 @@ class Store:
         try:
             return self._digests[binary.path]
         except KeyError:
+            if binary.component == imported_images.COMPONENT:
+                raise InputError(f"{binary.name} was not imported for {binary.arch}", hint=self._offline_hint) from None
             raise IntegrityError(
                 f"{self._manifest_file} has no digest for {binary.path}",
                 hint=f"add the published digests: {self._adds}; "
@@ -105,7 +113,8 @@ class Store:
         """Return ``binary`` on the inventory's mirror; empty without one, or if only this machine can use it."""
         url = urlsplit(self._remote or "")
         only_here = url.username or url.query or _LOOPBACK.fullmatch(url.hostname or "localhost")
-        return "" if only_here or self.from_releases else f"{self._remote}/{binary.release_path}"
+        is_imported = binary.component == imported_images.COMPONENT
+        return "" if only_here or is_imported or self.from_releases else f"{self._remote}/{binary.release_path}"
 
     def here(self, binary: Binary) -> Path | None:
         """Return the verified file of ``binary``; None if it has no digest, or is not on this machine yet."""
@@ -132,6 +141,8 @@ class Store:
 
     def _download(self, binary: Binary, progress: Callable[[str], None]) -> None:
         path = self.root / binary.path
+        if binary.component == imported_images.COMPONENT and not self.has_mirror:
+            raise InputError(f"{binary.name} was not imported into {self.root}", hint=self._offline_hint)
         if self._remote is None:
             raise InputError(f"{path} does not exist", hint="fill the store, or set 'binaries' to a mirror")
         try:
@@ -142,6 +153,7 @@ class Store:
         except ScalerError as e:
             copy = f"copy the file from another machine's store to {path}, or set 'binaries' to a mirror that has it"
             e.hint = f"{e.hint}; or {copy}" if e.hint else copy
+            e.hint += f"; {self._offline_hint}"
             raise
 
     def _download_release(self, binary: Binary, progress: Callable[[str], None]) -> None:

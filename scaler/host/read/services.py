@@ -25,6 +25,7 @@ from scaler.host.common import (
     read_text,
     tls_context,
 )
+from scaler.host.image_names import split_image
 from scaler.host.timeouts import scaled
 from scaler.host.unit_files import Excerpt, parse_environment_file, parse_unit, parse_unit_files
 
@@ -161,14 +162,6 @@ def fetch_manifest(url: str, variables: Variables, *, verify: bool, ca: str = ""
         answer = json.loads(get(realm + "?" + urllib.parse.urlencode(challenge), headers={}, login=login))
         token = answer.get("token") or answer.get("access_token")
         get(url, headers={"Accept": MANIFESTS, "Authorization": "Bearer %s" % token})
-
-
-def split_image(image: str) -> Tuple[str, str, str, str]:
-    """Return registry, repository, tag and digest of an image; the last two may be empty."""
-    registry, name, tag, pinned = re.findall(r"^(?:(localhost|[^/]*[.:][^/]*)/)?([^:@]+):?([^@]*)@?(.*)", image)[0]
-    registry = registry or "docker.io"
-    name = "library/" + name if registry == "docker.io" and "/" not in name else name
-    return registry, name, tag, pinned
 
 
 def pull(image: str, variables: Variables, mirrors: Dict[str, List[str]], registries: Optional[Json] = None) -> Json:

@@ -5,21 +5,24 @@ from __future__ import annotations
 import base64
 import hashlib
 import re
+import shutil
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from scaler.gateways.kube import ForbiddenError, Kube, resources
+from scaler.gateways.local import unnamed_files
 from scaler.gateways.local.files import write_atomically
+from scaler.gateways.local.store import Binary, Store
 from scaler.gateways.parallel import Threads
-from scaler.host.read.services import split_image
 from scaler.install.reference.binaries import directory, has_copy
 from scaler.model.docker import docker_of
+from scaler.model.imported_images import COMPONENT, among, full_name
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from scaler.gateways.ssh import Ssh
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Host, Settings
     from scaler.model.worker_model import WorkerModel
 
 # Without --local, which containerd has since 1.7, ctr 2 may end with success before it has written everything.
@@ -100,7 +103,7 @@ def _export(ssh: Ssh, host: Host, client: str, image: str) -> str:
         # docker load does not restore the digest by which a pod would name the image.
         return ""
     result = ssh.run(
-        host, ["sh", "-c", _SAVE if client.endswith("docker") else _EXPORT, "sh", client, _qualified_name(image)]
+        host, ["sh", "-c", _SAVE if client.endswith("docker") else _EXPORT, "sh", client, full_name(image)]
     )
     if "exported" not in result.err.splitlines():
         return ""
@@ -110,7 +113,16 @@ def _export(ssh: Ssh, host: Host, client: str, image: str) -> str:
     return digest
 
 
-def _qualified_name(image: str) -> str:
-    """Return the name with registry and tag, which ctr needs."""
-    registry, name, tag, pinned = split_image(image)
-    return f"{registry}/{name}@{pinned}" if pinned else f"{registry}/{name}:{tag or 'latest'}"
+def from_offline_import(store: Store, settings: Settings, arch: str) -> dict[str, str]:
+    """Copy the images of ``scaler offline import`` to the cache; return the SHA-256 of each archive, by image."""
+    digests = {}
+    for name, image in among(settings.images).items():
+        binary = Binary(COMPONENT, image.digest, arch, image.file_name)
+        digest = store.digest(binary)
+        if not has_copy(digest):
+            directory().mkdir(parents=True, exist_ok=True)
+            with store.path(binary).open("rb") as source, unnamed_files.create(directory()) as copy:
+                shutil.copyfileobj(source, copy)
+                unnamed_files.publish(copy, directory() / digest, 0o644)
+        digests[name] = digest
+    return digests

@@ -20,10 +20,11 @@ from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.host.read.files import ACCEPT_RA
+from scaler.install import etc_hosts
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
-from scaler.install.reference import binaries, bundle, pod_files, stored, system, worker
+from scaler.install.reference import binaries, bundle, pod_files, route_keeper, stored, system, worker
 from scaler.install.reference.build import differences, moved_names
-from scaler.install.reference.images import fetch_images, image_client
+from scaler.install.reference.images import fetch_images, from_offline_import, image_client
 from scaler.install.workers import (
     API_CLIENT_SIGNER,
     POD_CIDRS,
@@ -38,6 +39,7 @@ from scaler.install.workers import (
 )
 from scaler.model import entry_lines
 from scaler.model.endpoints import by_family, first_ipv6, split_pair
+from scaler.model.imported_images import full_name
 from scaler.model.names import is_address
 from scaler.model.node_marks import Marks
 from scaler.model.worker_model import ModelFile, NodeValues, is_for_peers, placeholder
@@ -164,7 +166,7 @@ class ModelWorkers(WorkerInstaller):
                 not_copied = [*system.warnings(session.ssh, node, hosts, known, update=_refresh_command(node.name))]
         entries = planned.result()
         warnings += [*build.warnings, *_model_warnings(source, cluster), *route_warnings(entries, state, hosts)]
-        warnings += [*left_out, *not_copied]
+        warnings += [*left_out, *not_copied, *etc_hosts.warnings(session.ssh, cluster, hosts, entries)]
         return NodeBuild(MODEL_STEPS, with_pod_cidrs(source, cluster, state, hosts), entries, tuple(warnings))
 
     def refuse_hosts(self, ssh: Ssh, hosts: Sequence[Host]) -> Mapping[str, ScalerError]:
@@ -268,6 +270,7 @@ class ModelNodes(NodeInstaller):
             *([f"These files include copies from a running node: {copied}."] if copied else []),
             f"Install {', '.join(PurePosixPath(path).name for path in model.programs)}.",
             f"Create missing directories, and start {units}.",
+            *route_keeper.describe(model),
             *(f"Import the image {image}." for image in self._source.images),
         ]
 
@@ -289,6 +292,7 @@ class ModelNodes(NodeInstaller):
         if dual_stack and (text := "".join(f"{name} = 2\n" for name in accept_ra_sysctls(context.ssh, host))):
             files, texts = model.files | {ACCEPT_RA: ModelFile()}, model.texts | {ACCEPT_RA: text}
             model = model.model_copy(update={"files": files, "texts": texts})
+        model = route_keeper.added_to(model, context.ssh, host, context.cluster.settings.pod_networks)
         client = image_client(model, context.cluster.settings.kubernetes_version)
         return bundle.install_variables(model, values, routes, self._source.images, context.secrets(host.name), client)
 
@@ -404,7 +408,14 @@ def copy_from_node(
 def _images(session: PlanningSession, model: WorkerModel, host: Host, progress: Progress) -> dict[str, str]:
     settings = session.cluster.settings
     client, wanted = image_client(model, settings.kubernetes_version), (settings.pause_image, settings.verify_image)
-    return fetch_images(session.ssh, session.kube, host, client, wanted, progress) if client else {}
+    if not client:
+        return {}
+    images = fetch_images(session.ssh, session.kube, host, client, wanted, progress)
+    as_written = {full_name(image): image for image in (*wanted, *images)}
+    for name, digest in from_offline_import(session.store, settings, settings.for_host(host).kubernetes_arch).items():
+        image = as_written.get(name, name)
+        images[image] = images.get(image) or digest
+    return images
 
 
 def _masters_images(

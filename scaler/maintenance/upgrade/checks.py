@@ -162,7 +162,9 @@ def fetch_binaries(
         paths = " ".join(each.path for each in missing if each.path not in added.digests)
         raise (IntegrityError if isinstance(error, IntegrityError) else PreflightError)(
             f"{settings.binaries_manifest} lacks digests for {', '.join(added.failed)}: {error.message}",
-            hint=f"get the binaries from a source that you trust, and run in {session.store.root}: "
+            hint="without internet access, import an archive for this upgrade: "
+            f"scaler offline export upgrade.tar --to {settings.kubernetes_version}; "
+            f"or get the binaries from a source that you trust, and run in {session.store.root}: "
             f"sha256sum {paths} >> {settings.binaries_manifest}",
         )
     session.store.trust(added.digests)

@@ -32,7 +32,7 @@ def choose(deployment: DnsDeployment | None, listed: str, kubernetes: str, reque
         return DnsChoice()
 
     usual = newest_row(facts().coredns_image, kubernetes) or ""
-    wanted = _wanted_image(listed, usual, requested)
+    wanted = wanted_image(listed, kubernetes, requested)
     before = deployment.previous.image if deployment.previous else deployment.image
     if obstacle := _obstacle(deployment, before, wanted):
         reason, advice = obstacle
@@ -46,8 +46,10 @@ def choose(deployment: DnsDeployment | None, listed: str, kubernetes: str, reque
     return DnsChoice(DnsUpgrade(before=before, image=wanted), warnings)
 
 
-def _wanted_image(listed: str, usual: str, requested: str) -> str:
+def wanted_image(listed: str, kubernetes: str, requested: str) -> str:
+    """Return the image that follows ``listed`` in an upgrade to ``kubernetes``, or the ``requested`` one."""
     if not requested:
+        usual = newest_row(facts().coredns_image, kubernetes) or ""
         # Only the project's own registry is known to have the usual image.
         return usual if coredns.is_older(listed, usual) else listed
     if not coredns.version_of(listed):

@@ -14,14 +14,14 @@ from scaler.install import component_files
 from scaler.maintenance.reboot import workloads
 from scaler.maintenance.reboot.checks import why_not_joined
 from scaler.maintenance.reboot.recipe import rolling_batches
-from scaler.maintenance.upgrade import checks, dns, recipe
+from scaler.maintenance.upgrade import checks, dns, offline, recipe
 from scaler.maintenance.upgrade.binaries import NewBinaries
 from scaler.maintenance.upgrade.hosts import HostCheck, components_of, read_components
 from scaler.maintenance.upgrade.steps.components import upgrade_in
 from scaler.maintenance.upgrade.steps.dns import read_own
 from scaler.maintenance.upgrade.steps.files import write_versions
 from scaler.maintenance.upgrade.versions import Patches, choose
-from scaler.model import versions
+from scaler.model import imported_images, versions
 from scaler.model.summaries import by_host, host_list
 from scaler.model.upgrade import (
     API_SERVER,
@@ -115,19 +115,24 @@ class _Planner:
         checks.must_keep_skew(self.state, self.found, upgrade, on_standby)
         write_versions(cluster, upgrade.applied_to(cluster.settings), write=False)
         upgrade, dns_warnings = self._with_dns(upgrade)
+        # Only before an upgrade begins: apply, which brings the images, would wait for its end.
+        if (upgrade.dns or upgrade.with_any(CONTROL_PLANE)) and not any(map(self._earlier, self.chains)):
+            offline.must_have_images(self.session, self.state, upgrade)
         upgrade, host_warnings = self._with_files(self._with_binaries(upgrade), host_checks)
         self._skip_or_refuse(upgrade)
         upgrade = self._without_refused(upgrade)
         allow = self.request.allow_removed_apis
         warnings = [*checks.inspect_control_plane(self.session, upgrade, allow_removed_apis=allow)]
         warnings += [*host_warnings, *dns_warnings, *standby_nodes.warnings(on_standby)]
+        warnings += offline.dns_warnings(cluster.settings, upgrade)
         warnings += [f"{name} is not upgraded: {why}" for name, reasons in self.refused.items() for why in reasons]
         return self._with_steps(upgrade, [*warnings, *self._etcd_advice(upgrade)])
 
     def _choose_versions(self) -> Upgrade:
         settings = self.cluster.settings
         store = self.session.store
-        patches = Patches(store.manifest, own_store=not store.from_releases)
+        has_imported = bool(imported_images.among(settings.images))
+        patches = Patches(store.manifest, own_store=has_imported or not store.from_releases)
         running = {project_of(name): checks.found_versions(self.found, name) for name in (*MEMBER, *API_SERVER)}
         chosen = choose(self.request.versions, settings, running, patches)
         before = {

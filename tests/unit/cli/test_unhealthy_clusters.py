@@ -117,7 +117,7 @@ WITHOUT_A_ROW = {
     "changes nothing": "help, version, completion, status, lint, certs list, inventory show, inventory check, "
     "job list, job show, job next, job notify, job history, pool list, pool show, pool check, runs list, runs show",
     "writes only files on this machine": "trust, kubeconfig, adopt, inventory new, inventory digests, job install, "
-    "job uninstall, autoscaler install, autoscaler certificates",
+    "job uninstall, autoscaler install, autoscaler certificates, offline export, offline import",
     "changes only scaler's own records": "unlock, runs prune, runs abandon",
     "creates only test pods, and exists to report faults": "verify",
     "exists for a cluster that is down; see tests/unit/app/restore": "restore",

@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from scaler.gateways.ansible.templates import render
+from scaler.model.imported_images import ImportedImage
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.coredns import VALUES
 from tests.fakes.upgrades import UpgradingCluster
@@ -145,3 +146,16 @@ def test_an_image_of_a_mirror_is_upgraded_only_on_request(dns: Dns) -> None:
     refusal(dns.cluster, "--to", OLD, "--with", "coredns=latest", code=3)
     upgrade("--to", OLD, "--with", "coredns=1.12.1")
     assert {*dns.ready, dns.listed} == {f"{MIRROR}:1.12.1"}
+
+
+def test_offline_the_new_image_must_be_on_the_nodes_before_anything_changes(dns: Dns) -> None:
+    old, new = (ImportedImage(name, "a" * 64).path() for name in (OLD_IMAGE, NEW_IMAGE))
+    dns.cluster.change_settings(images=(old,))
+    assert f"{NEW_IMAGE} was not imported" in printed("--to", PATCH)
+    dns.cluster.change_settings(images=(old, new))
+    error = refusal(dns.cluster, "--to", PATCH)
+    assert (error["message"], error["hint"]) == (naming("m1", NEW_IMAGE), naming("scaler apply"))
+    for machine in dns.cluster.fakes.ssh.machines.values():
+        machine.files["/var/lib/scaler/images/" + new.replace("/", "_")] = ""
+    upgrade("--to", PATCH)
+    assert dns.ready == [NEW_IMAGE] * 2

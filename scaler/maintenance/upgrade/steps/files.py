@@ -11,6 +11,7 @@ from scaler.gateways import inventory
 from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.inventory import variable_edits
 from scaler.gateways.kube import endpoint
+from scaler.gateways.local.files import locked_directory
 from scaler.gateways.local.store import add_digests
 from scaler.install import component_files
 from scaler.install.transfer import HostFile, from_store
@@ -38,7 +39,8 @@ class StageBinaries(FixedDescription, NoUndo):
         upgrade = components.upgrade_in(context.plan)
         settings = upgrade.applied_to(context.cluster.settings)
         if upgrade.digests:
-            add_digests(settings.binaries_manifest, upgrade.digests)
+            with locked_directory(settings.binaries_manifest.parent):
+                add_digests(settings.binaries_manifest, upgrade.digests)
 
         def needs(host: Host) -> tuple[str, ...]:
             return upgrade.on(host.name).components

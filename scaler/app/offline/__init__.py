@@ -1,0 +1,1 @@
+"""Carry binaries and images to a site without internet access."""
