@@ -49,6 +49,18 @@ def value(text, key):
     return next(line.split(": ", 1)[1].strip() for line in text.splitlines() if line.strip().startswith(key + ":"))
 
 
+class ApiConnection(http.client.HTTPSConnection):
+    """Like Kubernetes, accept no common name as the server's name. Python 3.6 has no setting for that."""
+
+    def connect(self):
+        super().connect()
+        is_address = ":" in self.host or self.host.replace(".", "").isdigit()
+        kind = "IP Address" if is_address else "DNS"
+        if kind not in dict(self.sock.getpeercert().get("subjectAltName", ())):
+            self.close()
+            raise OSError("the API server's certificate has %s only as its common name" % self.host)
+
+
 def connect(kubeconfig):
     """Return a connection to the API server the kubeconfig names."""
     text = open(kubeconfig).read()
@@ -64,7 +76,7 @@ def connect(kubeconfig):
         pair.flush()
         context.load_cert_chain(pair.name)
     url = urllib.parse.urlsplit(value(text, "server"))
-    return http.client.HTTPSConnection(url.hostname, url.port or 443, context=context, timeout=90)
+    return ApiConnection(url.hostname, url.port or 443, context=context, timeout=90)
 
 
 def route_of(node):

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import argparse
+import base64
 import io
 import json
+from contextlib import closing, suppress
 from typing import Any
 
 import pytest
 
 from scaler import assets
+from tests.servers.certificates import CASES, Presenter
 
 SOURCE = (assets.TEMPLATES / "routed" / "pod-routes.py").read_text(encoding="utf-8")
 LABEL = "node-restriction.kubernetes.io/route-reflector"
@@ -159,3 +162,20 @@ def test_nodes_are_listed_only_once(script: dict[str, Any], monkeypatch: pytest.
 def test_a_node_without_an_address_is_no_neighbour(script: dict[str, Any]) -> None:
     bare = {"metadata": {"name": "n3"}, "spec": {"podCIDR": "10.244.3.0/24"}, "status": {}}
     assert script["route_of"](bare) is None
+
+
+@pytest.mark.parametrize("name", ["ordinary, valid", "common name"])
+def test_a_common_name_does_not_count_as_the_api_servers_name(script: dict[str, Any], tmp_path: Any, name: str) -> None:
+    case = CASES[name]
+    files = {
+        "certificate-authority": case.ca,
+        "client-certificate": case.served.certificate,
+        "client-key": case.served.key,
+    }
+    lines = [f"{key}-data: {base64.b64encode(pem).decode()}" for key, pem in files.items()]
+    with Presenter(tmp_path, case.served) as server:
+        (tmp_path / "config").write_text("\n".join([*lines, f"server: https://{case.name}:{server.server_port}"]))
+        with closing(script["connect"](tmp_path / "config")) as api, suppress(OSError):
+            api.request("GET", "/")
+            api.getresponse().read()
+    assert server.requests == ([] if case.fault else ["/"])

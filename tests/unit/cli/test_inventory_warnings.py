@@ -191,3 +191,22 @@ def test_an_ini_file_without_masters_lacks_no_variables_and_gets_advice_in_ini(t
     result = run("show", tmp_path, 3)
     assert result["data"]["missing_variables"] == []
     assert "[masters:children]" in result["error"]["hint"]
+
+
+@pytest.mark.parametrize(
+    ("variable", "value", "is_ignored"),
+    [
+        ("ansible_become_flags", "-i", True),
+        ("ansible_become_exe", "sudo su -", True),
+        ("ansible_become_exe", "{{ which_sudo }}", True),
+        ("ansible_sudo_user", "admin", True),
+        ("ansible_become", False, True),
+        ("ansible_become", True, False),
+        ("ansible_become_flags", "-H -S", False),
+        ("ansible_become_exe", "/usr/bin/sudo.ws", False),
+        ("ansible_become_password", "secret", False),
+    ],
+)
+def test_an_ignored_become_variable_is_named(tmp_path: Path, variable: str, value: Any, *, is_ignored: bool) -> None:
+    write(tmp_path, {}, ansible_user="ops", **{variable: value})
+    assert (naming("m1, w1", variable) in run("show", tmp_path)["data"]["warnings"]) is is_ignored
