@@ -245,7 +245,7 @@ def _is_allowed(name: x509.GeneralName, constraints: x509.NameConstraints) -> bo
         return f"{dot}{name.value}".lower().endswith(dot + tree.lower())
 
     # A wildcard may stand for an excluded name.
-    if any(is_within(tree) or (isinstance(tree, str) and _matches(name.value, tree)) for tree in outside):
+    if any(is_within(tree) or (isinstance(tree, str) and _matches(str(name.value), tree)) for tree in outside):
         return False
     return not inside or any(map(is_within, inside))
 
