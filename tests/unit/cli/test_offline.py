@@ -184,7 +184,10 @@ def test_the_check_misses_all_that_the_export_would_bring(monkeypatch: pytest.Mo
 def test_a_missing_ssh_key_does_not_hide_what_is_missing_offline() -> None:
     add_variables("ansible_ssh_private_key_file: /none")
     done = CliRunner().invoke(app, ["inventory", "check", "--offline", "--cluster=./prod"])
-    assert (done.exit_code, done.output) == (3, naming(KUBELET, "scaler offline export", "iptables", "/none"))
+    assert (done.exit_code, done.output.replace("\n", " ")) == (
+        3,
+        naming(KUBELET, "scaler offline export", "iptables", "/none"),
+    )
 
 
 def test_the_export_has_each_architecture_the_upgrade_and_the_networks_images() -> None:
