@@ -38,12 +38,17 @@ def variables_file(variables: Iterable[Variable], refused: Mapping[str, str], lo
         parts.append(_entry(each.name, each.value, f"{each.source}{note}"))
     if refused:
         parts.append(_entry("refused_commands", refused, "Commands that scaler refuses on this cluster, and why"))
-    parts.append(_entry("ansible_user", login.user, "--user"))
-    if login.port != 22:  # noqa: PLR2004 - SSH's own
+    usual = login.connection("")
+    if usual.sets("user"):
+        parts.append(_entry("ansible_user", login.user, "--user"))
+    if login.port != 22 or "port" in (usual.explicit or ()):  # noqa: PLR2004 - SSH's own
         parts.append(_entry("ansible_port", login.port, "--port"))
     if login.key:
         parts.append(_entry("ansible_ssh_private_key_file", str(login.key), "--key"))
-    parts += [_entry(f"ssh_{field}", login.more[field], "--jump") for field in ("jump", "jump_user") if login.more]
+    parts += [_entry(f"ssh_{field}", login.more[field], "--jump") for field in ("jump", "jump_user") if usual.jump]
+    if usual.way:
+        options = "--ssh-config" if usual.ssh_config else "--jump and --jump-key"
+        parts += [_entry(name, value, options) for name, value in usual.way.variables.items()]
     return "\n".join(parts)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing, suppress
 from ipaddress import ip_address
+from itertools import chain
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -15,12 +16,15 @@ from scaler.errors import InputError, PreflightError, ScalerError, UnreachableEr
 from scaler.facts.components.collect import SetUp
 from scaler.gateways import dns
 from scaler.gateways.parallel import run_each
-from scaler.gateways.ssh import SSH_PORT, HostKeyError, LoginError, ParamikoSsh, fingerprint, host_script
+from scaler.gateways.ssh import HostKeyError, JumpHostError, LoginError, ParamikoSsh, fingerprint, host_script
+from scaler.gateways.ssh.addresses import interfaces
+from scaler.gateways.ssh.config import aliases
+from scaler.gateways.ssh.hops import Hop, hop_of, real_address
 from scaler.gateways.ssh.known_hosts import keys_of, revoked_keys
 from scaler.model.base import Value, input_error
-from scaler.model.endpoints import split_host_port
+from scaler.model.endpoints import is_loopback
 from scaler.model.inventory import Connection, Host
-from scaler.model.names import SshEndpoint, SshHost, User, canonical, is_address, node_address
+from scaler.model.names import SshHost, canonical, is_address, node_address
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -58,6 +62,10 @@ class Login(NamedTuple):
         usual = {**self.more, "address": target, "user": self.user, "port": self.port, "key": self.key}
         return (self.listed.get(target) or Connection.model_construct(**usual)).model_copy(update=self.passwords)
 
+    def hop(self, target: str) -> Hop:
+        """Return the way to ``target``."""
+        return hop_of(self.connection(target))
+
     def with_targets(self, more: Mapping[str, str]) -> Login:
         """Return the login with ``more`` addresses for SSH."""
         return self._replace(targets={**self.targets, **more})
@@ -76,21 +84,6 @@ class Login(NamedTuple):
             )
         except ValidationError as e:
             raise input_error(f"host {name}", e, names={"connection": ""}) from e
-
-
-def parse_jump(option: str, user: str) -> dict[str, str]:
-    """Return the fields of a Connection in the value of --jump; ``user`` is the default there too."""
-    own, _, host = option.rpartition("@")
-    if host.count(":") > 1 and "[" not in host:
-        host = f"[{host}]"
-    endpoint = host if ":" in host.rpartition("]")[2] else f"{host}:{SSH_PORT}"
-    try:
-        return {
-            "jump": TypeAdapter(SshEndpoint).validate_python(endpoint),
-            "jump_user": TypeAdapter(User).validate_python(own or user),
-        }
-    except ValidationError as e:
-        raise input_error("--jump", e) from e
 
 
 def parse_ssh_addresses(options: Iterable[str]) -> dict[str, str]:
@@ -127,14 +120,48 @@ def reached_at(address: str) -> str:
         raise InputError(f"{address}: {found} {e}" if found != address else f"{address} {e}") from e
 
 
+def first_address(connection: Connection, known: str | None) -> str:
+    """Return the IP address of the first master; empty if SSH may reach it although this machine knows none."""
+    address = known or real_address(connection)
+    try:
+        return reached_at(address)
+    except InputError:
+        if connection.way or connection.jump:
+            return ""
+        raise
+
+
+def own_address(ssh: Ssh, host: Host, master: HostReading) -> str:
+    """Return the address that the API server of ``master`` advertises, or else the first one of its interfaces."""
+    server = master.running("kube-apiserver")
+    if server and (flag := server.flag("advertise-address")):
+        with suppress(ValueError):
+            return node_address(flag.value)
+    return next((address for address in interfaces(ssh, host) if not is_loopback(address)), host.address)
+
+
 def trust_jump_hosts(login: Login, first: Host, target: Path, accept: Accept) -> None:
-    """Add the SSH keys of all jump hosts to ``target``; raises UnreachableError if that of ``first`` shows none."""
-    for jump in dict.fromkeys(each.jump for each in (first.connection, *login.listed.values()) if each.jump):
-        address, port = split_host_port(jump)
-        direct = Login(login.user, port, login.key, login.known_hosts)
-        for error in trust(direct, {"the jump host": [address]}, target, accept)[1].values():
-            if jump == first.connection.jump:
-                raise UnreachableError(f"jump host {error.message}", hint="check its address, port and sshd")
+    """Add the SSH keys of the jump hosts of ``first`` to ``target``; raises UnreachableError if one shows none."""
+    with closing(ParamikoSsh(target)) as ssh:
+        for error in _trust_jumps(ssh, login, [hop_of(first.connection)], target, accept):
+            raise UnreachableError(f"jump host {error.message}", hint=error.hint or "check its address, port and sshd")
+
+
+def _trust_jumps(
+    ssh: ParamikoSsh, login: Login, hops: Iterable[Hop], target: Path, accept: Accept
+) -> list[ScalerError]:
+    """Add the keys of the jump hosts of ``hops`` that ``target`` lacks, the nearest first; return the errors."""
+    errors = list[ScalerError]()
+    for jump in dict.fromkeys(chain.from_iterable(hop.jumps for hop in hops)):
+        if keys_of(target, jump.known_as):
+            continue
+        try:
+            key = ssh.key_of(jump, jump.name)
+        except UnreachableError as e:
+            errors.append(e)
+        else:
+            _add_keys(login, {"the jump host": (jump, key)}, target, accept)
+    return errors
 
 
 def trust(
@@ -145,22 +172,30 @@ def trust(
     Returns the one that shows a key for each host, and the errors of the other hosts. Keys that the operator does not
     trust yet are confirmed by ``accept``. Raises HostKeyError if a key has changed, or is revoked.
     """
-    revoked = revoked_keys(login.known_hosts)
     with closing(ParamikoSsh(target)) as ssh:
+        # A host whose jump host fails gets that error below.
+        _trust_jumps(ssh, login, [login.hop(addresses[0]) for addresses in hosts.values()], target, accept)
         shown = run_each(hosts, lambda name: _first_key(ssh, login, hosts[name]))
     keys = {name: found for name, found in shown.items() if not isinstance(found, ScalerError)}
+    _add_keys(login, keys, target, accept)
+    errors = {name: error for name, error in shown.items() if isinstance(error, ScalerError)}
+    return {name: hop.name for name, (hop, _) in keys.items()}, errors
+
+
+def _add_keys(login: Login, keys: Mapping[str, tuple[Hop, paramiko.PKey]], target: Path, accept: Accept) -> None:
+    revoked = revoked_keys(login.known_hosts)
     unknown = {}
-    for name, (address, key) in keys.items():
+    for name, (hop, key) in keys.items():
+        address = hop.name
         if key.get_base64() in revoked:
             raise HostKeyError(
                 f"{name} ({address}) shows {fingerprint(key)}, which {login.known_hosts} marks as revoked",
                 hint="give the host a new SSH host key",
             )
-        port = login.connection(address).port
-        known = keys_of(login.known_hosts, _entry(address, port))
+        known = keys_of(login.known_hosts, hop.known_as)
         # A name may resolve only on the jump host.
         with suppress(InputError):
-            known = known or keys_of(login.known_hosts, _entry(resolve_address(address), port))
+            known = known or keys_of(login.known_hosts, hop.entry(resolve_address(hop.address)))
         same = next((each for each in known if each.get_name() == key.get_name()), None)
         if same is not None and same != key:
             raise HostKeyError(
@@ -172,24 +207,25 @@ def trust(
     if unknown:
         accept(unknown)
     with target.open("a", encoding="utf-8") as file:
-        file.writelines(
-            f"{_entry(at, login.connection(at).port)} {key.get_name()} {key.get_base64()}\n"
-            for at, key in keys.values()
-        )
-    errors = {name: error for name, error in shown.items() if isinstance(error, ScalerError)}
-    return {name: address for name, (address, _) in keys.items()}, errors
+        file.writelines(f"{hop.known_as} {key.get_name()} {key.get_base64()}\n" for hop, key in keys.values())
 
 
-def _first_key(ssh: ParamikoSsh, login: Login, addresses: Sequence[str]) -> tuple[str, paramiko.PKey]:
+def _first_key(ssh: ParamikoSsh, login: Login, addresses: Sequence[str]) -> tuple[Hop, paramiko.PKey]:
     errors = []
+    hint = ""
     for address in addresses:
+        host = Host.model_construct(name=address, connection=login.connection(address))
         try:
-            return address, ssh.host_key(Host.model_construct(name=address, connection=login.connection(address)))
+            return login.hop(address), ssh.host_key(host)
         except LoginError as e:
             raise UnreachableError(e.message, hint=f"check the user of the jump host; {e.hint}") from e
         except UnreachableError as e:
             errors.append(e.message)
-    raise UnreachableError("; ".join(errors))
+            if isinstance(e, JumpHostError):
+                hint = e.hint
+    if not hint and (config := login.connection(addresses[0]).ssh_config):
+        errors.append(f"check that a Host line of the SSH configuration {config} matches {addresses[0]}")
+    raise UnreachableError("; ".join(errors), hint=hint)
 
 
 def candidates(login: Login, name: str, address: str, node: Node | None, master: str) -> list[str]:
@@ -199,12 +235,42 @@ def candidates(login: Login, name: str, address: str, node: Node | None, master:
     master's domain, its external addresses, and its name.
     """
     first = login.target("", master)
+    if not login.targets.keys() & {name, address} and (configured := _configured_name(login, name, address, first)):
+        return [configured]
     if node is None or first == master or login.targets.keys() & {name, address}:
         return [login.target(name, address)]
-    domain = "" if is_address(first) else first.partition(".")[2]
-    beside = [f"{name.partition('.')[0]}.{domain}"] if domain else []
     external = [each.address for each in node.status.addresses if each.type == "ExternalIP"]
-    return list(dict.fromkeys([address, *beside, *external, name]))
+    return list(dict.fromkeys([address, *_in_domain_of(first, name), *external, name]))
+
+
+def _configured_name(login: Login, name: str, address: str, master: str) -> str | None:
+    """Return the name by which the SSH configuration knows a host, if any.
+
+    Other sites may have the same private addresses and names, so one with the jump host of the ``master`` comes first.
+    """
+    config = login.connection(master).ssh_config
+    if config is None:
+        return None
+    known = aliases(config)
+    short_name = name.partition(".")[0]
+    names: list[str] = [*known.by_address.get(address, ()), address, *known.by_address.get(name, ()), name, short_name]
+    usual = login.hop(master)
+    for candidate in names + _in_domain_of(master, name):
+        hop = login.hop(candidate)
+        if (hop.via, hop.is_direct) != (usual.via, usual.is_direct):
+            continue
+        if candidate in known.spellings:
+            return candidate
+        if hop.user == usual.user and (not hop.is_direct or hop.identities == usual.identities):
+            # Where a pattern matches the address, the usual search begins with it.
+            return None if candidate == address else candidate
+    return next((alias for alias in names if alias in known.spellings), None)
+
+
+def _in_domain_of(master: str, name: str) -> list[str]:
+    """Return ``name`` in the domain of ``master``, if that has one."""
+    domain = "" if is_address(master) else master.partition(".")[2]
+    return [f"{name.partition('.')[0]}.{domain}"] if domain else []
 
 
 def must_be_the_node(login: Login, host: HostReading, node: Node | None) -> None:
@@ -215,10 +281,6 @@ def must_be_the_node(login: Login, host: HostReading, node: Node | None) -> None
             f"{target} is {host.facts.hostname}, another machine than node {node.name}",
             hint=f"add --ssh-address {node.name}=ADDRESS; nothing was written",
         )
-
-
-def _entry(address: str, port: int) -> str:
-    return address if port == SSH_PORT else f"[{address}]:{port}"
 
 
 class _Reading(Value):
@@ -248,4 +310,4 @@ def read_each(ssh: Ssh, hosts: Sequence[Host], binaries_of: str) -> tuple[dict[s
 def unreachable_error(name: str, error: ScalerError) -> UnreachableError:
     """Return the error that a host without which nothing can be adopted does not answer."""
     other = f"if SSH goes to another address, add --ssh-address {name}=ADDRESS"
-    return UnreachableError(f"{name}: {error.message}", hint=f"check address, port and sshd; {other}")
+    return UnreachableError(f"{name}: {error.message}", hint=f"{error.hint or 'check address, port and sshd'}; {other}")

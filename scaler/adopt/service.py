@@ -165,7 +165,7 @@ def refresh(
         with suppress(OSError):
             shutil.copy(cluster.settings.admin_kubeconfig, private / "admin.kubeconfig")
         # The master's DNS name may resolve only on the jump host.
-        at = master.node_ip if own.jump else None
+        at = master.node_ip if own.jump or own.way else None
         found = _read_cluster(own.address, cluster.name, private, login, accept, progress, choices, at)
     cluster = installer.record(cluster, found.variables, progress)
     if choices.reference and found.workers.model:
@@ -190,13 +190,17 @@ def _read_cluster(
         read_inventory(choices.installer_inventory)
     given, address = hosts.parse_ssh_addresses(choices.ssh_addresses), canonical(address)
     first = login._replace(targets={}).host(_provisional_name(address), address)
-    known_hosts, reached = directory / "known_hosts", hosts.reached_at(at or address)
+    known_hosts = directory / "known_hosts"
+    reached = hosts.first_address(first.connection, at)
     hosts.trust_jump_hosts(login, first, known_hosts, accept)
     for error in hosts.trust(login, {first.name: [first.address]}, known_hosts, accept)[1].values():
-        raise UnreachableError(error.message, hint=error.hint or "check address, port and sshd, or use --jump")
+        raise UnreachableError(
+            error.message, hint=error.hint or "check address, port and sshd, or use --jump or --ssh-config"
+        )
     with closing(ParamikoSsh(known_hosts)) as ssh, closing(TunnelChoice(known_hosts)) as choice:
         progress(f"reading {address}")
-        master = _read_first(ssh, first).model_copy(update={"address": reached})
+        master = _read_first(ssh, first)
+        master = master.model_copy(update={"address": reached or hosts.own_address(ssh, first, master)})
         _must_be_a_master(master)
         variables.must_have_ipv4(master)
         version = _version(master)
@@ -294,7 +298,8 @@ def _named_load_balancers(
     ssh: ParamikoSsh, login: Login, snapshot: ClusterReading, given: tuple[str, ...], known_hosts: Path, accept: Accept
 ) -> list[Host]:
     """Return the hosts at the ``given`` addresses, by the names that they have in the cluster or give themselves."""
-    addresses, names = list(map(hosts.resolve_address, given)), {host.address: host.name for host in snapshot.hosts}
+    addresses = [text if is_address(text) else hosts.resolve_address(login.hop(text).address) for text in given]
+    names = {host.address: host.name for host in snapshot.hosts}
     as_given = {
         address: canonical(each) for address, each in zip(addresses, given, strict=True) if address not in names
     }
@@ -312,7 +317,7 @@ def _named_load_balancers(
 
 def _provisional_name(address: str) -> str:
     """Return a name for a host whose own name is not known yet."""
-    return address.replace(":", "-").strip("-") if ":" in address else address
+    return address.replace(":", "-").replace("_", "-").strip("-")
 
 
 def _must_be_a_master(host: HostReading) -> None:

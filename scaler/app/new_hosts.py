@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways import dns
+from scaler.gateways.inventory.hosts import validate
+from scaler.gateways.ssh.config import aliases
 from scaler.model import logins
 from scaler.model.summaries import host_list
 
@@ -39,10 +41,18 @@ def choose(cluster: Cluster, given: Sequence[str | Host], *, to_be: str = "worke
 def _complete_host(cluster: Cluster, given: str | Host, role: str) -> Host:
     """Return a host of the command line with its login, its IP address, and its settings in the inventory."""
     if isinstance(given, str):
-        return _find_in_inventory(cluster, given, role)
+        if role == "load balancer" or cluster.host_named(given) or not _is_alias(cluster, given):
+            return _find_in_inventory(cluster, given, role)
+        given = validate(given, {"name": given.lower(), "connection": {"address": given}}, {"address": "HOST"})
     with_login = logins.with_usual_login(cluster, given, _GROUP_OF_ROLE[role])
     resolved = _resolve_address(cluster, with_login)
     return _merge_with_inventory(cluster, resolved)
+
+
+def _is_alias(cluster: Cluster, name: str) -> bool:
+    """Return whether a Host line of the inventory's SSH configuration has ``name``."""
+    way = logins.usual(list(cluster.hosts().values())).get("way")
+    return bool(way and way.config and name.lower() in aliases(way.config).spellings)
 
 
 def _find_in_inventory(cluster: Cluster, name: str, role: str) -> Host:

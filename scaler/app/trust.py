@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from contextlib import closing, suppress
-from typing import TYPE_CHECKING, NamedTuple
+from itertools import chain
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import paramiko
 from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 
 from scaler.errors import InputError, IntegrityError, PartialError, ScalerError, UnreachableError
 from scaler.gateways.local.files import write_atomically
+from scaler.gateways.local.ssh_arguments import way_of_options
 from scaler.gateways.parallel import run_each
-from scaler.gateways.ssh import SSH_PORT, ParamikoSsh, fingerprint, host_key
+from scaler.gateways.ssh import SSH_PORT, ParamikoSsh, fingerprint
+from scaler.gateways.ssh.hops import Hop, hop_of
 from scaler.gateways.ssh.known_hosts import has_any_name
 from scaler.model import logins
-from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import Connection, Host
 from scaler.model.names import canonical
 
@@ -25,31 +27,30 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 _UNREACHABLE = "check power, address, port and sshd"
+# In a search for jump hosts, an SSH configuration is evaluated for at most this many hosts.
+_SEARCHED = 50
 _NOT_IN_FILE = "the file must have the hosts' addresses, as ssh writes them"
 
 
 class SshTarget(NamedTuple):
-    """A host by the name that the user gave, with its SSH address; ``host`` is None if the inventory lacks it."""
+    """A host by the name that the user gave, with the way there; ``host`` is None if the inventory lacks it."""
 
     name: str
-    address: str
-    port: int
-    host: Host | None
+    hop: Hop
+    host: Host | None = None
 
     @property
     def names(self) -> set[str]:
         """Return the names of the host in a known_hosts file."""
-        return {self.entry(name) for name in (self.host.name if self.host else self.address, self.address)}
+        return {self.hop.known_as, self.hop.entry(self.host.name)} if self.host else {self.hop.known_as}
 
     @property
     def aliases(self) -> set[str]:
         """Return the names under which ssh may have recorded the host in the user's own known_hosts."""
+        if self.hop.host_key_alias:
+            return {self.hop.host_key_alias}
         resolved = self.host.resolved_ip if self.host else None
-        return self.names | {self.entry(name) for name in (f"{self.address}.", resolved) if name}
-
-    def entry(self, name: str) -> str:
-        """Return ``name`` with the port, as known_hosts has it."""
-        return name if self.port == SSH_PORT else f"[{name}]:{self.port}"
+        return self.names | {self.hop.entry(name) for name in (f"{self.hop.address}.", resolved) if name}
 
 
 class Keys(NamedTuple):
@@ -66,40 +67,64 @@ class Keys(NamedTuple):
         return PartialError("\n".join(self.missing.values()), hint=self.hint) if self.missing else None
 
 
-def targets(cluster: Cluster, names: Sequence[str], port: int | None) -> tuple[SshTarget, ...]:
+def targets(cluster: Cluster, names: Sequence[str], port: int | None, ssh_config: str = "") -> tuple[SshTarget, ...]:
     """Return the hosts called ``names``, in the inventory or by address; without names, all of the inventory."""
     known, found = cluster.hosts(), list[SshTarget]()
     # Of NAME=ADDRESS, as add-node takes it, only the address is needed.
     names = [name.partition("=")[2] or name for name in names]
     for name in dict.fromkeys(names or known):
         host = known.get(name) or cluster.host_named(name) or _host_at(cluster, canonical(name), port)
-        if host and port not in {None, SSH_PORT, host.connection.port}:
-            raise InputError(f"{name} has port {host.connection.port} in {cluster.hosts_file}, not {port}")
-        if host:
-            found.append(SshTarget(name, host.connection.address, host.connection.port, host))
-        else:
+        if host is None:
             address = canonical(name)
-            found.append(SshTarget(name, address, port or _jump_hosts(cluster).get(address, SSH_PORT), None))
+            hop = _jump_host(cluster, address, port) or _new_host(cluster, address, port, ssh_config)
+        else:
+            hop = hop_of(host.connection)
+            if port not in {None, SSH_PORT, hop.port}:
+                raise InputError(f"{name} has port {hop.port} in {cluster.hosts_file}, not {port}")
+        found.append(SshTarget(name, hop, host))
     return tuple(found)
+
+
+def _new_host(cluster: Cluster, address: str, port: int | None, ssh_config: str) -> Hop:
+    """Return the way to a host that the inventory lacks: add-node also reaches it like the others."""
+    usual = logins.usual(list(cluster.hosts().values()))
+    options: dict[str, Any] = {"port": port, "way": way_of_options(ssh_config)}
+    given = Connection.model_construct(address=address, **{field: value for field, value in options.items() if value})
+    connection = logins.completed(given, usual)
+    if not connection.ssh_config:
+        connection = connection.model_copy(update={"port": port or SSH_PORT})
+    return hop_of(connection)
 
 
 def _host_at(cluster: Cluster, address: str, port: int | None) -> Host | None:
     """Return the only host of the inventory with this address for SSH, unless it is also a jump host's."""
     hosts = cluster.hosts().values()
     found = [host for host in hosts if host.connection.address == address and port in {None, host.connection.port}]
-    return found[0] if len(found) == 1 and address not in _jump_hosts(cluster) else None
+    return found[0] if len(found) == 1 and not _jump_host(cluster, address, port) else None
 
 
-def _jump_hosts(cluster: Cluster) -> dict[str, int]:
-    """Return the port of each jump host."""
-    return dict(split_host_port(host.connection.jump) for host in cluster.hosts().values() if host.connection.jump)
+def _jump_host(cluster: Cluster, name: str, port: int | None) -> Hop | None:
+    """Return the jump host with this alias or address."""
+    connections = [host.connection for host in cluster.hosts().values()]
+    searched = [connection for connection in connections if connection.ssh_config][:_SEARCHED]
+    searched += [connection for connection in connections if not connection.ssh_config]
+    jumps = chain.from_iterable(hop_of(connection).jumps for connection in searched)
+    return next((jump for jump in jumps if name in {jump.name, jump.address} and port in {None, jump.port}), None)
+
+
+def jump_hosts_in(source: Path, hosts: Sequence[SshTarget]) -> tuple[SshTarget, ...]:
+    """Return the jump hosts of ``hosts`` whose keys the known_hosts file ``source`` has."""
+    known = _read(source)
+    jumps = {jump.known_as: jump for jump in chain.from_iterable(host.hop.jumps for host in hosts)}
+    own = {host.hop.known_as for host in hosts}
+    return tuple(SshTarget(name, jump) for name, jump in jumps.items() if name not in own and known.lookup(name))
 
 
 def unknown(cluster: Cluster) -> tuple[str, ...]:
     """Return the hosts of the inventory without a key in known_hosts; none is contacted."""
     path = cluster.settings.known_hosts
     known = _read(path) if path.exists() else paramiko.HostKeys()
-    return tuple(host.name for host in targets(cluster, (), None) if not known.lookup(host.entry(host.address)))
+    return tuple(host.name for host in targets(cluster, (), None) if not known.lookup(host.hop.known_as))
 
 
 def show(cluster: Cluster, hosts: Sequence[SshTarget]) -> Keys:
@@ -167,18 +192,11 @@ def _read(source: Path) -> paramiko.HostKeys:
 def _fetch_keys(cluster: Cluster, hosts: Sequence[SshTarget]) -> tuple[dict[str, paramiko.PKey], dict[str, str]]:
     """Return the key of each host, and why others have none; raises an error if all have none."""
     by_name = {host.name: host for host in hosts}
-    usual = logins.usual(list(cluster.hosts().values()))
     with closing(ParamikoSsh(cluster.settings.known_hosts)) as ssh:
 
         def key(name: str) -> paramiko.PKey:
             target = by_name[name]
-            if target.host:
-                return ssh.host_key(target.host)
-            if not usual.get("jump") or target.address in _jump_hosts(cluster):
-                return host_key(target.address, target.port)
-            # add-node also reaches a new host through the jump host of the others.
-            connection = Connection.model_construct(**usual | {"address": target.address, "port": target.port})
-            return ssh.host_key(Host.model_construct(name=name, connection=connection))
+            return ssh.host_key(target.host) if target.host else ssh.key_of(target.hop, name)
 
         results = run_each(by_name, key)
     errors = {name: result for name, result in results.items() if isinstance(result, ScalerError)}
@@ -187,7 +205,9 @@ def _fetch_keys(cluster: Cluster, hosts: Sequence[SshTarget]) -> tuple[dict[str,
         if len(errors) == 1 and (first.hint or not isinstance(first, UnreachableError)):
             raise first
         message = "\n".join(error.message for error in errors.values())
-        raise UnreachableError(message, hint=_UNREACHABLE)
+        # The hosts behind one jump host all have its error.
+        shared_hint = first.hint if all(error.hint == first.hint for error in errors.values()) else ""
+        raise UnreachableError(message, hint=shared_hint or _UNREACHABLE)
     found = {name: result for name, result in results.items() if not isinstance(result, ScalerError)}
     return found, {name: error.message for name, error in errors.items()}
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import shlex
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import ClusterFlags, Format
+from scaler.cli.options import ClusterFlags, Format, JumpHosts, JumpKey, SshConfig
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import AbortedError, InputError, PreflightError
 
@@ -63,6 +63,12 @@ def trust(
     port: Annotated[
         int | None, typer.Option(metavar="PORT", help="SSH port, if HOST is not in the inventory. Default: 22.")
     ] = None,
+    ssh_config: Annotated[
+        str,
+        typer.Option(
+            metavar="FILE", help="SSH configuration, if HOST is not in the inventory. Default: the inventory's."
+        ),
+    ] = "",
     flags: ClusterFlags,
 ) -> None:
     """Add the SSH keys of hosts to known_hosts, or show them.
@@ -77,8 +83,10 @@ def trust(
         if fingerprint and (known_hosts or not host):
             raise InputError("--fingerprint needs HOST, and goes without --known-hosts")
         known = read_cluster(flags.cluster)
-        chosen = use_case.targets(known, host, port)
+        chosen = use_case.targets(known, host, port, ssh_config)
         if known_hosts:
+            if not host:
+                chosen += use_case.jump_hosts_in(known_hosts.expanduser(), chosen)
             keys = use_case.import_keys(known, chosen, known_hosts.expanduser())
         elif fingerprint:
             keys = use_case.trust(known, chosen, fingerprint)
@@ -99,6 +107,7 @@ def trust(
                 names = " ".join(keys.fingerprints)
                 options = " ".join(f"--fingerprint {each['fingerprint']}" for each in listed)
                 options += f" --port {port}" if port else ""
+                options += f" --ssh-config {shlex.quote(ssh_config)}" if ssh_config else ""
                 typer.echo("compare with the hosts' own keys. If all are the same:")
                 typer.echo(f"scaler trust {names} --cluster {shlex.quote(flags.cluster)} {options}")
 
@@ -159,17 +168,19 @@ def adopt(
     ],
     address: Annotated[
         str,
-        typer.Argument(metavar="[ADDRESS]", help="The address or DNS name of a master.", show_default=False),
+        typer.Argument(metavar="[ADDRESS]", help="The address, DNS name or SSH alias of a master.", show_default=False),
     ] = "",
     directory: Annotated[
         Path | None, typer.Option(help="The new inventory's directory.", show_default="inventories/NAME")
     ] = None,
-    user: Annotated[str, typer.Option(help="SSH user on all hosts: root, or one with sudo.")] = "root",
-    port: Annotated[int, typer.Option(help="SSH port of all hosts.")] = 22,
+    user: Annotated[
+        str | None, typer.Option(help="SSH user on all hosts: root, or one with sudo.", show_default="root")
+    ] = None,
+    port: Annotated[int | None, typer.Option(help="SSH port of all hosts.", show_default="22")] = None,
     key: Annotated[Path | None, typer.Option(help="SSH private key for all hosts.")] = None,
-    jump: Annotated[
-        str, typer.Option(metavar="[USER@]HOST[:PORT]", help="SSH jump host for all hosts; it needs a key.")
-    ] = "",
+    jump: JumpHosts = "",
+    jump_key: JumpKey = None,
+    ssh_config: SshConfig = "",
     ask_pass: Annotated[bool, typer.Option("--ask-pass", help="Prompt for the SSH password; it is not saved.")] = False,
     ask_become_pass: Annotated[
         bool, typer.Option("--ask-become-pass", help="Prompt for the sudo password; it is not saved.")
@@ -243,8 +254,10 @@ def adopt(
     """
     with reporting("adopt", output) as report:
         from scaler.adopt import kubeconfigs, service
-        from scaler.adopt.hosts import Login, parse_jump
+        from scaler.adopt.hosts import Login
         from scaler.cli.output import adopt_view
+        from scaler.gateways.inventory.connections import way_fields
+        from scaler.gateways.local.ssh_arguments import way_of_options
 
         if bool(address) is refresh:
             raise InputError("use either ADDRESS or --refresh", hint="ADDRESS is a master of a new cluster")
@@ -276,8 +289,10 @@ def adopt(
             )
             return
         trusted = known_hosts or Path("~/.ssh/known_hosts")
-        login = Login(user, port, key.expanduser().absolute() if key else None, trusted.expanduser())
-        login = login._replace(more=parse_jump(jump, user) if jump else {}, passwords=passwords)
+        given: dict[str, Any] = {field: value for field, value in (("user", user), ("port", port)) if value is not None}
+        login = Login("root", 22, key.expanduser().absolute() if key else None, trusted.expanduser())._replace(**given)
+        way = way_of_options(ssh_config, jump, jump_key, login.user)
+        login = login._replace(more=way_fields(way, given) if way else {}, passwords=passwords)
         target = service.new_inventory_path(name, directory)
         found = service.adopt(address, name, target, login, _accept(report, yes=yes), report.say, choices)
         report.result(adopt_view.data(found), lambda: adopt_view.show(found))

@@ -9,7 +9,17 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from scaler.cli.options import ClusterFlags, Format, PlanOnly, Yes, assignments, command_group
+from scaler.cli.options import (
+    ClusterFlags,
+    Format,
+    JumpHosts,
+    JumpKey,
+    PlanOnly,
+    SshConfig,
+    Yes,
+    assignments,
+    command_group,
+)
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import confirm
 from scaler.errors import InputError, all_mistakes
@@ -68,6 +78,9 @@ def new(
         Path | None,
         typer.Option(metavar="FILE", help="Read hosts, versions and networks from the API of an existing cluster."),
     ] = None,
+    jump: JumpHosts = "",
+    jump_key: JumpKey = None,
+    ssh_config: SshConfig = "",
     kind: Annotated[str, typer.Option(metavar="CLOUD", help="A managed cluster: ack, aks, eks, gke or tke.")] = "",
     region: Annotated[str, typer.Option(help="With --kind: the region; for a zonal GKE cluster, its zone.")] = "",
     cluster_id: Annotated[str, typer.Option(help="With --kind: its ID in ACK and TKE, its name in the others.")] = "",
@@ -92,11 +105,13 @@ def new(
 
         directory = use_case.place(name)
         own = _variables(variables) | ({"vip": vip} if vip else {})
+        way = use_case.way_variables(own, ssh_config, jump, jump_key)
+        own |= way
         of_cloud = {"kind": kind.lower(), "region": region, "cluster_id": cluster_id, "project": project}
         of_cloud |= {"subscription": subscription, "resource_group": resource_group}
         if any(of_cloud.values()) or own.get("kind", "binary") != "binary":
             own |= {variable: value for variable, value in of_cloud.items() if value}
-            has_hosts = any((masters, workers, standby, loadbalancers, etcd, vip, node_ip, from_kubeconfig))
+            has_hosts = any((masters, workers, standby, loadbalancers, etcd, vip, node_ip, from_kubeconfig, way))
             _new_managed(report, name, directory, own, has_hosts=has_hosts)
             return
         node_ips = use_case.node_ips(node_ip)

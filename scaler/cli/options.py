@@ -179,6 +179,24 @@ class DrainFlags:
 BasicDrainFlags = Annotated[DrainFlags, Without("respect_annotations", "ignore_daemonsets", "keep_cordon")]
 
 
+SshConfig = Annotated[
+    str,
+    typer.Option(
+        metavar="FILE",
+        help="Take aliases, users, keys and jump hosts from this SSH configuration; 'default' is your usual one.",
+    ),
+]
+JumpHosts = Annotated[
+    str,
+    typer.Option(
+        metavar="[USER@]HOST[:PORT]", help="SSH jump host for all hosts, or several with commas; it needs a key."
+    ),
+]
+JumpKey = Annotated[
+    Path | None, typer.Option(metavar="FILE", help="SSH private key for --jump. Default: that of the hosts.")
+]
+
+
 @dataclass(frozen=True)
 class NewHostFlags:
     """The options that describe hosts which are not in the inventory."""
@@ -191,6 +209,10 @@ class NewHostFlags:
     key: Annotated[Path | None, typer.Option(help="New hosts: the SSH private key. Default: the inventory's.")] = None
     node_ip: Annotated[
         str, typer.Option(metavar="ADDRESS", help="One new host: its address in the cluster, if not the one for SSH.")
+    ] = ""
+    ssh_config: Annotated[
+        str,
+        typer.Option(metavar="FILE", help="New hosts: the SSH configuration, or 'default'. Default: the inventory's."),
     ] = ""
 
     def parse_hosts(self, words: Sequence[str]) -> list[str | Host]:
@@ -238,7 +260,11 @@ class NewHostFlags:
 
     def _connection_to(self, address: str) -> dict[str, object]:
         """Return the fields of the SSH connection that the options set; the inventory supplies the other fields."""
+        from scaler.gateways.local.ssh_arguments import way_of_options
+
         connection: dict[str, object] = {"address": address}
+        if way := way_of_options(self.ssh_config):
+            connection["way"] = way
         if self.user:
             connection["user"] = self.user
         if self.port is not None:

@@ -38,13 +38,13 @@ _SELF_MANAGED_RULES = (
     _Unused("--autoscaler", ("add-node", "remove-node"), "it is for the pools of managed clusters"),
     _Unused("--verify", ("add-node", "replace-node"), "new nodes of a self-managed cluster always get the smoke tests"),
     _Unused(
-        "--user --port --key",
+        "--user --port --key --ssh-config",
         ("add-node", "add-master", "add-etcd", "replace-master"),
         "without --name or NAME=ADDRESS, the login comes from the inventory",
         only_without_option=_NEW_HOST,
     ),
     _Unused(
-        "--user --port --key --jump --known-hosts",
+        "--user --port --key --ssh-config --jump --jump-key --known-hosts",
         ("adopt",),
         "with --refresh, the login comes from the inventory",
         only_with_option="--refresh",
@@ -55,7 +55,7 @@ _MANAGED_RULES = (
     _Unused("--no-inherit", (), "the nodes of a managed cluster get the labels and taints of their pool"),
     _Unused("--prepare", (), "the cloud sets up the machines of a managed cluster"),
     _Unused(
-        "--name --user --port --key --node-ip --keep-going",
+        "--name --user --port --key --ssh-config --node-ip --keep-going",
         ("add-node", "add-master"),
         "it is for the hosts of self-managed clusters",
     ),

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 # For all names together. Longer than one retry of the system's resolver, which asks its second server after 5 s.
 SECONDS = 8.0
 _AT_ONCE = 64
+# Each alias of an SSH configuration costs a process, and workers get their addresses from their Nodes anyway.
+_MOST_WORKER_ALIASES = 50
 # A process works on one cluster, so all threads use the last one.
 _SITE_RESOLVERS: list[Callable[[str], list[str]]] = []
 
@@ -72,12 +74,17 @@ def resolve(hosts: Iterable[Host], settings: Settings) -> list[Host]:
 
 def resolve_all(cluster: Cluster) -> Cluster:
     """Return ``cluster`` with the names of all its hosts resolved."""
+    aliases = [host for host in cluster.workers if host.connection.ssh_config and host.by_dns]
+    if len(aliases) > _MOST_WORKER_ALIASES:
+        why = f"the SSH aliases of more than {_MOST_WORKER_ALIASES} workers are not resolved"
+        control_plane = cluster.control_plane
+        cluster = cluster.with_hosts(_unresolved(host, why) for host in aliases if host.name not in control_plane)
     return cluster.with_hosts(resolve(cluster.hosts().values(), cluster.settings))
 
 
 def _resolve(host: Host, version: int) -> Host:
-    name = host.connection.address
     try:
+        name = _real_name(host)
         answers = lookup(name)
     except InputError as e:
         return _unresolved(host, e.message)
@@ -90,6 +97,14 @@ def _resolve(host: Host, version: int) -> Host:
         return host.at(node_address(usable[0]))
     except ValueError as e:
         return _unresolved(host, f"{name} resolves to {usable[0]}, which {e}")
+
+
+def _real_name(host: Host) -> str:
+    if not host.connection.ssh_config:
+        return host.connection.address
+    from scaler.gateways.ssh.hops import real_address  # noqa: PLC0415 - paramiko takes long to load
+
+    return real_address(host.connection)
 
 
 def _reject_shared_addresses(hosts: list[Host]) -> list[Host]:

@@ -50,6 +50,7 @@ from scaler.model.names import (
 from scaler.model.power import Power
 from scaler.model.registries import Registries, RegistryAccess, merge_registries
 from scaler.model.runtime import NoProxy, Proxy, RegistryMirrors
+from scaler.model.ssh_ways import SshWay
 from scaler.model.summaries import host_list, shown
 from scaler.model.verify_pods import VerifyPods
 
@@ -73,7 +74,10 @@ def program_or_none(value: object) -> str | None:
 
 
 class Connection(WrittenValue):
-    """How Ansible and paramiko connect to a host; ``address`` can be a DNS name."""
+    """How Ansible and paramiko connect to a host; ``address`` can be a DNS name, or an alias of ``ssh_config``.
+
+    ``way`` replaces ``jump``. ``explicit`` are fields that win over the SSH configuration even with their defaults.
+    """
 
     address: SshHost
     user: User = "root"
@@ -81,6 +85,8 @@ class Connection(WrittenValue):
     key: Path | None = None
     jump: SshEndpoint | None = None
     jump_user: User = "root"
+    way: SshWay | None = _IF_SET
+    explicit: tuple[str, ...] | None = _IF_SET
     python: RemotePath = DEFAULT_PYTHON
     sudo_exe: Annotated[str | None, BeforeValidator(program_or_none)] = _IF_SET
     # Never part of a journal, a plan or any other output.
@@ -88,9 +94,26 @@ class Connection(WrittenValue):
     sudo_password: SecretStr | None = Field(default=None, exclude=True, repr=False)
 
     @property
-    def target(self) -> tuple[str, int, str | None]:
+    def target(self) -> tuple[str, int, SshWay | str | None]:
         """Return what identifies the SSH server: hosts behind one address have different ports or jump hosts."""
-        return self.address, self.port, self.jump
+        return self.address, self.port, self.way or self.jump
+
+    @property
+    def ssh_config(self) -> Path | None:
+        """Return the SSH configuration, if the operator has requested one."""
+        return self.way.config if self.way else None
+
+    @property
+    def key_files(self) -> list[Path]:
+        """Return the private keys that the inventory names for the host and its jump hosts."""
+        jumps = self.way.jumps if self.way else ()
+        keys = [self.key, *(jump.key for jump in jumps)]
+        return [key for key in keys if key]
+
+    def sets(self, field: str) -> bool:
+        """Return whether the user or the port counts, and is not left to the SSH configuration."""
+        is_default = getattr(self, field) == Connection.model_fields[field].default
+        return not self.ssh_config or not is_default or field in (self.explicit or ())
 
     @property
     def needs_sudo(self) -> bool:

@@ -56,7 +56,7 @@ class SshWay(Value):
     @property
     def variables(self) -> dict[str, str]:
         """The variables of an inventory with which both scaler and Ansible take this way."""
-        found = {"ssh_config": str(USUAL_CONFIG)} if self.config == USUAL_CONFIG else {}
+        found = {"use_ssh_config": str(USUAL_CONFIG)} if self.config == USUAL_CONFIG else {}
         if self.arguments:
             found["ansible_ssh_common_args"] = shlex.join(self.arguments)
         return found

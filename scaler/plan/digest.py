@@ -38,7 +38,7 @@ IGNORED: dict[type[BaseModel], set[str]] = {
     worker_model.WorkerModel: {"texts"},
     # How this machine logs in, downloads and waits.
     inventory.Host: {"unresolved"},
-    inventory.Connection: {"user", "jump", "jump_user", "python", "sudo_exe"},
+    inventory.Connection: {"user", "jump", "jump_user", "way", "explicit", "python", "sudo_exe"},
     inventory.Settings: {"binaries", "timeout_factor"},
     power.Power: {"power_user", "power_ipmi_options"},
     clouds.Managed: {"kubectl", "endpoints", "poll_seconds", "timeout_factor"},

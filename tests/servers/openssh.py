@@ -120,6 +120,11 @@ class OpenSshd:
         )
         return Host(name=self.name, connection=connection)
 
+    def block(self, *lines: str, alias: str = "") -> str:
+        """Return the server's part of an SSH configuration; ``lines`` come first, and so they win."""
+        own = [f"HostName {self.address}", f"Port {self.port}", f"IdentityFile {self.key_file}", "IdentityAgent none"]
+        return "\n".join([f"Host {alias or self.name}", *lines, *own, ""])
+
     def blackhole(self) -> None:
         """Let the present connections stay open and silent; new ones work."""
         for process in self._processes:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 EXAMPLE = assets.INVENTORIES / "example"
 TEXT = (EXAMPLE / "group_vars" / "all.yml").read_text(encoding="utf-8")
+WAY = {"use_ssh_config", "ssh_jump_key"}
 CONNECTION = {
     "user": "ansible_user",
     "port": "ansible_port",
@@ -91,13 +92,13 @@ def test_every_setting_and_role_option_is_explained(name: str) -> None:
 
 def test_every_connection_variable_is_explained() -> None:
     assert "ansible_host:" in (EXAMPLE / "hosts.yml").read_text(encoding="utf-8")
-    assert set(CONNECTION) | {"address"} == set(Connection.model_fields)
-    assert set(CONNECTION.values()) <= set(COMMENTED)
+    assert set(CONNECTION) | {"address", "way", "explicit"} == set(Connection.model_fields)
+    assert set(CONNECTION.values()) | WAY <= set(COMMENTED)
 
 
 def test_no_variable_is_explained_that_does_not_exist() -> None:
     by_hand = {"ansible_ssh_common_args", "ansible_become"}
-    known = set(Settings.model_fields) | _role_options() | set(CONNECTION.values()) | by_hand
+    known = set(Settings.model_fields) | _role_options() | set(CONNECTION.values()) | WAY | by_hand
     assert set(SET) | set(COMMENTED) <= known
 
 

@@ -333,18 +333,24 @@ runc_version: "1.4.5"
 # Private key for SSH. Without it the agent's and your own default keys are tried.
 # ansible_ssh_private_key_file: ~/.ssh/id_ed25519
 
-# HOST:PORT of a jump host, if hosts cannot be reached directly. It must accept the same key as the host.
+# HOST:PORT of a jump host, if hosts cannot be reached directly.
 # ssh_jump: 192.0.2.1:22
 
 # User on the jump host.
 # ssh_jump_user: root
 
+# Private key for the jump host. Without it, the jump host must accept the key of the host.
+# ssh_jump_key: ~/.ssh/bastion
+
+# An SSH configuration with aliases, users, ports, keys and jump hosts: a file, or "default" for your usual one.
+# use_ssh_config: none
+
 # Python on the host: 3.6 or newer, standard library only. If there is no /usr/bin/python3, scaler finds RHEL's
 # /usr/libexec/platform-python by itself.
 # ansible_python_interpreter: /usr/bin/python3
 
-# Only if you run ansible-playbook by hand; scaler itself derives these from known_hosts, ssh_jump and ansible_user.
-# Paths start at your working directory.
+# scaler reads -F, ProxyJump and ProxyCommand here. The rest is only for ansible-playbook by hand, whose paths start at
+# your working directory.
 # ansible_ssh_common_args: -o UserKnownHostsFile=inventories/example/known_hosts -o StrictHostKeyChecking=yes
 # ansible_become: false
 

@@ -17,6 +17,7 @@ from scaler.gateways.inventory import node_inputs
 from scaler.gateways.kube import kubeconfig, manifests
 from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
 from scaler.gateways.parallel import catch_error
+from scaler.gateways.ssh.hops import hop_of
 from scaler.model.summaries import host_list
 from scaler.plan.endpoint import find_single_point
 
@@ -138,9 +139,10 @@ def _checks(cluster: Cluster) -> Iterator[Callable[[], object]]:
         yield partial(kubeconfig.read, settings.admin_kubeconfig)
     for path in settings.network_manifests:
         yield partial(manifests.read, path)
-    keys = {host.connection.key for host in cluster.hosts().values() if host.connection.key}
+    keys = set["Path"]().union(*(host.connection.key_files for host in cluster.hosts().values()))
     for path in (*settings.kube_apiserver_files.values(), *settings.etcd_files.values(), *sorted(keys)):
         yield partial(_must_exist, path)
+    yield partial(hop_of, cluster.masters[0].connection)
     yield partial(_check_node_inputs, cluster)
 
 

@@ -17,12 +17,14 @@ from scaler import assets
 from scaler.app.inventories import directory_of
 from scaler.errors import InputError
 from scaler.gateways import inventory
-from scaler.gateways.inventory import host_lists
+from scaler.gateways.inventory import connections, host_lists
 from scaler.gateways.local import safe_yaml
 from scaler.gateways.local.files import new_directory, write_atomically
 from scaler.gateways.local.places import roots
+from scaler.gateways.local.ssh_arguments import way_of_options
+from scaler.gateways.ssh.hops import real_address
 from scaler.model.endpoints import join_host_port
-from scaler.model.inventory import Settings
+from scaler.model.inventory import Connection, Settings
 from scaler.model.names import canonical, is_address
 from scaler.plan.endpoint import find_single_point
 
@@ -139,9 +141,27 @@ def _endpoint(
     """Return the endpoint at the VIP, or else at the first load balancer, or else at the first master."""
     balancers = groups.get("loadbalancers", {})
     first = next(iter(balancers or groups["masters"]), "")
-    address = variables.get("vip") or node_ips.get(first) or {**groups["masters"], **balancers}.get(first, "")
+    for_ssh = {**groups["masters"], **balancers}.get(first, "")
+    address = variables.get("vip") or node_ips.get(first) or _without_alias(for_ssh, variables)
     # On a master, port 6443 belongs to its API server.
     return join_host_port(str(address), 8443 if balancers.keys() & groups["masters"].keys() else 6443)
+
+
+def _without_alias(address: str, variables: Mapping[str, object]) -> str:
+    """Return the HostName of an alias in the SSH configuration of ``variables``; nodes cannot resolve the alias."""
+    if not address or is_address(address) or variables.keys().isdisjoint(connections.WAY_NAMES):
+        return address
+    way = connections.fields("--set", variables).get("way")
+    return real_address(Connection.model_construct(address=address, way=way))
+
+
+def way_variables(variables: Mapping[str, object], ssh_config: str, jump: str, jump_key: Path | None) -> dict[str, str]:
+    """Return the variables for --ssh-config, --jump and --jump-key; ``variables`` are those of --set."""
+    way = way_of_options(ssh_config, jump, jump_key, str(variables.get("ansible_user") or "root"))
+    found = way.variables if way else {}
+    if twice := sorted(found.keys() & variables.keys()):
+        raise InputError(f"--set {twice[0]}: --jump or --ssh-config sets it too", hint="use one of them")
+    return found
 
 
 def hosts(given: Mapping[str, Iterable[str]]) -> dict[str, dict[str, str]]:

@@ -56,6 +56,10 @@ def _hosts(data: Mapping[str, Any]) -> Iterator[list[str]]:
 def _login(host: Mapping[str, Any]) -> str:
     at = f"@{host['ssh_address']}" if host["unresolved"] or host["ssh_address"] != host["address"] else ""
     through = f" through {host['jump_user']}@{host['jump']}" if host["jump"] else ""
+    if way := host.get("way"):
+        if way["config"]:
+            return f"{host['ssh_address']} of the SSH configuration {way['config']}"
+        through = f" through {', '.join(jump['address'] for jump in way['jumps']) or 'a ProxyCommand'}"
     return f"{host['user']}{at}, port {host['port']}{through}"
 
 

@@ -28,6 +28,7 @@ from scaler.gateways.ansible import orphans
 from scaler.gateways.ansible.launcher import Launcher
 from scaler.gateways.local.process import LOCALE
 from scaler.gateways.ssh import openssh
+from scaler.gateways.ssh.hops import with_real_login
 from scaler.gateways.timeouts import factor, scaled_int
 from scaler.model.logs import cause
 
@@ -273,7 +274,7 @@ def _inventory(
 
 
 def _of_host(host: Host) -> dict[str, Any]:
-    connection = host.connection
+    connection = with_real_login(host).connection
     facts: dict[str, Any] = {
         "node_ip": host.address,
         "ansible_host": connection.address,

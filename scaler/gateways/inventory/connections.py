@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import getpass
 import re
-import shlex
-from getopt import GetoptError, gnu_getopt
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
+from scaler.gateways.local import ssh_arguments
+from scaler.model.endpoints import join_host_port
+from scaler.model.ssh_ways import NO_PROXY, SshWay
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -23,12 +24,14 @@ VARIABLES = {
     "jump": ("ssh_jump",),
     "jump_user": ("ssh_jump_user",),
     "python": ("ansible_python_interpreter",),
+    "sudo_exe": ("ansible_become_exe", "ansible_sudo_exe"),
     "password": ("ansible_password", "ansible_ssh_pass", "ansible_ssh_password"),
     "sudo_password": ("ansible_become_password", "ansible_become_pass", "ansible_sudo_pass"),
 }
 # Without a value these mean "none", which overrides a group's value; the others would silently get their defaults.
-_OPTIONAL = ("key", "jump", "password", "sudo_password")
+_OPTIONAL = ("key", "jump", "sudo_exe", "password", "sudo_password")
 _OWN_NAME = re.compile(r"\{\{\s*inventory_hostname\s*\}\}")
+_INVENTORY_DIR = re.compile(r"\{\{\s*inventory_dir\s*\}\}")
 _PASSWORDS = ("password", "sudo_password")
 _ARGUMENTS = ("ansible_ssh_common_args", "ansible_ssh_extra_args", "ansible_ssh_args")
 _KEY = "use a key without a passphrase, or load it into ssh-agent"
@@ -41,30 +44,15 @@ _FIXED = {
     "ansible_private_key_passphrase": ((), _KEY),
     "ansible_ssh_private_key_passphrase": ((), _KEY),
 }
-NAMES = (*(name for names in VARIABLES.values() for name in names), *_ARGUMENTS, *_FIXED)
+WAY_NAMES = (*_ARGUMENTS, "use_ssh_config", "ssh_jump", "ssh_jump_user", "ssh_jump_key")
+NAMES = (*(name for names in VARIABLES.values() for name in names), *WAY_NAMES, *_FIXED)
 
-# ssh's options with an argument, and those without.
-_LETTERS = "B:b:c:D:E:e:F:I:i:J:L:l:m:O:o:P:p:Q:R:S:W:w:46AaCfGgKkMNnqsTtVvXxYy"
-_HARMLESS = {f"-{letter}" for letter in "46AaCqTtvXx"}
-# Options that change neither the host nor who logs in there. scaler has its own known_hosts and timeouts.
-_TUNING = {
-    *("addkeystoagent", "batchmode", "checkhostip", "compression", "connectionattempts", "connecttimeout"),
-    *("controlmaster", "controlpath", "controlpersist", "forwardagent", "globalknownhostsfile", "hashknownhosts"),
-    *("gssapiauthentication", "identitiesonly", "loglevel", "passwordauthentication", "preferredauthentications"),
-    *("pubkeyauthentication", "serveralivecountmax", "serveraliveinterval", "stricthostkeychecking", "tcpkeepalive"),
-    *("updatehostkeys", "userknownhostsfile"),
-}
 _INSTEAD = {
     **dict.fromkeys(("-i", "identityfile"), "ansible_ssh_private_key_file"),
     **dict.fromkeys(("-l", "user"), "ansible_user"),
     **dict.fromkeys(("-p", "port"), "ansible_port"),
     "hostname": "ansible_host",
 }
-
-
-class _Jump(NamedTuple):
-    endpoint: str
-    user: str
 
 
 def address(where: str, name: str, values: Mapping[str, Any]) -> Any:  # noqa: ANN401 - not validated yet
@@ -76,7 +64,7 @@ def address(where: str, name: str, values: Mapping[str, Any]) -> Any:  # noqa: A
     return _OWN_NAME.sub(lambda _: name, given) if isinstance(given, str) else given
 
 
-def fields(where: str, values: Mapping[str, Any]) -> dict[str, Any]:
+def fields(where: str, values: Mapping[str, Any], directory: Path = Path()) -> dict[str, Any]:
     """Return the fields of a Connection that ``values`` set; raises InputError for what scaler cannot honour."""
     _must_be_supported(where, values)
     found = {}
@@ -88,11 +76,23 @@ def fields(where: str, values: Mapping[str, Any]) -> dict[str, Any]:
             must_have_values(where, variables, values)
     if str(found.get("python", "")).startswith("auto"):
         del found["python"]
-    for variable in _ARGUMENTS:
-        jump = _jump(f"{where}: {variable}", str(values.get(variable) or ""))
-        if jump and "jump" not in found:
-            found |= {"jump": jump.endpoint, "jump_user": jump.user}
-    return found
+    way = _way(where, values, directory)
+    if way is None:
+        return found
+    login = {field: value for field, value in found.items() if field not in {"jump", "jump_user"}}
+    return login | way_fields(way, login)
+
+
+def way_fields(way: SshWay, given: Iterable[str]) -> dict[str, Any]:
+    """Return the fields of a Connection for ``way``; ``given`` are the other fields that the operator has set."""
+    if way.config:
+        return {"way": way, "explicit": tuple(sorted({"port", "user"}.intersection(given))) or None}
+    if len(way.jumps) == 1 and not way.proxy_command:
+        (jump,) = way.jumps
+        if not jump.key and not jump.config:
+            # Without a user, ssh logs in with the name of the local one.
+            return {"jump": join_host_port(jump.address, jump.port or 22), "jump_user": jump.user or getpass.getuser()}
+    return {"way": way}
 
 
 def must_have_values(where: str, variables: Iterable[str], values: Mapping[str, Any]) -> None:
@@ -120,63 +120,54 @@ def _password(where: str, variable: str, value: object) -> str | None:
     return str(value) or None
 
 
-def _jump(where: str, arguments: str) -> _Jump | None:
-    """Return the jump host in ``arguments`` of ssh; raises InputError for an option that scaler would ignore."""
-    options, _ = _parsed(where, arguments)
-    found = None
-    for option, value in options:
-        if option in {"-J", "proxyjump"} and value != "none":
-            found = _destination(where, value)
-        elif option == "proxycommand" and value != "none":
-            found = _proxy(where, value)
-        elif option not in {"-J", "proxyjump", "proxycommand"}:
-            _must_be_harmless(where, option, value)
+def _way(where: str, values: Mapping[str, Any], directory: Path) -> SshWay | None:
+    """Return the way to a host; None if it is direct, or if ssh_jump and ssh_jump_user describe all of it."""
+    options = _way_options(where, values, directory)
+    config = _config(where, values.get("use_ssh_config"), options, directory)
+    key = ssh_arguments.local_file(str(values["ssh_jump_key"]), directory) if values.get("ssh_jump_key") else None
+    if values.get("ssh_jump") is not None:
+        if not config and not key:
+            return None
+        jump = ssh_arguments.destination(str(values["ssh_jump"]))
+        usual_user = None if config else "root"
+        jump |= {"user": values.get("ssh_jump_user") or jump["user"] or usual_user, "key": key, "config": config}
+        return ssh_arguments.build_way(f"{where}: ssh_jump", config=config, jumps=[jump])
+    for source, option, value in options:
+        if option in ssh_arguments.PROXIES and (config or value != NO_PROXY):
+            way = ssh_arguments.proxy_way(source, option, value, config, directory)
+            _must_be_plain(source, " ".join(way.arguments))
+            jumps = tuple(listed.model_copy(update={"key": listed.key or key}) for listed in way.jumps)
+            return way.model_copy(update={"jumps": jumps})
+    return SshWay(config=config) if config else None
+
+
+def _way_options(where: str, values: Mapping[str, Any], directory: Path) -> list[tuple[str, str, str]]:
+    """Return source, name and value of -F and the proxies, the one that counts first; refuse what would be ignored."""
+    found = []
+    for variable in _ARGUMENTS:
+        source = f"{where}: {variable}"
+        # Without its blanks, the expression stays in one word.
+        arguments = _INVENTORY_DIR.sub("{{inventory_dir}}", str(values.get(variable) or ""))
+        for option, value in reversed(ssh_arguments.parse(source, arguments)[0]):
+            if option in {"-F", *ssh_arguments.PROXIES}:
+                found.append((source, option, value.replace("{{inventory_dir}}", str(directory.absolute()))))
+            elif not ssh_arguments.is_harmless(option):
+                other = "scaler supports -F, ProxyJump and ProxyCommand there; leave the option out"
+                hint = f"set {_INSTEAD[option]}" if option in _INSTEAD else other
+                raise InputError(f"{source}: option {option} is not supported", hint=hint)
     return found
 
 
-def _proxy(where: str, command: str) -> _Jump:
-    """Return the jump host of a ProxyCommand, which must be ``ssh -W %h:%p HOST``."""
-    program, _, arguments = command.strip().partition(" ")
-    options, others = _parsed(where, arguments) if Path(program).name == "ssh" else ([], [])
-    given = dict(options)
-    if given.pop("-W", "").strip("[]") not in {"%h:%p", "%h]:%p"} or len(others) != 1:
-        raise InputError(f"{where}: ProxyCommand {command!r} is not supported", hint="set ssh_jump: HOST:PORT")
-    port, user = given.pop("-p", given.pop("port", "")), given.pop("-l", given.pop("user", ""))
-    for option, value in given.items():
-        _must_be_harmless(where, option, value)
-    jump = _destination(where, others[0])
-    return _Jump(f"{jump.endpoint.rpartition(':')[0]}:{port}" if port else jump.endpoint, user or jump.user)
+def _config(where: str, own: object, options: Iterable[tuple[str, str, str]], directory: Path) -> Path | None:
+    """Return the SSH configuration of -F, as Ansible takes it, or else that of use_ssh_config, ``own``."""
+    text = str(USUAL_CONFIG) if own is True else str(own or "")
+    text = next((value for _, option, value in options if option == "-F"), text)
+    _must_be_plain(f"{where}: the path of the SSH configuration", text)
+    return ssh_arguments.config_file(text, directory)
 
 
-def _parsed(where: str, arguments: str) -> tuple[Iterable[tuple[str, str]], list[str]]:
-    """Return the options of ssh in ``arguments``, those of -o by their names in lower case, and the other words."""
-    try:
-        options, others = gnu_getopt(shlex.split(arguments), _LETTERS)
-    except (GetoptError, ValueError) as e:
-        raise InputError(f"{where}: {arguments!r} are not arguments of ssh: {e}") from e
-    found = []
-    for option, value in options:
-        if option == "-o":
-            name, *rest = re.split(r"\s*=\s*|\s+", value.strip(), maxsplit=1)
-            found.append((name.lower(), "".join(rest)))
-        else:
-            found.append((option, value))
-    return found, others
-
-
-def _must_be_harmless(where: str, option: str, value: str) -> None:
-    if option in _HARMLESS or option in _TUNING or (option, value) == ("-F", "/dev/null"):
-        return
-    instead = _INSTEAD.get(option)
-    raise InputError(
-        f"{where}: option {option} is not supported",
-        hint=f"set {instead}" if instead else "scaler supports ProxyJump there; leave the option out",
-    )
-
-
-def _destination(where: str, text: str) -> _Jump:
-    """Return the jump host in ``[user@]host[:port]``; without a user, ssh logs in with the name of the local one."""
-    if "," in text:
-        raise InputError(f"{where}: {text} are several jump hosts; scaler supports one", hint="set ssh_jump: HOST:PORT")
-    user, _, host = text.removeprefix("ssh://").rpartition("@")
-    return _Jump(host if re.search(r":\d+$", host) else f"{host}:22", user or getpass.getuser())
+def _must_be_plain(where: str, text: str) -> None:
+    if "{{" in text:
+        raise InputError(
+            f"{where} has a Jinja expression, which scaler does not evaluate", hint="write its value there"
+        )

@@ -58,7 +58,7 @@ class Builder:
         return validate(where, fields, {**_VARIABLES, "node_ip": "node_ip" if "node_ip" in values else "ip"})
 
     def _fields(self, where: str, values: Mapping[str, Any]) -> dict[str, Any]:
-        connection = connections.fields(where, values)
+        connection = connections.fields(where, values, self._directory)
         if connection.get("key"):
             connection["key"] = (self._directory / Path(connection["key"]).expanduser()).resolve()
         _check_node_variables(where, values)

@@ -43,4 +43,9 @@ def with_workers(cluster: Cluster, hosts: Sequence[Host]) -> Cluster | None:
                 f"with the new workers, the inventory would be invalid: {mistakes}",
                 hint=f"put them under '{cluster.group_name('standby')}' with these variables, then add them by name",
             ) from e
-    return edited.cluster
+    if edited.cluster is None:
+        return None
+    # The reader does not resolve the SSH aliases of many workers.
+    addresses = {host.connection.address: host.address for host in hosts if host.connection.ssh_config}
+    skipped = [host for host in edited.cluster.workers if host.unresolved and host.connection.address in addresses]
+    return edited.cluster.with_hosts(host.at(addresses[host.connection.address]) for host in skipped)

@@ -14,7 +14,7 @@ from scaler.gateways.inventory import connections
 from scaler.gateways.inventory.folding import Folded
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.ini_file import IniFile
-from scaler.gateways.inventory.sources import SourceKind, digest, kind_of
+from scaler.gateways.inventory.sources import SourceKind, Sources, digest, kind_of
 from scaler.gateways.inventory.yaml_file import YamlFile
 from scaler.gateways.local.files import replace
 from scaler.plan.standby import natural_key
@@ -50,7 +50,8 @@ def move(
 
     def new_entry(host: Host) -> tuple[str, dict[str, Any]]:
         name, more = entry(host) if entry and host.name not in known else (host.listed_as or host.name, {})
-        return name, {**_variables(host, usual), **more}
+        way = {} if host.name in known else _way_variables(cluster, host)
+        return name, {**_variables(host, usual), **way, **more}
 
     entries = [new_entry(host) for host in hosts]
 
@@ -301,10 +302,29 @@ def _usual_connection(hosts: Collection[Host]) -> dict[str, set[object]]:
 
 def _variables(host: Host, usual: Mapping[str, set[object]]) -> dict[str, Any]:
     connection = host.connection
-    given = connection.model_dump(mode="json", exclude_defaults=True)
+    given = connection.model_dump(mode="json", exclude_defaults=True, exclude={"way", "explicit"})
     # A default has to be written too if the host would get another value from a group.
     for field, others in usual.items():
-        if others - {getattr(connection, field)}:
+        if connection.sets(field) and (connection.ssh_config or others - {getattr(connection, field)}):
             given[field] = getattr(connection, field)
     found = {connections.VARIABLES[field][0]: value for field, value in given.items()}
     return found | ({"node_ip": host.node_ip} if host.node_ip else {})
+
+
+def _way_variables(cluster: Cluster, host: Host) -> dict[str, str]:
+    """Return the variables for the way to a new host; none if it inherits them from the group all."""
+    way = host.connection.way
+    if way is None:
+        return {}
+    files = Sources(cluster.hosts_file, cluster.directory)
+    of_all = [files.shared_place(variable, "") for variable in connections.WAY_NAMES]
+    alike = (other.listed_as or other.name for other in cluster.hosts().values() if other.connection.way == way)
+    for name in alike:
+        if [files.place(variable, name) for variable in connections.WAY_NAMES] == of_all:
+            return {}
+    if way.proxy_command:
+        raise InputError(
+            f"{host.name} would not inherit the ProxyCommand of the other hosts, which may have a secret",
+            hint=f"set it in group_vars/all.yml, or put {host.name} with it under '{cluster.group_name('standby')}'",
+        )
+    return way.variables

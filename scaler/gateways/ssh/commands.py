@@ -17,6 +17,7 @@ from scaler.gateways.ssh.errors import (
     LoginError,
     LostError,
 )
+from scaler.gateways.ssh.hops import with_real_login
 from scaler.gateways.ssh.login import (
     SLOW_HINT,
     ChannelRefusedError,
@@ -60,7 +61,7 @@ class ParamikoSsh(SshConnections):
         Raises LostError if the connection was lost after the command may have started: only repeat a command that can
         run twice. Raises other kinds of UnreachableError, also for host keys, login and sudo, if it did not start.
         """
-        line, before = as_root(host.connection, argv)
+        line, before = as_root(with_real_login(host).connection, argv)
         with self._running(host, argv[0], timeout):
             writer, reader, errors = self._start(host, line, timeout)
             send_input(writer, before + stdin)
@@ -71,7 +72,7 @@ class ParamikoSsh(SshConnections):
 
         The command must print little before it has read them. Raises LostError if it stops reading.
         """
-        line, before = as_root(host.connection, argv)
+        line, before = as_root(with_real_login(host).connection, argv)
         with self._running(host, argv[0], timeout):
             writer, reader, errors = self._start(host, line, _STREAM_SECONDS)
             # If the source of the blocks fails, this ends the command's input.
@@ -83,7 +84,7 @@ class ParamikoSsh(SshConnections):
 
     def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
         """Yield the content of the file ``path`` of ``host``; raises LostError if the stream stalls or breaks."""
-        line, before = as_root(host.connection, ["cat", path])
+        line, before = as_root(with_real_login(host).connection, ["cat", path])
         with self._copying(host, path):
             writer, reader, errors = self._start(host, line, _STREAM_SECONDS)
             with closing(reader.channel) as channel:
@@ -139,13 +140,13 @@ class ParamikoSsh(SshConnections):
             raise LostError(f"{host.name}: lost while running {program}")
         _, began, out = result.out.partition(f"{BEGIN}\n")
         if not began:
-            raise _no_shell(host, result)
-        must_have_become_root(host, result.status, result.err)
+            raise _no_shell(with_real_login(host), result)
+        must_have_become_root(with_real_login(host), result.status, result.err)
         return result._replace(out=out)
 
     def open(self, host: Host, argv: Sequence[str]) -> Stream:
         """Start ``argv`` as root on ``host``; raises UnreachableError if it does not start."""
-        line, before = as_root(host.connection, argv)
+        line, before = as_root(with_real_login(host).connection, argv)
         try:
             writer, reader, _ = self._start(host, line, _STREAM_SECONDS)
         except (paramiko.SSHException, OSError, EOFError) as e:

@@ -12,9 +12,11 @@ from scaler.gateways.ssh import login
 from scaler.gateways.ssh.errors import (
     ForwardingProhibitedError,
     JumpHostError,
+    LoginError,
+    SudoError,
     TargetUnreachableError,
 )
-from scaler.gateways.ssh.hops import SSH_PORT, Hop, hop_of
+from scaler.gateways.ssh.hops import SSH_PORT, Hop, hop_of, with_real_login
 from scaler.gateways.ssh.login import (
     SLOW_HINT,
     describe_error,
@@ -22,6 +24,7 @@ from scaler.gateways.ssh.login import (
     log_in,
     shown_key,
 )
+from scaler.gateways.ssh.proxy_command import ProxySocket, with_proxy_output
 from scaler.gateways.ssh.shared import SharedClients
 from scaler.gateways.ssh.sudo import check_sudo_password
 from scaler.gateways.ssh.transport import BUSY_TIMEOUT, ForwardRefusedError, SshTransport
@@ -31,11 +34,15 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Hashable, Iterator
     from pathlib import Path
 
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Connection, Host
 
 # Once this many hosts have answered, logins and new channels get more time: they share the processors of this machine,
 # of a jump host, and often of a hypervisor.
 MANY_HOSTS = 16
+_JUMP_KEY = (
+    "put the public key into authorized_keys there, or give the jump host's own key: with --jump-key, ssh_jump_key or "
+    "IdentityFile; load one with a passphrase into ssh-agent"
+)
 
 
 class SshConnections:
@@ -50,6 +57,7 @@ class SshConnections:
         self._known_hosts = known_hosts
         self._clients = SharedClients()
         self._jumps = SharedClients()
+        self._sudo_errors: dict[Connection, SudoError] = {}
 
     def connect(self, host: Host, *, to_jump: bool) -> None:
         """Log in to ``host``, or only to its last jump host, unless that connection is open."""
@@ -70,25 +78,33 @@ class SshConnections:
         """
         hop = hop_of(host.connection)
         if from_jump and hop.via:
-            with _naming(host):
+            with _naming(host.name):
                 return self._forward_from_jump(hop.via, address, port, seconds)
         source = _Source(f"{host.name} ({hop})", self._clients, host.name, lambda: self._connect(host))
         return source.forward(address, port, seconds)
 
     def host_key(self, host: Host) -> paramiko.PKey:
         """Return the SSH host key of ``host``, without verification and without a login there."""
-        channel = self._through(host)
-        if channel is None:
-            return host_key(host.connection.address, host.connection.port, host.name)
-        try:
-            return shown_key(channel)
-        except (OSError, paramiko.SSHException, EOFError) as e:
-            raise UnreachableError(f"{host.name} shows no SSH host key: {describe_error(e)}") from e
+        return self.key_of(hop_of(host.connection), host.name)
+
+    def key_of(self, hop: Hop, name: str) -> paramiko.PKey:
+        """Like ``host_key``, for any server; errors call it ``name``."""
+        with _naming(name):
+            link = self._link_to(hop)
+        if link is None:
+            return host_key(hop.address, hop.port, name)
+        seconds = _login_seconds(hop)
+        with with_proxy_output(link):
+            try:
+                return shown_key(link, seconds)
+            except (OSError, paramiko.SSHException, EOFError) as e:
+                raise UnreachableError(f"{name} shows no SSH host key: {describe_error(e, seconds)}") from e
 
     def close(self) -> None:
         """Close all connections."""
         self._clients.close()
         self._jumps.close()
+        self._sudo_errors.clear()
 
     def _forget(self, host: Host) -> None:
         if client := self._clients.retire(host.name):
@@ -101,6 +117,9 @@ class SshConnections:
 
     def _connect(self, host: Host) -> paramiko.SSHClient:
         connection = host.connection
+        if refusal := self._sudo_errors.get(connection):
+            # Several attempts with a wrong password can lock the user.
+            raise refusal
         hop = hop_of(connection)
         by_address = connection.address + (f" --port {connection.port}" if connection.port != SSH_PORT else "")
         trust_arguments = host.name if self._listed is None or host.name in self._listed else by_address
@@ -109,25 +128,27 @@ class SshConnections:
             self._known_hosts,
             login.HopNames(host.name, f"{host.name} ({hop})", trust_arguments),
             link=self._through(host),
-            seconds=BUSY_TIMEOUT if len(self.answered) >= MANY_HOSTS else login.CONNECT_TIMEOUT,
+            seconds=BUSY_TIMEOUT if len(self.answered) >= MANY_HOSTS else _login_seconds(hop),
             password=connection.password.get_secret_value() if connection.password else None,
         )
         self.answered.add(host.name)
         try:
-            check_sudo_password(host, client)
-        except ScalerError:
+            check_sudo_password(with_real_login(host), client)
+        except ScalerError as e:
             client.close()
+            if isinstance(e, SudoError):
+                self._sudo_errors[connection] = e
             raise
         return client
 
-    def _through(self, host: Host) -> paramiko.Channel | None:
-        with _naming(host):
+    def _through(self, host: Host) -> login.Link | None:
+        with _naming(host.name):
             return self._link_to(hop_of(host.connection))
 
-    def _link_to(self, hop: Hop) -> paramiko.Channel | None:
+    def _link_to(self, hop: Hop) -> login.Link | None:
         """Return the connection to the sshd of ``hop``; None if this machine connects to it directly."""
         if hop.via is None:
-            return None
+            return ProxySocket(hop.proxy_command) if hop.proxy_command else None
         try:
             return self._forward_from_jump(hop.via, hop.address, hop.port)
         except TargetUnreachableError as e:
@@ -141,13 +162,16 @@ class SshConnections:
     @contextmanager
     def _jump_source(self, jump: Hop) -> Iterator[_Source]:
         """Yield a jump host, and mark its errors as those of a jump host."""
-        names = login.HopNames(jump.address, f"its jump host ({jump})", jump.address)
+        trust_arguments = jump.name if jump.port == SSH_PORT else f"{jump.name} --port {jump.port}"
+        names = login.HopNames(jump.name, f"its jump host ({jump})", trust_arguments)
 
         def connect() -> paramiko.SSHClient:
-            return log_in(jump, self._known_hosts, names, link=self._link_to(jump), seconds=login.CONNECT_TIMEOUT)
+            return log_in(jump, self._known_hosts, names, link=self._link_to(jump), seconds=_login_seconds(jump))
 
         try:
             yield _Source(names.where, self._jumps, jump, connect)
+        except LoginError as e:
+            raise LoginError(e.message, hint=_JUMP_KEY) from e
         except UnreachableError as e:
             if type(e) is UnreachableError:
                 raise JumpHostError(e.message, hint=e.hint) from e
@@ -201,10 +225,15 @@ class _Source(NamedTuple):
         )
 
 
+def _login_seconds(hop: Hop) -> float:
+    """Return the timeout of a login; a ProxyCommand may first have to log in to a service of its own."""
+    return BUSY_TIMEOUT if hop.proxy_command else login.CONNECT_TIMEOUT
+
+
 @contextmanager
-def _naming(host: Host) -> Iterator[None]:
-    """Begin the errors of the way to ``host`` with its name."""
+def _naming(name: str) -> Iterator[None]:
+    """Begin the errors of the way to a host with its ``name``."""
     try:
         yield
     except ScalerError as e:
-        raise type(e)(f"{host.name}: {e.message}", hint=e.hint) from e
+        raise type(e)(f"{name}: {e.message}", hint=e.hint) from e

@@ -15,7 +15,9 @@ from scaler.gateways.ssh.errors import (
     LoginError,
 )
 from scaler.gateways.ssh.hops import SSH_PORT, Hop
+from scaler.gateways.ssh.identities import IdentityLogin
 from scaler.gateways.ssh.known_hosts import keys_of
+from scaler.gateways.ssh.proxy_command import with_proxy_output
 from scaler.gateways.ssh.shared import begin_command, isolated
 from scaler.gateways.ssh.transport import SshTransport
 from scaler.gateways.timeouts import HINT, limit_text, scaled
@@ -25,6 +27,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
+Link = socket.socket | paramiko.Channel
 CONNECT_TIMEOUT = 8.0
 _DNS = "correct the name, or add it to DNS"
 _KEY = "give a private key with --key or ansible_ssh_private_key_file; one with a passphrase through ssh-agent"
@@ -60,11 +63,11 @@ def describe_error(error: Exception, seconds: float | None = None) -> str:
     return str(error) or type(error).__name__
 
 
-def shown_key(raw: socket.socket | paramiko.Channel) -> paramiko.PKey:
+def shown_key(raw: Link, seconds: float | None = None) -> paramiko.PKey:
     """Return the host key of the server at the other end of ``raw``, without verification."""
     transport = SshTransport(raw)
     try:
-        transport.start_client(timeout=scaled(CONNECT_TIMEOUT))
+        transport.start_client(timeout=scaled(seconds or CONNECT_TIMEOUT))
         if transport.is_active() and not transport.initial_kex_done:
             raise TimeoutError
         return transport.get_remote_server_key()
@@ -142,26 +145,36 @@ def log_in(
     known_hosts: Path,
     names: HopNames,
     *,
-    link: paramiko.Channel | None,
+    link: Link | None,
     seconds: float,
     password: str | None = None,
 ) -> SshClient:
     """Return a client that is logged in to ``hop``, over ``link`` or else directly."""
-    client = _new_client(known_hosts, hop.address, hop.port, names.name, names.trust_arguments)
+    client = _new_client(known_hosts, hop.address, hop.port, names.name, names.trust_arguments, hop.host_key_alias)
     client.seconds = seconds
     credential = "password" if password else "key"
-    with _explained(client, names.where, names.trust_arguments, credential), _timed(client, names.where, seconds):
+    with (
+        with_proxy_output(link),
+        _explained(client, names.where, names.trust_arguments, credential),
+        _timed(client, names.where, seconds),
+    ):
         client.connect(
-            hop.address, port=hop.port, username=hop.user, sock=link, password=password, **_login(hop, seconds)
+            hop.address,
+            port=hop.port,
+            username=hop.user,
+            sock=link,
+            password=password,
+            **_login(hop, seconds, password),
         )
     if transport := client.get_transport():
         transport.set_keepalive(5)
     return client
 
 
-def _login(hop: Hop, seconds: float) -> dict[str, Any]:
+def _login(hop: Hop, seconds: float, password: str | None) -> dict[str, Any]:
     """Return the keys and timeouts for the login of a client."""
     return {
+        "auth_strategy": IdentityLogin(hop.user, hop.identities, password) if hop.identities else None,
         "key_filename": str(hop.key) if hop.key else None,
         "allow_agent": hop.key is None,
         "look_for_keys": hop.key is None,
@@ -230,10 +243,10 @@ def _explained(client: paramiko.SSHClient, where: str, target: str, credential: 
         ) from e
 
 
-def _new_client(known_hosts: Path, address: str, port: int, name: str, target: str) -> SshClient:
-    """Return a client that knows only the keys that ``known_hosts`` has for ``address`` and ``port``."""
+def _new_client(known_hosts: Path, address: str, port: int, name: str, target: str, alias: str = "") -> SshClient:
+    """Return a client that knows only the keys that ``known_hosts`` has for ``alias``, or ``address`` and ``port``."""
     client, entry = SshClient(), address if port == SSH_PORT else f"[{address}]:{port}"
-    for key in keys_of(known_hosts, entry):
+    for key in keys_of(known_hosts, alias or entry):
         client.get_host_keys().add(entry, key.get_name(), key)
     client.set_missing_host_key_policy(_Refuse(name, target))
     return client

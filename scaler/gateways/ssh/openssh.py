@@ -6,17 +6,20 @@ import hashlib
 import os
 import shlex
 from contextlib import suppress
+from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.gateways.local import process
+from scaler.gateways.ssh.hops import Hop, hop_of
+from scaler.gateways.ssh.proxy_command import with_own_environment
+from scaler.gateways.ssh.transport import BUSY_TIMEOUT
 from scaler.gateways.timeouts import Exact, limit_text, scaled_int
-from scaler.model.endpoints import split_host_port
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
     from pathlib import Path
 
-    from scaler.model.inventory import Connection, Host
+    from scaler.model.inventory import Host
 
 # Each fork of Ansible takes tens of MB on this machine.
 FORKS = 16
@@ -53,17 +56,21 @@ def prepare(hosts: Sequence[Host], known_hosts: Path, control: Path, environment
     # An idle connection is a process, or two with a jump host: those of many hosts must not add up.
     idle_seconds = 60 if len(hosts) <= FORKS else 5
     sharing = ["ControlMaster=auto", f"ControlPersist={idle_seconds}s"] if fits else ["ControlMaster=no"]
-    variables = {host.name: {"ansible_ssh_args": shlex.join(_options(known_hosts, *sharing))} for host in hosts}
-    jumps = dict[tuple[str, ...], list[str]]()
-    for host in hosts:
-        if host.connection.jump:
-            jumps.setdefault(_jump_login(host.connection, known_hosts), []).append(host.name)
+    hops = {host.name: hop_of(host.connection) for host in hosts}
+    # The ProxyCommand that leads through each jump host.
+    through = dict[Hop, str]()
     forks = FORKS
-    for login, names in jumps.items():
+    for jump in dict.fromkeys(chain.from_iterable(hop.jumps for hop in hops.values())):
+        login = [*_options(jump, known_hosts, "BatchMode=yes"), *_proxy_option(jump, through)]
+        login += ["-l", jump.user, "-p", str(jump.port), jump.name]
         socket = _shared_connection(login, control, environment) if fits else None
         forks = forks if socket else STARTUPS
-        for name in names:
-            variables[name]["ansible_ssh_common_args"] = shlex.join(["-o", f"ProxyCommand={_proxy(login, socket)}"])
+        through[jump] = _proxy(login, socket)
+    variables = {}
+    for name, hop in hops.items():
+        variables[name] = {"ansible_ssh_args": shlex.join(_options(hop, known_hosts, *sharing))}
+        if not hop.is_direct:
+            variables[name]["ansible_ssh_common_args"] = shlex.join(_proxy_option(hop, through))
     return Logins(min(len(hosts), forks), variables)
 
 
@@ -73,17 +80,44 @@ def describe_timeouts() -> str:
     return f"SSH waits {limit_text(Exact(scaled_int(_CONNECT_SECONDS)))} for a login, and {silence} s for a silent host"
 
 
-def _options(known_hosts: Path, *more: str) -> list[str]:
-    timeouts = f"ConnectTimeout={scaled_int(_CONNECT_SECONDS)}", f"ServerAliveCountMax={scaled_int(_ALIVE_COUNT)}"
-    options = f'UserKnownHostsFile="{known_hosts}"', *_OPTIONS, *timeouts, *more
-    return [word for option in options for word in ("-o", option)]
+def _options(hop: Hop, known_hosts: Path, *more: str) -> list[str]:
+    """Return the options for ``hop``. ssh reads no configuration, so it uses only what paramiko uses."""
+    seconds = int(BUSY_TIMEOUT) if hop.proxy_command else _CONNECT_SECONDS
+    timeouts = f"ConnectTimeout={scaled_int(seconds)}", f"ServerAliveCountMax={scaled_int(_ALIVE_COUNT)}"
+    words = ["-F", os.devnull]
+    for option in (f'UserKnownHostsFile="{known_hosts}"', *_OPTIONS, *timeouts, *more, *_login_options(hop)):
+        words += ["-o", option]
+    return words
 
 
-def _jump_login(connection: Connection, known_hosts: Path) -> tuple[str, ...]:
-    """Return the arguments of ssh that log in to the jump host."""
-    address, port = split_host_port(connection.jump or "")
-    key = ["-i", str(connection.key)] if connection.key else []
-    return (*_options(known_hosts, "BatchMode=yes"), *key, "-l", connection.jump_user, "-p", str(port), address)
+def _login_options(hop: Hop) -> Iterator[str]:
+    if hop.alias:
+        yield f"HostName={_literal(hop.address)}"
+    if hop.host_key_alias:
+        yield f'HostKeyAlias="{hop.host_key_alias}"'
+    if identities := hop.identities:
+        # ssh warns of each missing file, and takes its default keys if it gets none.
+        present = [file for file in identities.files if os.access(file, os.F_OK) or os.access(f"{file}.pub", os.F_OK)]
+        yield from [f"IdentityFile={_literal(file)}" for file in present] or ["IdentityFile=none"]
+        yield from (f"CertificateFile={_literal(file)}" for file in identities.certificates)
+        yield f"IdentityAgent={_literal(identities.agent or 'none')}"
+        yield f"IdentitiesOnly={'yes' if identities.only else 'no'}"
+    elif hop.key:
+        yield f"IdentityFile={_literal(hop.key)}"
+        yield "IdentitiesOnly=yes"
+
+
+def _literal(value: object) -> str:
+    """Return the value of an option in which ssh expands tokens."""
+    escaped = str(value).replace("%", "%%").replace('"', '\\"')
+    return f'"{escaped}"'
+
+
+def _proxy_option(hop: Hop, through: Mapping[Hop, str]) -> list[str]:
+    if hop.is_direct:
+        return []
+    command = through[hop.via] if hop.via else with_own_environment(hop.proxy_command).replace("%", "%%")
+    return ["-o", f"ProxyCommand={command}"]
 
 
 def _shared_connection(login: Sequence[str], control: Path, environment: Mapping[str, str]) -> str | None:

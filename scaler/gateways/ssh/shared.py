@@ -56,10 +56,10 @@ class SharedClients:
         return None if attempt.exception() else attempt.result()
 
     def close(self) -> None:
-        """Close all connections."""
+        """Close all connections, the newest first: it may go through an older one."""
         with self._guard:
             opened, self._opened, self._logins = self._opened, [], {}
-        for client in opened:
+        for client in reversed(opened):
             client.close()
 
 

@@ -11,6 +11,7 @@ from typing import Any
 
 import paramiko
 from paramiko.common import MSG_CHANNEL_OPEN_FAILURE, OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED
+from paramiko.packet import Packetizer
 
 from scaler.gateways.local.process import last_words
 from scaler.gateways.ssh.shared import isolated
@@ -33,7 +34,7 @@ class ForwardRefusedError(Exception):
         self.is_prohibited = code == OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED
 
 
-class _Packets(paramiko.Packetizer):
+class _Packets(Packetizer):
     """Counts the server's messages, and keeps its refusals by channel: paramiko keeps one error for all threads."""
 
     def __init__(self, raw: socket.socket) -> None:

@@ -14,7 +14,7 @@ from scaler.errors import InputError
 from scaler.gateways.inventory import node_inputs
 from scaler.gateways.local.process import run
 from scaler.jobs.actions import Apply, Reboot
-from scaler.model.inventory import Cluster
+from scaler.model.inventory import Cluster, Host
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -156,7 +156,9 @@ def _credentials(cluster: Cluster | CloudCluster) -> Iterator[Path]:
         return
     settings, connections = cluster.settings, [host.connection for host in cluster.hosts().values()]
     yield settings.known_hosts
-    yield from (each.key for each in connections if each.key)
+    for host in cluster.hosts().values():
+        _must_be_reachable_from_a_pod(host)
+        yield from host.connection.key_files
     if any(not each.key and not each.password for each in connections):
         keys = [Path.home() / ".ssh" / name for name in _DEFAULT_KEYS]
         yield next((key for key in keys if key.exists()), keys[0])
@@ -166,3 +168,13 @@ def _credentials(cluster: Cluster | CloudCluster) -> Iterator[Path]:
     yield from filter(Path.is_file, [settings.binaries_manifest, *model])
     if vault := os.environ.get(VAULT_VARIABLE):
         yield Path(vault).expanduser()
+
+
+def _must_be_reachable_from_a_pod(host: Host) -> None:
+    way = host.connection.way
+    if way and (way.config or way.proxy_command or any(jump.config for jump in way.jumps)):
+        raise InputError(
+            f"{host.name} is reached by an SSH configuration or a ProxyCommand, whose files and programs a pod lacks",
+            hint="install the jobs as systemd timers; or describe the login with ansible_host, ansible_user, "
+            "ansible_ssh_private_key_file, ssh_jump and ssh_jump_key",
+        )

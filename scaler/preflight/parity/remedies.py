@@ -14,6 +14,7 @@ import yaml
 
 from scaler.facts.running import ETCD
 from scaler.gateways.ansible.etcd_settings import SECTIONS
+from scaler.gateways.ssh.hops import with_real_login
 from scaler.model.setting_lines import with_word
 from scaler.preflight.parity import compare
 from scaler.preflight.parity.setups import as_text, is_secret
@@ -128,9 +129,13 @@ class Remedies:
         self._steps.append(f"(umask 077 && {before} && {self._ssh(kept.host, 'cat', path)} > {new} && mv {new} {file})")
 
     def _ssh(self, host: Host, *command: str) -> str:
-        connection = host.connection
+        connection = with_real_login(host).connection
         words = ["ssh", "-o", f"UserKnownHostsFile={self.cluster.settings.known_hosts.absolute()}"]
         words += ["-i", str(connection.key)] if connection.key else []
+        if connection.way:
+            # The command itself may have a token.
+            hidden = "YOUR_PROXY_COMMAND" if connection.way.proxy_command else ""
+            words += connection.way.model_copy(update={"proxy_command": hidden}).arguments
         words += ["-J", f"{connection.jump_user}@{connection.jump}"] if connection.jump else []
         words += (
             ["-p", str(connection.port)] if connection.port != type(connection).model_fields["port"].default else []

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import shlex
+from contextlib import ExitStack, closing
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
@@ -12,8 +14,13 @@ from typer.testing import CliRunner
 from scaler.adopt import control_plane, hosts, service
 from scaler.cli.main import app
 from scaler.drivers.lb import in_place
+from scaler.errors import UnreachableError
+from scaler.gateways import inventory
+from scaler.gateways.local.process import run
+from scaler.gateways.ssh import ParamikoSsh
 from tests.messages import naming
 from tests.servers.jump_host import JumpHost, jump_host
+from tests.servers.openssh import OpenSshd, openssh, with_home
 from tests.servers.sshd import PASSWORD, ROOT_PASSWORD, sshd
 from tests.unit.adopt import readings
 
@@ -24,6 +31,7 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
 
+REACHED_AT = hosts.reached_at
 ASK = ("--ask-pass", "--ask-become-pass")
 TYPED = f"{PASSWORD}\n{ROOT_PASSWORD}\n"
 
@@ -100,7 +108,56 @@ def test_a_refused_login_names_the_option(site: Site, given: tuple[str, ...], ne
     assert adopt(*site.argv, *given, "--yes", exit_code=7)["error"]["hint"] == naming(needed)
 
 
-@pytest.mark.parametrize("option", ["--jump=a,b", "--jump=a:0", "--jump=a b", "--jump=-x@a", "--ask-pass"])
+@pytest.mark.parametrize("option", ["--jump=a,,b", "--jump=a:0", "--jump=a b", "--jump=-x@a", "--ask-pass"])
 def test_a_wrong_jump_host_or_no_password_is_refused_before_any_connection(site: Site, option: str) -> None:
     assert adopt(*site.argv, option, typed="", exit_code=3)["error"]["message"] == naming(option.partition("=")[0])
     assert site.jump.connections == []
+
+
+@pytest.fixture
+def servers(site: Site) -> Iterator[list[OpenSshd]]:
+    """Real sshds for the site's cluster, each with a key of its own."""
+    with ExitStack() as stack:
+        yield [stack.enter_context(openssh(site.directory.parent, name)) for name in ("outer", "inner", "m1", "n1")]
+
+
+def answering(directory: Path) -> list[str]:
+    """Return the server that each host of the inventory leads to."""
+    with closing(ParamikoSsh(directory / "known_hosts")) as ssh:
+        return [
+            ssh.run(host, ["printenv", "SERVER"]).out.strip() for host in inventory.read(directory).hosts().values()
+        ]
+
+
+def test_jump_hosts_with_their_own_key_work_for_scaler_and_for_plain_ssh(
+    site: Site, servers: list[OpenSshd], tmp_path: Path
+) -> None:
+    outer, inner, m1, _ = servers
+    inner.authorized_keys.write_text(outer.authorized_keys.read_text())
+    key = outer.key_file.rename(tmp_path / "jane's key")
+    login = [f"--port={m1.port}", f"--key={m1.key_file}", f"--jump={outer.endpoint},{inner.endpoint}"]
+    argv = ["127.0.0.1", *login, "--ssh-address=n1=localhost", f"--known-hosts={tmp_path}/none", "--yes"]
+    assert "--jump-key" in adopt(*argv, exit_code=UnreachableError.exit_code)["error"]["hint"]
+    adopt(*argv, f"--jump-key={key}")
+    assert answering(site.directory) == ["m1", "m1"]
+    written = yaml.safe_load((site.directory / "group_vars/all.yml").read_text())["ansible_ssh_common_args"]
+    (tmp_path / ".ssh").symlink_to(site.directory)
+    plain = ["ssh", *shlex.split(written), f"-i{m1.key_file}", f"-p{m1.port}", "127.0.0.1", "printenv SERVER"]
+    assert run(plain, env=with_home(tmp_path)).out == "m1\n"
+
+
+def test_an_alias_is_enough(
+    site: Site, servers: list[OpenSshd], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    outer, inner, m1, n1 = servers
+    monkeypatch.setattr(hosts, "reached_at", REACHED_AT)
+    monkeypatch.setattr(hosts, "interfaces", lambda *_: ["127.0.0.1", readings.cluster().masters[0].address])
+    blocks = [outer.block(), inner.block("ProxyJump outer"), m1.block("ProxyJump outer", alias="Prod_M1")]
+    # No other name leads to the network.
+    blocks += [n1.block("ProxyJump inner"), "Host * !outer\nProxyCommand false\n"]
+    (tmp_path / "config").write_text("".join(blocks))
+    adopt("Prod_M1", f"--ssh-config={tmp_path}/config", f"--known-hosts={tmp_path}/none", "--yes")
+    assert answering(site.directory) == ["m1", "n1"]
+    assert inventory.read(site.directory).masters[0].address == readings.cluster().masters[0].address
+    assert "ansible_user" not in (site.directory / "group_vars/all.yml").read_text()
+    adopt("--refresh")
