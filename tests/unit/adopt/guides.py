@@ -55,6 +55,7 @@ class Guide:
     node_mask: int = 24
     proxy_cidr: str = ""
     hosts: str = ""
+    cloud_init: bool = False
     reload: str = "systemctl reload lb"
     # More files of each node, and more flags of the kubelet on n2.
     files: dict[str, str] = field(default_factory=dict)
@@ -130,7 +131,7 @@ class Hosts(FakeSsh):
             "balancer.read": self._balancer,
             "components.read": lambda *args: self._adopt(*args)["set_up"],
             "files.read": self._files,
-            "node.cloud_init.read": lambda *_: {},
+            "node.cloud_init.read": lambda *_: {"rewrites": self.guide.cloud_init, "template": "/hosts.tmpl"},
             "identity.read": lambda *_: {"hostname": name, "files": {}},
             "pod_files.read": self._pod_files,
             "pod_files.contents": lambda *_: {"files": {CNI_KEY: {"text": self.guide.cni_key}}},

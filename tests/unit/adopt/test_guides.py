@@ -245,3 +245,9 @@ def test_refresh_reports_workers_that_use_another_endpoint(start: Any, tmp_path:
     assert [(each["what"], each["cluster"]) for each in json.loads(output)["data"]["differences"]] == [
         ("api_endpoint", f"{M1}:6443")
     ]
+
+
+def test_the_plan_names_the_template_of_cloud_init(start: Any, tmp_path: Path) -> None:
+    start(replace(KUBEASZ, cloud_init=True))
+    adopt()
+    assert naming("cloud-init", "/hosts.tmpl") in plan_add_node(tmp_path)["plan"]["warnings"]

@@ -210,3 +210,9 @@ def test_an_ini_file_without_masters_lacks_no_variables_and_gets_advice_in_ini(t
 def test_an_ignored_become_variable_is_named(tmp_path: Path, variable: str, value: Any, *, is_ignored: bool) -> None:
     write(tmp_path, {}, ansible_user="ops", **{variable: value})
     assert (naming("m1, w1", variable) in run("show", tmp_path)["data"]["warnings"]) is is_ignored
+
+
+@pytest.mark.parametrize(("value", "program"), [("sudo.ws", "sudo.ws"), ("sudo su -", "sudo"), (None, "sudo")])
+def test_ansible_become_exe_counts_if_it_is_a_program(tmp_path: Path, value: str | None, program: str) -> None:
+    write(tmp_path, {}, ansible_user="ops", ansible_become_exe=value)
+    assert read_cluster(str(tmp_path)).masters[0].connection.sudo == program

@@ -45,8 +45,10 @@ def test_a_command_gets_its_input_and_not_the_password(tmp_path: Path, host: Hos
 
 def test_a_wrong_password_for_sudo_is_tried_once(tmp_path: Path, host: Host) -> None:
     (tmp_path / "bin" / "needs-password").touch()
-    with pytest.raises(SudoError, match="w1: ops cannot become root: the password is not accepted") as caught:
-        ParamikoSsh(tmp_path / "known_hosts").run(changed(host, sudo_password=SecretStr("wrong")), ["true"])
+    ssh = ParamikoSsh(tmp_path / "known_hosts")
+    for _ in range(2):
+        with pytest.raises(SudoError, match="w1: ops cannot become root: the password is not accepted") as caught:
+            ssh.run(changed(host, sudo_password=SecretStr("wrong")), ["true"])
     assert "ansible_become_password" in caught.value.hint
     assert (tmp_path / "bin" / "attempts").read_text() == "wrong\n"
 
