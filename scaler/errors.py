@@ -35,10 +35,14 @@ The command-line parser also ends with 2, for an unknown option. Scripts that ha
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING, ClassVar
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+
+# Callers put a host's name before its error, which may begin with that name itself.
+_REPEATED_NAME = re.compile(r"(?m)^([\w.-]+): (?=\1(?:: | \(\S+@))")
 
 
 class ScalerError(Exception):
@@ -52,6 +56,9 @@ class ScalerError(Exception):
     retry_after = 0.0
 
     def __init__(self, message: str, *, hint: str = "") -> None:
+        # Any other message keeps its type, which may have a summary.
+        if _REPEATED_NAME.search(message):
+            message = _REPEATED_NAME.sub("", message)
         super().__init__(message)
         self.message = message
         self.hint = hint

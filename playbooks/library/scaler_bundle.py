@@ -108,10 +108,11 @@ from scaler_receipts import (
 )
 from scaler_rules import remove_chains
 from scaler_staging import Staging, remove_accounts
-from scaler_units import run_units, start_again, stop_units, units_differ
+from scaler_units import run_loaders, run_units, start_again, stop_units, units_differ, without_loaders
 
 from scaler.host import zstd
 from scaler.host.change.files import remove
+from scaler.host.change.loaders import override_warnings
 from scaler.host.digests import KNOWN, digest_of
 from scaler.host.programs import run, systemctl
 from scaler.host.read.records import kept_name
@@ -173,11 +174,12 @@ class Bundle(Staging):
         missing = self.missing_digests(binaries)
         names = [file["dest"] for file in changed]
         answer: Dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
+        services = without_loaders(self.running)
         if self.module.diff:
             answer["diff"] = [diff(file) for file in changed]
         if self.module.check_mode:
             self.validate_in_check_mode(changed)
-            self.module.exit_json(changed=bool(changed) or units_differ(self.units, self.running), **answer)
+            self.module.exit_json(changed=bool(changed) or units_differ(self.units, services), **answer)
         if missing:
             self.module.exit_json(changed=False, zstd=bool(zstd.library()), **answer)
         self.operation.outlive()
@@ -197,7 +199,9 @@ class Bundle(Staging):
             self.rename_into_place(changed)
         written.record(self.files, names)
         restart = {unit for file in changed for unit in file["units"]}
-        started = run_units(self.units, self.running, restart, names, self.fail)
+        self.notices += run_loaders(self.running, [file["dest"] for file in self.files], self.fail)
+        self.notices += override_warnings(names)
+        started = run_units(self.units, services, restart, names, self.fail)
         answer["notices"] = self.notices
         self.module.exit_json(changed=bool(changed or started), units=started, **{**answer, "missing": []})
 
@@ -307,7 +311,7 @@ class Bundle(Staging):
         written = Written(self.receipt.parent)
         notices = written.before_removal(sorted(files))
         foreign = foreign_units(receipt)
-        own_units = [unit for unit in receipt["units"] if unit["name"] not in foreign]
+        own_units = [unit for unit in without_loaders(receipt["units"]) if unit["name"] not in foreign]
         units = [unit["name"] for unit in own_units]
         beside = [os.path.dirname(name) for name in files if name.endswith(("/ctr", "/docker"))]
         os.environ["PATH"] = os.pathsep.join([*beside, os.environ.get("PATH", os.defpath)])

@@ -4,8 +4,10 @@ from typing import Any, Callable, Dict, List, NoReturn, Set, Tuple
 
 from scaler_pods import remove_containers, remove_docker_containers
 
+from scaler.host.change.loaders import load
 from scaler.host.change.units import begin_job, run_job
 from scaler.host.programs import run, systemctl
+from scaler.host.read.units import LOADERS
 
 
 def unit_states(units: List[Dict[str, Any]]) -> Dict[str, Tuple[bool, bool]]:
@@ -85,6 +87,28 @@ def start_again(units: List[Dict[str, Any]], foreign: List[str]) -> List[str]:
             run_job("start", unit["name"])
     errors = {name: run_job("try-restart", name) for name in foreign}
     return [f"{name} does not start without its worker_files: {error}" for name, error in errors.items() if error]
+
+
+def run_loaders(units: List[Dict[str, Any]], paths: List[str], fail: Callable[..., NoReturn]) -> List[str]:
+    """Load the kernel modules and sysctls in the files ``paths``, if ``units`` has their loader; return notices.
+
+    Unchanged files are loaded too, since an earlier run may have ended after it wrote them.
+    """
+    notices = []
+    for unit in units:
+        error = load(unit["name"], paths) if unit["name"] in LOADERS else ""
+        if not error:
+            continue
+        message = f"{unit['name']} cannot load the node's settings: {' '.join(error.splitlines())}"
+        if not unit.get("may_fail"):
+            fail(message)
+        notices.append(message)
+    return notices
+
+
+def without_loaders(units: List[Dict[str, Any]]) -> List[Dict[str, Any]]:
+    """Return the ``units`` that a bundle starts and stops."""
+    return [unit for unit in units if unit["name"] not in LOADERS]
 
 
 def log_of(unit: str) -> str:

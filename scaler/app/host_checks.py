@@ -14,7 +14,7 @@ from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.model.facts import SystemFacts
 from scaler.plan.recipes import prepare_hosts
-from scaler.preflight import NEXT_STEP, Finding, as_text, components, firewall, system
+from scaler.preflight import NEXT_STEP, Finding, as_text, components, firewall, selinux, system
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
@@ -123,6 +123,8 @@ def _check_host(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: 
         balancer_violations = [violation._replace(preparation=None) for violation in balancer_violations]
     python_violations = list(system.old_python(variables, facts))
     violations_by_check = {"system": python_violations, "balancer": balancer_violations}
+    if is_new_balancer:
+        violations_by_check["selinux"] = list(selinux.violations(facts, cluster.settings.api_port))
     if is_new_balancer and facts.firewalld:
         interface = interface_of(ssh, host, host.address)
         ports = _balancer_ports(cluster, host)

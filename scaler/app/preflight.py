@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Literal
 
 from scaler import preflight
-from scaler.app import addresses, host_checks, node_samples
+from scaler.app import addresses, host_checks, node_samples, returned_hosts
 from scaler.app.networks import NetworkSnapshot
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts.routes import site_routes
@@ -294,6 +294,7 @@ def with_fence(session: Session, plan: Plan) -> Plan:
 
     The fence is the list of addresses whose connections the masters drop since an earlier restore.
     """
+    returned_hosts.refuse(session, plan.joining)
     return prepare_hosts.add_fence_step(plan, fenced.read(session.cluster))
 
 

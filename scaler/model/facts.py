@@ -103,6 +103,13 @@ class NetworkManager(Value):
     unmanaged: tuple[str, ...] = ()
 
 
+class Selinux(Value):
+    """An enforced policy: the programs that may not connect to every port, and the TCP ports and ranges by type."""
+
+    confined: tuple[str, ...] = ()
+    ports: dict[str, tuple[str, ...]] = Field(default={})
+
+
 class SystemFacts(Value):
     """The system of a host; ``balancers`` has the version of each requested program, empty if it is missing.
 
@@ -118,6 +125,7 @@ class SystemFacts(Value):
     systemd_version: str = ""
     container: str = ""
     may_lower_oom_score: bool = True
+    selinux: Selinux | None = None
     firewalld: Firewalld | None = None
     network_manager: NetworkManager | None = None
     networkd_deletes_routes: bool = False

@@ -140,6 +140,13 @@ class BackendSnapshot(AliasedValue):
     no_answer: bool = Field(default=False, exclude=True)
 
 
+class KeepalivedFault(Value):
+    """A check of Keepalived that does not pass although its load balancer serves, and the operator's next step."""
+
+    message: str
+    advice: str
+
+
 class BalancerSnapshot(Value):
     """A load balancer; ``backends`` is None if it could not be queried.
 
@@ -150,6 +157,7 @@ class BalancerSnapshot(Value):
     backends: tuple[BackendSnapshot, ...] | None = None
     why: str = ""
     vip: bool | None = None
+    keepalived_fault: KeepalivedFault | None = Field(default=None, exclude=True)
 
 
 class ApiClient(Value):

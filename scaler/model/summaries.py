@@ -50,6 +50,12 @@ def as_lines(parts: Iterable[str]) -> Summarized:
     return Summarized("\n".join(parts), "\n".join(map(shown, parts)))
 
 
+def without_name(name: str, message: str) -> str:
+    """Return ``message`` for a line that begins with the host's ``name`` already; the login of an SSH error stays."""
+    reason = message.removeprefix(f"{name}: ")
+    return re.sub(rf"^{re.escape(name)} \(([^\s()]+@[^()]+)\): ", r"\1: ", reason)
+
+
 def host_list(names: Iterable[str]) -> Summarized:
     """Return ``names`` with commas; the summary of many has ranges as in Ansible: ``200 hosts w[001:200]``."""
     every = list(dict.fromkeys(names))

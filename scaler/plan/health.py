@@ -217,6 +217,9 @@ def _if_endpoint_down(status: Status) -> str:
 def _balancers(status: Status, down: Collection[str]) -> Iterator[Problem]:
     for balancer in status.balancers:
         yield from _balancer(status, balancer, down)
+        if fault := balancer.keepalived_fault:
+            # With one load balancer, the VIP has nowhere to move yet.
+            yield Problem(message=fault.message, next=fault.advice, warning=len(status.balancers) == 1)
     known = [b for b in status.balancers if b.vip is not None]
     holders = [b.name for b in known if b.vip]
     if status.vip and len(holders) > 1:

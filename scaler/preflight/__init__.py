@@ -15,7 +15,7 @@ from scaler.model.node_features import RESERVE
 from scaler.model.preparation import Preparation
 from scaler.model.proxy import ExistingProxy
 from scaler.model.state import ClusterState
-from scaler.model.summaries import by_host
+from scaler.model.summaries import by_host, without_name
 from scaler.model.worker_model import WorkerModel
 
 # The hint of an error whose lines each have their own remedy.
@@ -180,6 +180,6 @@ def as_text(findings: Iterable[Finding]) -> str:
     for finding in (each for each in findings if not each.preparation):
         mark = "warning" if finding.warning else "refused"
         remedy = f" → {finding.remedy}" if finding.remedy else ""
-        message = finding.message.removeprefix(f"{finding.host}: ")
+        message = without_name(finding.host, finding.message)
         lines.append((finding.host, f"{finding.host}: {mark}: {finding.check}: {message}{remedy}"))
     return by_host(lines)

@@ -40,6 +40,8 @@ class BalancerHosts:
         self.deaf: set[str] = set()
         self.missing: dict[str, set[str]] = {}
         self.facts: dict[str, dict[str, Any]] = {}
+        # The state of Keepalived's check on the hosts where it does not pass.
+        self.checks: dict[str, str] = {}
         self.on_loopback: set[str] = set()
 
     def begin(self, hosts: Sequence[Host]) -> None:
@@ -91,6 +93,9 @@ class BalancerHosts:
                 self.on_loopback.discard(host.name)
             case [_, "-c", script, _, _] if "IP_ADD_MEMBERSHIP" in script:
                 result = [*self.adverts, *self._heard(host.name)]
+            case [_, "-", "balancers.keepalived.read"]:
+                runs = _UNIT in self._plane.machines[host.name].units
+                result = {"state": self.checks.get(host.name, "passes") if runs else "unknown"}
             case [_, "-", "balancer_host.read"]:
                 result = self._read(host, request_of(stdin)["programs"]) | self.facts.get(host.name, {})
             case [_, "-", "balancer_host.read_owner"]:

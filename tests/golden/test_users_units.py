@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import json
 import os
 from typing import TYPE_CHECKING, Any
 
@@ -44,3 +45,19 @@ def test_a_unit_of_the_host_is_only_restarted(
     calls = host.calls()
     assert [call for call in calls if "chronyd" in call] == ["try-restart chronyd.service"]
     assert "stop copied.service" in calls
+
+
+def test_a_removal_does_not_load_the_sysctls_of_the_whole_host(
+    tmp_path: Path, asked: Any, module: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    host = Sandbox(tmp_path)
+    host.stand_in("systemctl")
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"))
+    monkeypatch.setattr(module, "KNOWN", tmp_path / "known")
+    names = ["systemd-modules-load.service", "systemd-sysctl.service", "kubelet.service"]
+    units = [{"name": name, "enabled": False, "active": True} for name in names]
+    host.write("r.json", json.dumps({"files": {}, "units": units, "directories": []}))
+    asked(state="absent", pods=False)
+    calls = host.calls()
+    assert "stop kubelet.service" in calls
+    assert [call for call in calls if "systemd-" in call] == []

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import addresses, networks, preflight
+from scaler.app import addresses, networks, preflight, returned_hosts
 from scaler.app.control_plane import balancer_checks, parity, promotion
 from scaler.app.control_plane.down_hosts import with_down_host_hints
 from scaler.app.rejoins import RejoinFinder
@@ -70,6 +70,8 @@ def inspect(
     permanently lost hosts, in no group of the session's cluster, that are removed before a host is added.
     """
     _check_inventory_and_local_files(session, hosts, becomes, lost)
+    # The other checks would only report the effects.
+    returned_hosts.refuse(session, hosts)
 
     cluster = session.cluster
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")

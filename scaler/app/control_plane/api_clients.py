@@ -19,6 +19,7 @@ from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.gateways.timeouts import scaled
 from scaler.model.status import ApiClient
+from scaler.model.summaries import without_name
 from scaler.plan.departure import Departure, direct_clients, masters_by_alias, server_name
 from scaler.plan.endpoint import find_owner
 
@@ -124,7 +125,7 @@ def _read_hosts(session: Session, departure: Departure, needed: Collection[str])
 
     for name, result in on_each([*first, *others[:SEARCHED_WORKERS]], read).items():
         if isinstance(result, ScalerError):
-            departure.failures[name] = result.message.removeprefix(f"{name}: ")
+            departure.failures[name] = without_name(name, result.message)
         elif result:
             departure.reports[name] = result
 

@@ -12,7 +12,7 @@ from scaler.errors import InputError, PreflightError, ScalerError, UnreachableEr
 from scaler.facts import balancer_host
 from scaler.gateways.ssh import on_each, vrrp
 from scaler.plan.recipes import member_lists, prepare_hosts
-from scaler.preflight import Finding, balancers, preparations
+from scaler.preflight import Finding, balancers, preparations, selinux
 from scaler.steps.load_balancers.install import validate_balancers
 
 if TYPE_CHECKING:
@@ -62,7 +62,11 @@ def _check_host(session: Session, target: Cluster, plan: Plan, host: Host, facts
     if host not in plan.hosts:
         # Only the hosts that the plan names may be prepared.
         violations = [violation._replace(preparation=None) for violation in violations]
-    return [violation.as_finding("balancer", host.name, prepare=session.may_prepare) for violation in violations]
+    findings = [violation.as_finding("balancer", host.name, prepare=session.may_prepare) for violation in violations]
+    if host in plan.hosts:
+        denials = selinux.violations(facts, target.settings.api_port)
+        findings += [denial.as_finding("selinux", host.name, prepare=False) for denial in denials]
+    return findings
 
 
 def _add_recheck(session: Session, target: Cluster, plan: Plan, host: Host) -> None:

@@ -11,6 +11,7 @@ from scaler.app.runs import copies
 from scaler.engine import history
 from scaler.engine.lease import UNLOCK
 from scaler.errors import InputError, LockedError
+from scaler.model import logins
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import prepare_hosts
 
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 
 def find_resumable(all_runs: Sequence[Run], name: str) -> Run:
     """Return the run called ``name``, or without a name the unfinished one; refuse a run that needs no resume."""
-    run = history.find(all_runs, name) if name else _only_unfinished(all_runs)
+    run = _last_attempt(history.find(all_runs, name), all_runs) if name else _only_unfinished(all_runs)
     plan = run.must_be_understood()
     if plan.rolls_back:
         raise InputError(
@@ -34,6 +35,18 @@ def find_resumable(all_runs: Sequence[Run], name: str) -> Run:
         raise InputError(f"run {run.name} is done: there is nothing to resume")
     history.must_not_be_abandoned(run, all_runs)
     return run
+
+
+def _last_attempt(run: Run, all_runs: Sequence[Run]) -> Run:
+    """Return ``run``, or the failed resume that took over all its hosts: its advice is to repeat the command."""
+    attempts = [run]
+    for later in sorted(all_runs, key=lambda other: other.order):
+        if any(later.resumes == attempt.name for attempt in attempts):
+            attempts.append(later)
+    last = attempts[-1]
+    owners = history.changed_later(run, all_runs)
+    is_taken_over = owners.keys() == set(run.hosts) and last.name in owners.values()
+    return last if is_taken_over and last.status != "done" else run
 
 
 def _only_unfinished(all_runs: Sequence[Run]) -> Run:
@@ -135,7 +148,7 @@ def _current_host(cluster: Cluster, host: Host) -> Host:
             f"{host.name} had address {host.address} in that run, {cluster.hosts_file} says {known.address}",
             hint="these are different hosts; run the original command again for the one that you mean",
         )
-    return known or host
+    return known or logins.with_proxy_command(cluster, host)
 
 
 def _with_planned_pool(cluster: Cluster, host: Host, plan: Plan) -> Host:

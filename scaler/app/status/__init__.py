@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from cryptography import x509
 
+from scaler.app import returned_hosts
 from scaler.app.certs import last_seen
 from scaler.app.control_plane import api_clients
 from scaler.app.control_plane.endpoint import resolve_names
@@ -71,7 +72,7 @@ def collect(session: Session) -> Status:
     for master in cluster.masters:
         work[f"tls {master.name}"] = partial(session.certificate_at, master.address, cluster.settings.api_server_port)
     work |= {f"balancer {b.name}": partial(status_hosts.read_backends, session, b) for b in queried if b.host is None}
-    work["returned"] = partial(status_hosts.returned_hosts, session, lost)
+    work["returned"] = partial(returned_hosts.find, session, lost)
     end = clock.monotonic() + scaled(_CLIENTS_SECONDS)
     results = run_each(work, lambda name: work[name](), seconds=SECONDS)
     if isinstance(failed := results["api"], ScalerError) and api.nodes is None:
@@ -260,7 +261,8 @@ def _balancer(
         )
         for b in serving
     ]
-    return BalancerSnapshot(name=balancer.name, backends=tuple(backends), vip=held)
+    fault = snapshot.keepalived_fault if snapshot else None
+    return BalancerSnapshot(name=balancer.name, backends=tuple(backends), vip=held, keepalived_fault=fault)
 
 
 def _proxies(snapshots: Mapping[str, HostSnapshot]) -> dict[str, str]:

@@ -2,29 +2,29 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from scaler.drivers import lb
 from scaler.errors import ScalerError, UnreachableError
-from scaler.facts import etcd_data, running
+from scaler.facts import running
 from scaler.gateways.etcd import LOCAL, EtcdError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import catch_error, timeout_error
 from scaler.gateways.ssh import LostError, https
-from scaler.gateways.ssh.addresses import interfaces
+from scaler.gateways.ssh.addresses import holds
 from scaler.model.etcd import Member, MemberStatus
 from scaler.model.inventory import EtcdClient
-from scaler.model.status import ReturnedHost
+from scaler.steps.load_balancers import keepalived
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Sequence
 
     from scaler.app.session import Session
     from scaler.drivers.lb import Backend, Balancer
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.status import KeepalivedFault
 
 # With a load balancer on every worker, only so many are queried, to limit the SSH connections; the rest is counted.
 LOCAL_LIMIT = 20
@@ -43,6 +43,7 @@ class HostSnapshot:
     members: tuple[Member, ...] | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
     backends: tuple[Backend, ...] | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
     vip: bool | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
+    keepalived_fault: KeepalivedFault | None = None
 
     @property
     def ssh_error(self) -> str:
@@ -85,8 +86,12 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, snapshot: H
             lambda: read_backends(session, balancer),
             lambda first: isinstance(first, ScalerError) or not all(each.up for each in first),
         )
-        if cluster.settings.vip:
-            snapshot.vip = catch_error(lambda: cluster.settings.vip in interfaces(ssh, host))
+        if vip := cluster.settings.vip:
+            snapshot.vip = catch_error(lambda: holds(ssh, host, vip))
+            # Without a master that is up, the check is right to fail.
+            if not isinstance(snapshot.backends, ScalerError) and any(backend.up for backend in snapshot.backends):
+                seconds = keepalived.CHANGE_SECONDS
+                snapshot.keepalived_fault = keepalived.find_fault(ssh, session.clock, cluster.settings, host, seconds)
     if has_etcd:
         etcd, listens = (
             session.etcd_on(host),
@@ -106,17 +111,6 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, snapshot: H
         snapshot.members = _read_twice(
             etcd.members, lambda first: snapshot.etcd_healthy and isinstance(first, ScalerError)
         )
-
-
-def returned_hosts(session: Session, fenced: Mapping[str, str]) -> tuple[ReturnedHost, ...]:
-    """Return the ``fenced`` hosts that run a control plane, as the first member that answers sees them."""
-    if not fenced:
-        return ()
-    for host in session.cluster.etcd:
-        with suppress(ScalerError):
-            found = etcd_data.running_at(session.ssh, host, list(fenced))
-            return tuple(ReturnedHost(name=fenced[at], address=at, components=found[at]) for at in found)
-    return ()
 
 
 def _read_twice(read: Callable[[], T], needs_retry: Callable[[T | ScalerError], bool]) -> T | ScalerError:

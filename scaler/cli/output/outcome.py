@@ -11,7 +11,7 @@ from scaler.app.change_view import view_of
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.history import abandon_hint
 from scaler.errors import PartialError, ScalerError, StepError
-from scaler.model.summaries import as_lines, by_host, by_named_host, host_list, shown
+from scaler.model.summaries import as_lines, by_host, by_named_host, host_list, shown, without_name
 from scaler.plan.membership import MembershipTable
 
 if TYPE_CHECKING:
@@ -87,11 +87,10 @@ def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | Non
 def _failure_reasons(failed: Mapping[str, str], outcome: Outcome | None) -> Iterator[tuple[str, str]]:
     """Yield the name and a message for each host that failed, was not rolled back, or was skipped."""
     for name, reason in failed.items():
-        prefix = f"{name}: "
-        yield name, prefix + reason.removeprefix(prefix)
+        yield name, f"{name}: {without_name(name, reason)}"
     if outcome:
         for name, reason in outcome.left.items():
-            yield name, f"{name}: left as it is: {reason}"
+            yield name, f"{name}: left as it is: {without_name(name, reason)}"
         for name in outcome.waiting:
             yield name, f"{name}: skipped: the run stopped earlier"
 
@@ -116,7 +115,7 @@ def show(outcome: Outcome | None, *, verbose: bool = False, lost: Collection[str
         paragraph(out(), shown(grouped_warnings, verbose=verbose), "yellow")
     # ``later`` is the work that the operator still has to do. It is never shortened: no other command shows it.
     for name, advice in outcome.later.items():
-        paragraph(out(), f"later: {name}: {advice}", "yellow")
+        paragraph(out(), f"later: {name}: {without_name(name, advice)}", "yellow")
 
 
 def _show_measures(measures: Mapping[str, Any], *, verbose: bool) -> None:

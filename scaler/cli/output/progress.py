@@ -10,7 +10,7 @@ from scaler import steps
 from scaler.cli.output.console import paragraph
 from scaler.cli.output.hints import add_cluster_option
 from scaler.cli.output.report import Output
-from scaler.model.summaries import FEW, by_host, host_list, shown
+from scaler.model.summaries import FEW, by_host, host_list, shown, without_name
 from scaler.plan.catalog.steps import has_tag
 
 if TYPE_CHECKING:
@@ -200,6 +200,6 @@ def _describe_failures(failures: Sequence[Event]) -> str:
     for failure in failures:
         hosts = ", ".join(failure.hosts)
         # The error at the end has the other lines, such as the line of a log.
-        reason = failure.message.partition("\n")[0]
+        reason = without_name(hosts, failure.message).partition("\n")[0]
         host_lines.append((hosts, f"✗ {hosts}: {reason}"))
     return shown(by_host(host_lines, ""))

@@ -6,6 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError, ScalerError
+from scaler.host.interfaces import SERVICE_INTERFACES
 from scaler.model.endpoints import first_ipv6, ranked_ipv6
 
 if TYPE_CHECKING:
@@ -21,12 +22,17 @@ def _read(ssh: Ssh, host: Host) -> list[tuple[str, str, str, str]]:
     result = ssh.run(host, ["ip", "-o", "address", "show"])
     if result.status != 0:
         raise ScalerError(f"{host.name}: ip does not list its addresses: {result.err.strip()}")
-    return _LINE.findall(result.out)
+    return [row for row in _LINE.findall(result.out) if row[0] not in SERVICE_INTERFACES]
 
 
 def interfaces(ssh: Ssh, host: Host) -> dict[str, str]:
-    """Return the interface of each address that ``host`` has."""
+    """Return the interface of each address that ``host`` has, without the addresses of Services."""
     return {address: interface for interface, address, _, _ in _read(ssh, host)}
+
+
+def holds(ssh: Ssh, host: Host, vip: str) -> bool:
+    """Return whether ``host`` is the holder of ``vip``; a former holder may still have it on its loopback interface."""
+    return any(address == vip and interface != "lo" for interface, address, _, _ in _read(ssh, host))
 
 
 def ipv6_addresses(ssh: Ssh, host: Host, near: str = "") -> list[str]:

@@ -15,6 +15,7 @@ import uuid
 from typing import Dict, List, Optional
 
 from scaler.host.change import files, kept_files, written
+from scaler.host.change.loaders import sysctl_path
 from scaler.host.change.units import run_job
 from scaler.host.common import RECORDS, Json, digest, read_text
 from scaler.host.programs import systemctl
@@ -259,9 +260,7 @@ def _read_sysctls(configuration: str) -> Dict[str, str]:
     """Return the kernel's present value of each sysctl in the file ``configuration``, by its path."""
     values = {}
     for name in _SYSCTL_NAME.findall(read_text(configuration)):
-        # sysctl.d(5): if the first separator is a dot, dots and slashes are interchanged.
-        is_path = re.match(r"[^.]*/", name)
-        path = os.path.join(SYSCTLS, name if is_path else name.translate(str.maketrans("./", "/.")))
+        path = os.path.join(SYSCTLS, sysctl_path(name))
         if os.path.isfile(path):
             values[path] = read_text(path)
     return values

@@ -11,9 +11,11 @@ import threading
 import time
 from typing import Iterator, List
 
-from scaler.host.common import LISTEN, Json, Process, sockets
+from scaler.host.change.loaders import load
+from scaler.host.common import LISTEN, RECORDS, Json, Process, sockets
 from scaler.host.programs import error_of, exit_on, systemctl
-from scaler.host.read.units import is_active, load_state, main_pid, properties
+from scaler.host.read.records import listed_files
+from scaler.host.read.units import LOADERS, is_active, load_state, main_pid, properties
 from scaler.host.timeouts import scaled
 
 APISERVER = "kube-apiserver.service"
@@ -107,6 +109,8 @@ def restart(name: str, unit: str) -> Json:
 
     An old process that is slow to exit is killed, except etcd: a kubelet that is starting ignores SIGTERM.
     """
+    if unit in LOADERS:
+        return {"error": load(unit, listed_files(RECORDS))}
     systemctl("reset-failed", unit)
     # run_job itself watches an API server whose unit has the usual name.
     if name == "etcd" or unit == APISERVER:

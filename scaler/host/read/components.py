@@ -107,7 +107,9 @@ def certificates(text: str) -> Dict[str, str]:
 
 
 def version(path: str) -> str:
-    return "".join(VERSION.findall(output(path, "--version"))[:1])
+    # On arm64, etcd 3.4 exits without this variable, before it reads its flags.
+    printed = output("env", "ETCD_UNSUPPORTED_ARCH=arm64", path, "--version")
+    return "".join(VERSION.findall(printed)[:1])
 
 
 def is_same_file(path: str, other: str) -> bool:

@@ -23,6 +23,7 @@ from scaler.host.common import (
     read_text,
     server_version,
 )
+from scaler.host.interfaces import SERVICE_INTERFACES
 from scaler.host.read.boot import read as read_boot
 from scaler.host.read.node.setup import read_new as read_setup
 from scaler.host.read.services import read as read_services
@@ -149,12 +150,18 @@ def links() -> List[Json]:
     """Return every interface with its MTU and addresses, except the pods' interfaces."""
     # The ip of CentOS 7 has no JSON output.
     addresses = re.findall(r"(?m)^(\d+): \S+\s+inet6? ([^/\s]+)(?: peer [^/\s]+)?(/\d+)", output("ip", "-o", "addr"))
-    pods = ("cni", "veth", "kube-", "cali", "lxc")
+    pods = ("cni", "veth", "kube-", "cali", "lxc", *SERVICE_INTERFACES)
     return [
         {"name": name, "mtu": int(mtu), "addresses": [address + bits for at, address, bits in addresses if at == index]}
         for index, name, mtu in re.findall(r"(?m)^(\d+): ([^@:\s]+)\S* <\S*> mtu (\d+)", output("ip", "-o", "link"))
         if not name.startswith(pods)
     ]
+
+
+def own_addresses() -> List[str]:
+    """Return the host's addresses, without those of Services."""
+    rows = [line.split() for line in output("ip", "-o", "addr", "show").splitlines()]
+    return [row[3].split("/")[0] for row in rows if row[1] not in SERVICE_INTERFACES]
 
 
 def has_data(path: str) -> bool:
@@ -189,7 +196,7 @@ def read(**request: Any) -> Json:
         "machine_id": text("/etc/machine-id"),
         "product_uuid": text("/sys/class/dmi/id/product_uuid").lower(),
         "macs": sorted(text("/sys/class/net/%s/address" % name) for name in own),
-        "addresses": [line.split()[3].split("/")[0] for line in output("ip", "-o", "addr", "show").splitlines()],
+        "addresses": own_addresses(),
         "arch": platform.machine(),
         "kernel": platform.release(),
         "systemd": os.path.isdir("/run/systemd/system"),

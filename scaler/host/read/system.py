@@ -14,6 +14,7 @@ from scaler.host.common import (
     read_text,
 )
 from scaler.host.distribution import parse_release
+from scaler.host.read.balancers.selinux import read as read_selinux
 from scaler.host.read.records import written_entries
 from scaler.host.unit_files import parse_unit
 
@@ -158,6 +159,7 @@ def read(*, balancers: List[str], joins: bool, balancer_files: Sequence[str] = (
             systemd_version=version_in(query("systemctl", "--version")),
             container=container,
             may_lower_oom_score=not container or may_lower_oom_score(),
+            selinux=read_selinux(balancers),
             firewalld=firewalld(),
             network_manager=network_manager(),
             networkd_deletes_routes=networkd_deletes_routes(),

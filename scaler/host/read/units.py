@@ -6,6 +6,10 @@ from typing import Dict, List
 
 from scaler.host.programs import systemctl
 
+SYSCTL_LOADER = "systemd-sysctl.service"
+# The state of these units says nothing about scaler's files: they load those of the whole host.
+LOADERS = ("systemd-modules-load.service", SYSCTL_LOADER)
+
 
 def properties(unit: str, *names: str) -> Dict[str, str]:
     """Return the properties called ``names``, as far as systemd reports them."""
@@ -50,7 +54,7 @@ def read_states(units: List[str]) -> Dict[str, object]:
         state = properties(unit, "ActiveState", "Type", "MainPID", "NRestarts")
         has_completed = state.get("Type") == "oneshot" and state.get("ActiveState") == "inactive"
         states[unit] = {
-            "up": state.get("ActiveState") == "active" or has_completed,
+            "up": state.get("ActiveState") == "active" or has_completed or unit in LOADERS,
             "pid": int(state.get("MainPID") or 0),
             "restarts": int(state.get("NRestarts") or 0),
         }

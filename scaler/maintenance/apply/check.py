@@ -12,7 +12,7 @@ from scaler.gateways.ssh import on_each
 from scaler.maintenance.apply.inventory import read_differences
 from scaler.maintenance.settings.compare.hosts import compare_hosts
 from scaler.maintenance.settings.recipe import CHANGE
-from scaler.model.summaries import host_list, shown
+from scaler.model.summaries import host_list, shown, without_name
 from scaler.plan import pool_marks
 from scaler.steps.base import hosts_except
 from scaler.steps.etcd.health import client_url
@@ -99,7 +99,7 @@ def _next_step(differences: HostDifferences, *, has_changes: bool) -> str:
 def _describe(name: str, result: HostComparison | ScalerError) -> str:
     """Return how the files of the host ``name`` differ from the inventory; empty if they do not."""
     if isinstance(result, ScalerError):
-        return "not compared: " + result.with_hint.removeprefix(f"{name}: ")
+        return "not compared: " + without_name(name, result.with_hint)
     reasons = [*result.conflicts, *result.left_to_operator]
     if result.change.dns:
         reasons.append("coredns_forward is not rolled out to CoreDNS")

@@ -6,14 +6,13 @@ import re
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler.app import addresses
+from scaler.app import addresses, returned_hosts
 from scaler.app.inventory import running
 from scaler.app.runs import checkout
 from scaler.app.runs.commit import InventoryEdits
-from scaler.app.status.hosts import returned_hosts
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.inventory import fenced, node_inputs
+from scaler.gateways.inventory import node_inputs
 from scaler.gateways.inventory.sources import OWN_FILE
 from scaler.maintenance.apply.differences import HostDifferences
 from scaler.steps.load_balancers.backends import read_backends
@@ -24,7 +23,6 @@ if TYPE_CHECKING:
     from scaler.app.change import ChangeReport
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster
-    from scaler.model.status import ReturnedHost
     from scaler.plan.plan import Plan
 
 
@@ -51,14 +49,8 @@ def read_differences(session: Session, report: ChangeReport) -> HostDifferences:
     for warning in checkout.must_have_seen_changes(session):
         report.warn(warning)
     found.stale_balancers.extend(_find_stale_workers(session, found.cluster))
-    return HostDifferences(found, _find_returned_hosts(session, found.cluster))
-
-
-def _find_returned_hosts(session: Session, cluster: Cluster) -> tuple[ReturnedHost, ...]:
-    """Return the hosts of the inventory that a restore has fenced, and that run their old control plane again."""
-    lost = fenced.read_lost(cluster)
-    names = {host.address: host.name for host in cluster.hosts().values() if host.address in lost}
-    return returned_hosts(session.for_next_plan(cluster), names)
+    returned = returned_hosts.among(session.for_next_plan(found.cluster), found.cluster.hosts().values())
+    return HostDifferences(found, returned)
 
 
 def _find_stale_workers(session: Session, cluster: Cluster) -> list[str]:

@@ -19,7 +19,7 @@ from scaler.host.read.certificates import SERVICES
 from scaler.install.certificates import etcd_and_masters, signer_for, survey
 from scaler.maintenance.certs import recipe
 from scaler.model.certificates import HERE, DueCertificate, Renewal
-from scaler.model.summaries import by_host, host_list, shown
+from scaler.model.summaries import by_host, host_list, shown, without_name
 from scaler.pki.certificates import BACKDATE, LEAF_LIFE
 from scaler.plan import may_stop, standby_nodes
 from scaler.steps.etcd.health import peer_url
@@ -353,7 +353,7 @@ def _omission_warnings(not_renewable: Iterable[DueCertificate], skipped_hosts: M
     """Yield the warnings for certificates that cannot be renewed, and for each skipped host with its reason."""
     yield from _why_not_renewed(not_renewable)
     for name, message in skipped_hosts.items():
-        reason = message.removeprefix(f"{name}: ")
+        reason = without_name(name, message)
         yield f"{name} is left out: {reason}"
 
 

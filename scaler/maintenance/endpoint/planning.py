@@ -14,6 +14,7 @@ from scaler.maintenance.endpoint import facts, masters, recipe, target, unfinish
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.local_files import changed_files
 from scaler.maintenance.endpoint.steps.objects import find_objects
+from scaler.model import summaries
 from scaler.model.summaries import by_host, host_list
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.base import hosts_except
@@ -131,7 +132,7 @@ def _with_hosts(
     away, files, restarts, runtimes = dict(change.away), {}, {}, {}
     for host in nodes:
         if isinstance(found := results[host.name], ScalerError):
-            away[host.name] = found.with_hint.removeprefix(f"{host.name}: ")
+            away[host.name] = summaries.without_name(host.name, found.with_hint)
             continue
         if (edits := found.edits(cluster, host, change)) or found.pending:
             services = {*found.pending, *(name for each in edits for name in each.restarts)} & found.services.keys()

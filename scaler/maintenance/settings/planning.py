@@ -19,6 +19,7 @@ from scaler.maintenance.settings.compare.hosts import HostComparison, compare_ho
 from scaler.maintenance.settings.steps import unhealthy
 from scaler.maintenance.settings.steps.files import settings_in
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
+from scaler.model.summaries import without_name
 from scaler.plan import pool_marks
 from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.drain import new_marks, obstacles
@@ -157,7 +158,7 @@ class _Planner:
             result = results[host.name]
             node = self.state.node(host.name)
             if isinstance(result, ScalerError):
-                self._leave_out(host.name, result.with_hint.removeprefix(f"{host.name}: "))
+                self._leave_out(host.name, without_name(host.name, result.with_hint))
             elif node and (why := why_not_joined(node, result.machine_id)):
                 self._leave_out(host.name, why)
             elif host.name in self.renewing and not result.change.unfinished:

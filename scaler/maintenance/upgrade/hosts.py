@@ -172,7 +172,7 @@ class HostCheck:
     def _new_texts(self, name: str, pending: list[str]) -> dict[str, str]:
         """Return the files of a component that have to be written again, by path."""
         variables = self._cluster.variables_of(self._host) | self._variables
-        settings = self._upgrade.applied_to(self._cluster.settings)
+        settings = self._upgrade.applied_to(self._cluster.settings).for_host(self._host)
         present = next(iter(self._installed.versions_of(name)), self._wanted(name))
         present_version = {component_versions.VARIABLES[project_of(name)]: present}
         try:

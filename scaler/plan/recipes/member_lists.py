@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model.summaries import without_name
 from scaler.plan.membership import RowKind
 from scaler.plan.plan import Plan, StepSpec
 
@@ -64,7 +65,7 @@ def _advice_for_balancer(plan: Plan, cluster: Cluster, name: str, error: ScalerE
     advice += f"; as soon as it runs again, update it: {update_command}"
     if in_group:
         advice += f"; if it is permanently lost: scaler remove-loadbalancer {name} --dead"
-    cause = error.with_hint.removeprefix(f"{name}: ")
+    cause = without_name(name, error.with_hint)
     return f"{advice}; cause: {cause}"
 
 

@@ -12,6 +12,7 @@ from scaler.steps.base import NoUndo, failures_on
 from scaler.steps.control_plane.place_files import install_hosts
 from scaler.steps.etcd.bootstrap import end_bootstrap
 from scaler.steps.etcd.health import client_url
+from scaler.steps.load_balancers import keepalived
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -84,8 +85,10 @@ class WaitForApi(NoUndo):
         return [f"Wait until https://{settings.api_endpoint}/readyz answers."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Query /readyz until it is ok."""
+        """Query /readyz until it is ok; only then can Keepalived's check pass."""
         why = wait_while(context.clock, context.kube.why_not_ready, timeout=SECONDS, every=0.5)
+        if not why:
+            keepalived.must_pass(context, context.cluster, context.cluster.loadbalancers)
         return {host.name: f"timed out after {limit_text(SECONDS)} waiting for the API: {why}" for host in hosts if why}
 
 

@@ -18,6 +18,7 @@ from scaler.errors import GuardError, ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import limit_text
+from scaler.model.summaries import without_name
 from scaler.plan import may_stop
 from scaler.steps.base import hosts_except
 from scaler.steps.control_plane.api_servers import READY_SECONDS, is_ready, must_be_ready, why_not_ready
@@ -142,7 +143,7 @@ class HostRestart:
             if not self._disabled_in_balancers:
                 raise
             balancers = ", ".join(balancer.name for balancer in self._disabled_in_balancers)
-            cause = error.message.removeprefix(f"{self.host.name}: ")
+            cause = without_name(self.host.name, error.message)
             raise StepError(
                 f"{self.host.name}: {cause}\nit stays disabled in {balancers} until this command is run again",
                 hint=error.hint,

@@ -9,6 +9,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.ssh import on_each
 from scaler.plan.recipes.load_balancers import with_balancers
 from scaler.steps.base import FixedDescription, NoUndo, hosts_except
+from scaler.steps.load_balancers import keepalived
 from scaler.steps.load_balancers.backends import driver_clients, driver_of, read_backends
 from scaler.steps.load_balancers.install import install_balancers, is_installed, reset_balancers, undo_install
 from scaler.steps.load_balancers.takeover import other_balancers
@@ -65,7 +66,9 @@ class AddBalancers(FixedDescription):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the load balancers."""
-        install_balancers(context, with_balancers(context.cluster, hosts), _served_masters(context))
+        target = with_balancers(context.cluster, hosts)
+        install_balancers(context, target, _served_masters(context))
+        keepalived.must_pass(context, target, hosts)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https, on_each
-from scaler.gateways.ssh.addresses import interfaces
+from scaler.gateways.ssh.addresses import holds
 from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
@@ -21,14 +21,11 @@ if TYPE_CHECKING:
 
 # Keepalived needs two failed checks, or three missing advertisements, to move the VIP.
 TAKEOVER_SECONDS = 15.0
-LOOPBACK = "lo"
 
 
 def holds_vip(context: StepContext, host: Host) -> bool:
     """Return whether ``host`` has the virtual IP address (VIP) on an interface other than loopback."""
-    interface_by_address = interfaces(context.ssh, host)
-    interface = interface_by_address.get(context.cluster.settings.vip or "")
-    return interface is not None and interface != LOOPBACK
+    return holds(context.ssh, host, context.cluster.settings.vip or "")
 
 
 def other_balancers(context: StepContext, *names: str) -> list[Host]:

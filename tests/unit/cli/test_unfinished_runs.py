@@ -17,6 +17,7 @@ from scaler.gateways.kube import kubeconfig
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
 from scaler.steps.host_identity import LEAVING_ANNOTATION
+from scaler.steps.load_balancers.update import UPDATE_LOAD_BALANCERS
 from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.reboots import FakeReboots
@@ -219,3 +220,14 @@ def test_the_list_names_the_run_that_finished_a_run_and_no_later_one(fleet: Fake
     line = next(line for line in invoke_cli("runs", "list").stdout.splitlines() if line.startswith(first))
     assert line.rstrip().endswith(f"resumed by {second}")
     assert run_json("runs", "show", first)["data"]["taken_over"] == {"w4": second}
+
+
+def test_a_resume_that_has_failed_can_be_repeated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    plane = opened(FakeControlPlane(tmp_path, "m4", masters=3), monkeypatch, tmp_path)
+    first = killed_before("control_plane_started", "add-master", "m4", "--allow-even")
+    with monkeypatch.context() as patch:
+        patch.setattr(type(UPDATE_LOAD_BALANCERS), "apply", lambda *_: {"m4": "its disk is full"})
+        assert [change("runs", "resume", first)[0] for _ in range(2)] == [9, 9]
+    assert change("runs", "resume", first)[0] == 0
+    assert ("m4" in plane.groups()["masters"], unfinished()) == (True, [])
+    assert change("runs", "resume", first)[0] == 3

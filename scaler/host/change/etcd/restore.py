@@ -34,7 +34,8 @@ SOURCE, SNAPSHOT, ARCHIVE = "source.db", "snapshot.db", "source.tar"
 PROGRAM_SECONDS = 300
 _LOCK = "/run/scaler-restore.lock"
 _URL = "http://127.0.0.1:23790"
-_ENVIRONMENT = {"PATH": SYSTEM_PATH, "ETCDCTL_API": "3"}
+# Without ETCD_UNSUPPORTED_ARCH, etcd 3.4 exits on arm64; elsewhere it has no effect.
+_ENVIRONMENT = {"PATH": SYSTEM_PATH, "ETCDCTL_API": "3", "ETCD_UNSUPPORTED_ARCH": "arm64"}
 # What an etcd that is ready answers if it has authentication, or the alarm CORRUPT.
 _REFUSALS = ("user name is empty", "corrupt cluster")
 Client = Callable[..., str]

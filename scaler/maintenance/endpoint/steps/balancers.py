@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.maintenance.endpoint.steps.edits import change_in, is_final
 from scaler.maintenance.endpoint.steps.kubeconfigs import move_all_back
 from scaler.steps.base import FixedDescription, hosts_except
+from scaler.steps.load_balancers import keepalived
 from scaler.steps.load_balancers.install import install_balancers, undo_install
 
 if TYPE_CHECKING:
@@ -26,9 +27,9 @@ class SetUpBalancers(FixedDescription):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the load balancers."""
         change = change_in(context.plan)
-        install_balancers(
-            context, change.applied_to(context.cluster, hosts), hosts_except(context.masters, change.away)
-        )
+        target = change.applied_to(context.cluster, hosts)
+        install_balancers(context, target, hosts_except(context.masters, change.away))
+        keepalived.must_pass(context, target, hosts)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:

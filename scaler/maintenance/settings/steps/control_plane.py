@@ -21,7 +21,7 @@ from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.control_plane.start_control_plane import must_be_healthy
 from scaler.steps.control_plane.validate_apiserver import must_read_and_write
-from scaler.steps.load_balancers import backends
+from scaler.steps.load_balancers import backends, keepalived
 from scaler.steps.load_balancers.install import keeping_vip, wait_for_holder
 from scaler.steps.load_balancers.vip import KEEPALIVED
 
@@ -80,8 +80,13 @@ class _ControllersRestart(_InServiceRestart):
 
 
 class _BalancerReload(_InServiceRestart):
+    # A check that has failed before is no reason to roll the new files back.
+    _check_has_passed = False
+
     def finish(self, action: Callable[[], None], remedy: Callable[[ScalerError], Failures] | None = None) -> Failures:
         """Let the holder of the VIP answer there while Keepalived reloads."""
+        if self.context.cluster.settings.vip:
+            self._check_has_passed = keepalived.read_state(self.context.ssh, self.host) == "passes"
         reloads_keepalived = KEEPALIVED in files.change_on(self.context, self.host).restarts["loadbalancer"]
         with keeping_vip(self.context, self.host) if reloads_keepalived else nullcontext():
             return super().finish(action, remedy)
@@ -95,6 +100,10 @@ class _BalancerReload(_InServiceRestart):
         if context.cluster.settings.vip and not context.plan.without_api:
             wait_for_holder(context, hosts_except(context.cluster.loadbalancers, context.balancers_down))
         super().verify()
+        if self._check_has_passed:
+            # Keepalived keeps the state from before its reload.
+            context.clock.sleep(keepalived.CHANGE_SECONDS)
+            keepalived.must_pass(context, context.cluster, [self.host])
 
 
 def restart_for(context: StepContext, host: Host, group: ServiceGroup, change: HostChange) -> HostRestart:

@@ -202,3 +202,12 @@ def test_an_inventory_from_before_the_snapshot_is_still_refused(build: Build) ->
     run("restore", "--snapshot", save(cluster))
     hosts_file.write_text(outdated)
     assert run("add-node", "w5", code=3)["message"] == naming("added w4")
+
+
+@pytest.mark.parametrize("command", ["add-master m4 --allow-even", "add-node m4"])
+def test_a_fenced_host_that_runs_with_its_old_data_is_not_added(build: Build, command: str) -> None:
+    cluster = build("m4")
+    fenced.write(cluster.context.cluster, {"10.0.0.4": "m4"})
+    cluster.machines["m4"].units.add(ETCD)
+    assert run(*command.split(), code=4)["message"] == naming("m4", "fenced", "old data")
+    assert list(fenced.read(cluster.context.cluster)) == ["10.0.0.4"]

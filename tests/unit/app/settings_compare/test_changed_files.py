@@ -301,3 +301,9 @@ def test_a_former_endpoint_in_the_exceptions_of_the_proxy_is_corrected(tmp_path:
     assert planned["w1"].change.restarts == {"node": ("containerd.service",)}
     cluster.apply(planned)
     cluster.must_be_equal()
+
+
+def test_the_check_script_of_an_older_release_is_replaced_without_a_reload(cluster: InstalledCluster) -> None:
+    cluster.write("lb1", "/usr/local/libexec/scaler-check-api", "#!/usr/bin/python3\nolder()\n")
+    restarts = {name: result.change.restarts for name, result in cluster.compare().items()}
+    assert restarts == {"lb1": {"loadbalancer": ()}, "m1": {}, "w1": {}}

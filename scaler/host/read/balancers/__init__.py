@@ -1,0 +1,1 @@
+"""Read the services of a host on which its load balancer depends."""
