@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import InputError
 from scaler.gateways.local import ssh_arguments
 from scaler.model.endpoints import join_host_port
-from scaler.model.ssh_ways import NO_PROXY, SshWay
+from scaler.model.ssh_ways import NO_PROXY, USUAL_CONFIG, SshWay
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -20,11 +20,12 @@ from scaler.gateways.ansible.playbooks import RunnerPlaybooks
 from scaler.gateways.inventory.hosts import Builder
 from scaler.gateways.local.files import private_directory
 from scaler.gateways.local.process import run
-from scaler.gateways.ssh import HostKeyError, JumpHostError, LoginError, ParamikoSsh, config
+from scaler.gateways.ssh import HostKeyError, JumpHostError, LoginError, ParamikoSsh, SudoError, config
 from scaler.gateways.ssh.hops import hop_of, with_real_login
 from scaler.gateways.ssh.openssh import prepare
 from scaler.model.ssh_ways import Jump, SshWay
 from tests.servers.openssh import OpenSshd, new_key, openssh, with_home
+from tests.servers.sshd import PASSWORD, sshd
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -188,6 +189,14 @@ def test_identities_only_takes_just_the_named_key_from_the_agent(m1: OpenSshd, a
     with pytest.raises(LoginError):
         by_paramiko(host)
     assert by_openssh(host) == ""
+
+
+def test_a_user_of_the_configuration_needs_sudo(tmp_path: Path) -> None:
+    with sshd(tmp_path) as server:
+        Path("bin/needs-password").touch()
+        Path(".ssh/config").write_text(f"HostName 127.0.0.1\nUser ops\nPort {server.connection.port}\n")
+        with pytest.raises(SudoError, match="ops cannot become root"):
+            by_paramiko(listed(use_ssh_config=True, ansible_password=PASSWORD))
 
 
 def test_the_inventory_wins_but_scalers_defaults_do_not() -> None:
