@@ -19,7 +19,7 @@ from tests.unit.cli.pools import Pools
 if TYPE_CHECKING:
     from pathlib import Path
 
-HOST = "--name --user --port --key --node-ip"
+HOST = "--name --user --port --key --ssh-config --node-ip"
 DRAIN = "--timeout --force --delete-emptydir-data --allow-pending --ignore-daemonsets"
 POOL = "--pool --autoscaler --rollback --verify"
 SIZE = "--to --at-least --at-most"
@@ -29,7 +29,7 @@ NEW = "--prepare --commit --allow-untested"
 OPTIONS = {
     ("own", "add-node w6"): (
         f"--name --pool --keep-going {NEW}",
-        "--count --autoscaler --rollback --verify --user --port --key",
+        "--count --autoscaler --rollback --verify --user --port --key --ssh-config",
         "--node-ip",
     ),
     ("cloud", "add-node --pool web"): (
@@ -67,7 +67,11 @@ OPTIONS = {
         NEW,
         "--workers --partial",
     ),
-    ("own", "add-master w6"): (f"--name --allow-even {NEW} {PROMOTION}", "--user --port --key", "--node-ip"),
+    ("own", "add-master w6"): (
+        f"--name --allow-even {NEW} {PROMOTION}",
+        "--user --port --key --ssh-config",
+        "--node-ip",
+    ),
     ("cloud", "add-master i-1"): ("--allow-even", f"{HOST} {NEW} {PROMOTION}", ""),
     ("own", "runs resume"): ("--allow-untested --commit", "", ""),
     ("cloud", "runs resume"): ("--allow-untested", "--commit", ""),
