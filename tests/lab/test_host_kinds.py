@@ -44,7 +44,7 @@ ADVICE = re.compile(r"(?m)^(\w+): .*; to (?:allow|prevent) it: (.*)")
 MASQUERADE = f"ExecStartPost=/usr/sbin/iptables -t nat -A POSTROUTING -s {POD_NETWORK} ! -d {POD_NETWORK} -j MASQUERADE"
 TRACES = """
 cat /etc/hosts; grep -rs scaler /etc/cloud/templates || true
-ip route; ls /sys/class/net; systemctl --failed --no-legend
+ip route | cut -d' ' -f1-3; ls /sys/class/net; systemctl --failed --no-legend
 find /etc/systemd /usr/local ! -type d | sort
 """
 
@@ -144,6 +144,7 @@ def test_they_work_after_a_reboot(cluster: AnyCluster) -> None:
 def test_they_work_after_their_network_services(cluster: AnyCluster, commands: dict[str, str]) -> None:
     for name, command in commands.items():
         shell(cluster, name, command)
+    # Masqueraded connections end with the address, and CoreDNS needs 30 s to notice that.
     assert_cluster_works(cluster)
     assert dns_pods(cluster).keys() == {UBUNTU, RHEL}
     assert shell(cluster, RHEL, "firewall-cmd --state") == "running\n"
