@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 PASSWORD = "let me in"
 ROOT_PASSWORD = "open 'sesame'"
 # It refuses what the real one refuses: a wrong password, and -n if it needs one.
-# With the file "rust" it is sudo-rs 0.2.5, which takes the end of its input for an empty password.
+# With the file "rust" it is sudo-rs 0.2.5, which takes the end of its input for an empty password, and reads ahead.
 SUDO = """\
 #!/bin/sh
 while :; do
@@ -48,7 +48,11 @@ if [ -e "$here/needs-password" ]; then
   [ -z "$silent" ] || { echo "$missing" >&2; exit 1; }
   for attempt in 1 2 3; do
     printf %s "$prompt" >&2
-    IFS= read -r given || [ -e "$here/rust" ] || { echo "sudo: 1 incorrect password attempt" >&2; exit 1; }
+    if [ -e "$here/rust" ]; then
+      given=$(dd bs=8192 count=1 2>/dev/null | head -n 1)
+    else
+      IFS= read -r given || { echo "sudo: 1 incorrect password attempt" >&2; exit 1; }
+    fi
     [ ! -e "$here/rust" ] || echo >&2
     echo "$given" >> "$here/attempts"
     [ "$given" != "open 'sesame'" ] || break

@@ -28,7 +28,12 @@ if TYPE_CHECKING:
 _SUDO_SECONDS = 20.0
 _NOT_FOUND = 127
 # Read up to the line with the mark, which is $0, then run the command with the rest.
-_SKIP = 'while IFS= read -r line && [ "$line" != "$0" ]; do :; done; exec "$@"'
+_SKIP = (
+    'while IFS= read -r line; do [ "$line" != "$0" ] || exec "$@"; done; '
+    'echo "sudo: the input of the command was lost" >&2; exit 1'
+)
+# sudo-rs reads the password through a buffer of 8 KiB, and drops the rest of that buffer.
+_PADDING = "-" * 8192
 _PROMPT = "scaler-sudo-prompt"
 _ACCEPTED = "scaler-sudo-accepted"
 # Run sudo, which is $0, and kill it at its second prompt: sudo-rs takes the end of its input for more wrong passwords.
@@ -67,7 +72,7 @@ def as_root(connection: Connection, argv: Sequence[str]) -> tuple[str, str]:
         return f"echo {BEGIN}; {connection.sudo} -n -- {shlex.join(argv)}", ""
     mark = secrets.token_hex(8)
     line = shlex.join([connection.sudo, "-S", "-p", "", "--", "sh", "-c", _SKIP, mark, *argv])
-    return f"echo {BEGIN}; {line}", f"{connection.sudo_password.get_secret_value()}\n{mark}\n"
+    return f"echo {BEGIN}; {line}", f"{connection.sudo_password.get_secret_value()}\n{_PADDING}\n{mark}\n"
 
 
 def check_sudo_password(host: Host, client: paramiko.SSHClient) -> None:
