@@ -89,7 +89,7 @@ def test_a_bastion_that_forbids_forwarding_is_named(cluster: Foreign, bastion: B
 
 
 def test_a_worker_joins_although_the_tunnel_is_cut_twice(cluster: Foreign, bastion: Bastion) -> None:
-    cuts = {"worker_copied": bastion.close_connections, "join_verified": bastion.silence_connections}
+    cuts = {"model_installed": bastion.close_connections, "join_verified": bastion.silence_connections}
     change_with_cuts(cluster, bastion, cuts, "add-node", "n2")
     assert cluster.kubectl("get", "nodes", "--output=name").split() == ["node/m1", "node/n1", "node/n2"]
     cluster.spread_dns()
