@@ -50,7 +50,7 @@ class Bastion:
         config = self.key.with_name("ssh_config")
         config.write_text(SSH_CONFIG.format(address=ADDRESS, user=USER, key=self.key))
         variables = self.host.lab.inventory / "group_vars" / "all.yml"
-        line = f"ansible_ssh_common_args: -F {config}\n"
+        line = f"use_ssh_config: {config}\n"
         variables.write_text(variables.read_text() + line)
         try:
             yield
