@@ -60,7 +60,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
         for name in ("m1", "n1"):
             shell(foreign, name, f"sed -i '/^Type=/a {MASQUERADE}' /etc/systemd/system/node-routes.service")
             shell(foreign, name, "systemctl daemon-reload; systemctl restart node-routes")
-        assert foreign.json("adopt", "--refresh", "--name", "prod")[0] == 0
+        assert foreign.json("adopt", "--refresh", "--name=prod", "--reference=n1")[0] == 0
         foreign.put_on_standby(UBUNTU, RHEL)
         yield foreign
 
@@ -129,6 +129,8 @@ def test_they_join_after_the_printed_remedies(cluster: AnyCluster) -> None:
     assert scaler(cluster, "add-node", UBUNTU, RHEL, "--yes")["data"]["added"] == [UBUNTU, RHEL]
     move_dns_to_both(cluster)
     assert_cluster_works(cluster)
+    if isinstance(cluster, Foreign):
+        assert cluster.json("adopt", "--refresh", "--name=prod")[1]["data"]["differences"] == []
 
 
 def test_they_work_after_a_reboot(cluster: AnyCluster) -> None:
