@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.lab import lab
 from scaler.lab.layouts import LabLayout
 from scaler.lab.network import POD_NETWORK
 from scaler.lab.tools import wait_until
@@ -53,6 +54,8 @@ find /etc/systemd /usr/local ! -type d | sort
 def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[AnyCluster]:
     home = tmp_path_factory.mktemp("home")
     if request.param == "own":
+        # The hosts of a kept lab have had their remedies.
+        lab.down(f"{NAME}-kinds")
         with running_cluster(f"{NAME}-kinds", home, keep=keep_labs(), up=tuple(KINDS)) as own:
             yield own
         return
