@@ -269,14 +269,14 @@ def check(
         typer.Option(
             "--offline/--online",
             help="Also list the binaries, images and system packages that are missing without internet access. "
-            "This is the default with SCALER_OFFLINE, and once images were imported.",
+            "With SCALER_OFFLINE or imported images, they are listed by default, without reading the hosts.",
         ),
     ] = None,
     flags: ClusterFlags,
 ) -> None:
     """Report all mistakes in an inventory.
 
-    This includes its jobs and the files that it names. Hosts are contacted only offline, to read their packages.
+    This includes its jobs and the files that it names. Hosts are contacted only with --offline, to read their packages.
     Exit code 0: no mistakes. 3: mistakes.
     """
     with reporting("inventory check", flags.output) as report:
@@ -298,8 +298,9 @@ def check(
                 state = f"{count} warning{'s' * (count > 1)}" if count else "no mistakes"
                 typer.echo(f"cluster {checked.cluster.name}, {checked.cluster.directory}: {state}")
             inventory_view.warn(checked.warnings)
-            for each in checked.todo:
-                typer.echo(f"{shown(each.what)}\n  next: {each.next}")
+            missing = checked.offline.describe(flags.cluster) if checked.offline else ()
+            for what, step in (*missing, *checked.todo):
+                typer.echo(f"{shown(what)}\n  next: {step}")
             if checked.offline and checked.offline.is_complete:
                 typer.echo("no binary, image or system package is missing offline")
 

@@ -38,7 +38,7 @@ def export(
     *,
     to: Annotated[
         list[str] | None,
-        typer.Option(metavar="VERSION", help="Also include an upgrade to this Kubernetes; repeat it for each minor."),
+        typer.Option(metavar="VERSION", help="Also include an upgrade to this Kubernetes, and those on the way."),
     ] = None,
     others: Annotated[
         list[str] | None,
@@ -74,11 +74,12 @@ def export(
 
         cluster, warnings = without_vault.read_cluster(flags.cluster)
         upgrades = predict(cluster, to or (), parse_requested(others or ()))
-        needed = needs.find(cluster, upgrades, image or (), map(str, arch or ()))
+        needed = needs.find(cluster, [stage.settings for stage in upgrades], image or (), map(str, arch or ()))
         needed = exporting.without_images(needed, skip_image or ())
         warnings += needed.warnings
         done = None if plan else exporting.export(cluster, needed, file, report.say)
         images = done.images if done else needed.images
+        upgrade_commands = [f"{stage.command} --cluster {shlex.quote(flags.cluster)}" for stage in upgrades]
         data = {
             "file": str(file),
             "sha256": done.sha256 if done else None,
@@ -86,6 +87,7 @@ def export(
             "architectures": needed.architectures,
             "binaries": [binary.path for binary in needed.binaries],
             "images": images,
+            "upgrades": upgrade_commands,
             "warnings": warnings,
         }
 
@@ -94,6 +96,8 @@ def export(
             components = sorted({f"{binary.component} {binary.version}" for binary in needed.binaries})
             for name in (*components, *images):
                 typer.echo(f"  {name}")
+            if upgrade_commands:
+                typer.echo("\n  ".join(["for these upgrades, in this order:", *upgrade_commands]))
             warn(warnings)
             if done:
                 arguments = shlex.join([file.name, "--sha256", done.sha256, "--cluster", flags.cluster])

@@ -19,7 +19,8 @@ COMPONENT = "imported-image"
 _SLASH = ".."
 _COLON = ".-"
 _PATH = re.compile(
-    rf"{COMPONENT}/v(?P<digest>[0-9a-f]{{64}})/linux-\w+/(?P<registry>[-.\w]+?)\.\.(?P<rest>[-.\w]+)\.tar$", re.ASCII
+    rf"{COMPONENT}/v(?P<digest>[0-9a-f]{{64}})/linux-\w+/(?P<registry>[-.\w]+?)\.\.(?P<rest>[-.\w]+)\.tar($|\))",
+    re.ASCII,
 )
 
 
@@ -48,9 +49,12 @@ def full_name(image: str) -> str:
 
 
 def among(paths: Iterable[str]) -> dict[str, ImportedImage]:
-    """Return the imported images among ``paths`` of the store, by their full names."""
+    """Return the imported images among ``paths`` of the store or lines of its manifest, by their full names."""
     images = {}
-    for found in filter(None, map(_PATH.search, paths)):
+    for path in paths:
+        found = _PATH.search(path.replace("\\", "/"))
+        if not found:
+            continue
         repository, _, tag = found["rest"].partition(_COLON)
         name = f"{found['registry'].replace('_', ':')}/{repository.replace(_SLASH, '/')}"
         name += f":{tag}" if tag else f"@sha256:{found['digest']}"

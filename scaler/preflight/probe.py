@@ -13,7 +13,7 @@ from scaler.errors import InputError, PreflightError
 from scaler.gateways.ansible.containerd_files import encode_logins
 from scaler.gateways.inventory import node_inputs
 from scaler.gateways.ssh import host_script
-from scaler.model import containerd_config
+from scaler.model import containerd_config, imported_images
 from scaler.model.facts import HostFacts
 from scaler.model.network import MODULES, PROGRAMS, UNITS
 from scaler.model.registries import server_of
@@ -92,10 +92,17 @@ def request(
         "containerd_root": containerd_config.root_of(variables),
         "environments": {"containerd.service": _proxy(settings, host)},
         "api_clients": [name for name in services if name.startswith(("kube", "etcd")) and not local],
-        "images": []
-        if model or leftovers or settings.images or becomes == "etcd"
-        else [settings.pause_image, settings.verify_image],
+        "images": [] if model or leftovers or becomes == "etcd" else _images_to_pull(settings),
     }
+
+
+def _images_to_pull(settings: Settings) -> list[str]:
+    """Return the images that a new node has to pull; none if the inventory's own archives may have them."""
+    imported = imported_images.among(settings.images)
+    if len(imported) < len(settings.images):
+        return []
+    needed = (settings.pause_image, settings.verify_image)
+    return [image for image in needed if imported_images.full_name(image) not in imported]
 
 
 def _registries(cluster: Cluster, host: Host, *, master: bool) -> dict[str, dict[str, str]]:

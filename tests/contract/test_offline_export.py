@@ -42,7 +42,7 @@ class Images(NamedTuple):
     server: str
     ca: Path
 
-    def push(self, content: bytes) -> str:
+    def push(self, content: bytes, architectures: tuple[str, ...] = ("amd64", "arm64")) -> str:
         """Push app:amd64, app:arm64, and their list app:1; return the digest of the list."""
         url = f"https://{self.server}/v2/app/manifests"
         headers = {"Authorization": f"Basic {registry.LOGIN}", "Accept": MANIFEST, "Content-Type": LIST}
@@ -51,7 +51,7 @@ class Images(NamedTuple):
         with httpx.Client(
             verify=ssl.create_default_context(cafile=self.ca), headers=headers, trust_env=False
         ) as client:
-            for arch in ("amd64", "arm64"):
+            for arch in architectures:
                 source.write_bytes(docker_archive("a/b:1", [TarEntry("file", data=content)], ["/file"], arch))
                 digest = publishers.push(f"docker-archive:{source}", f"{self.server}/app:{arch}", self.ca)
                 size = len(client.get(f"{url}/{digest}").content)
@@ -113,7 +113,8 @@ def test_the_archive_is_complete_has_no_secret_and_stays_the_same_when_a_tag_mov
     assert "arm64" in scaler(f"offline export prod.tar --image {images.server}/app:amd64", 3)["message"]
     assert Path("prod.tar").read_bytes() == content
 
-    images.push(b"second")
+    images.push(b"second", ("amd64",))
+    assert "not built for arm64" in scaler(f"offline export prod.tar --image {images.server}/app:1", 3)["message"]
     shutil.rmtree("cache")
     assert scaler("offline export prod.tar")["sha256"] == digest
 

@@ -19,9 +19,12 @@ from pytest_httpserver import HTTPServer
 from scaler import assets
 from scaler.gateways.local import releases
 from scaler.gateways.local.process import run
-from scaler.gateways.local.store import CACHE_VARIABLE
+from scaler.gateways.local.store import CACHE_VARIABLE, cache_dir
 from scaler.lab import lab
+from scaler.lab.components.store import fill
+from scaler.lab.components.versions import choose, table
 from scaler.model.component_versions import VARIABLES
+from scaler.model.versions import release
 from tests.lab import judge
 from tests.lab.conftest import NAME, SCALER, create_hosts
 from tests.servers import publishers, registry
@@ -35,6 +38,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 PAGE = assets.PLAYBOOKS.parent / "docs" / "how-to" / "work-without-internet.md"
 HOSTS = {"192.0.2.10": "lb1", "192.0.2.11": "m1", "192.0.2.21": "n1"}
+NEWEST, PREVIOUS = table().newest["kubernetes"][:2]
 # Lab hosts are containers, and reach no name server.
 OF_THE_LAB = re.compile(
     r".*_version|coredns_forward|cgroup_driver|kubelet_config|ansible_ssh_private_key_file|known_hosts"
@@ -46,8 +50,9 @@ OF_THE_LAB = re.compile(
 def hosts(tmp_path: Path) -> Iterator[Cluster]:
     name = f"{NAME}off"
     lab.down(name)
+    fill(cache_dir() / "store", choose({"kubernetes": NEWEST}), progress=print)
     try:
-        yield create_hosts(name, tmp_path / "state", "--masters", "1", "--workers", "1")
+        yield create_hosts(name, tmp_path / "state", "--kubernetes", PREVIOUS, "--masters", "1", "--workers", "1")
     finally:
         lab.down(name)
         for machine in ("outside", "site"):
@@ -66,6 +71,7 @@ def internet(hosts: Cluster, program: Path, directory: Path) -> Iterator[tuple[d
         registry.serving(program, directory, "127.0.0.1", archives["pause"], tokens=False) as running,
     ):
         publishers.publish(sites, [store / name / f"v{variables[key]}" / platform for name, key in VARIABLES.items()])
+        publishers.publish(sites, [store / "kubernetes" / f"v{NEWEST}" / platform])
         server = f"127.0.0.1:{running.port}"
         digests = {}
         for name in ("pause:1", "pause:2", "busybox:1", "coredns:1", "coredns:2"):
@@ -88,9 +94,9 @@ def commands_of_the_page(hosts: Cluster) -> list[list[str]]:
     """Return the lines of each block with scaler's commands, with the lab's hosts."""
     page = re.sub("|".join(HOSTS), lambda found: str(hosts.hosts[HOSTS[found[0]]].address), PAGE.read_text())
     page = page.replace("--workers ", "--workers n1=").replace(" w1 ", " n1 ")
-    # The lab has one version of Kubernetes, so only CoreDNS gets a new one.
-    version = yaml.safe_load(hosts.variables.read_text())["kubernetes_version"]
-    page = re.sub(r"--to [\d.]+", f"--to {version} --with coredns=2", page)
+    # The lab may lack the newest patch. The upgrade on the site has to find the imported one by its minor.
+    page = re.sub(r"--to [\d.]+", f"--to {release(NEWEST)} --with coredns=2", page)
+    page = page.replace(f".tar --to {release(NEWEST)}", f".tar --to {NEWEST}")
     return [block.splitlines() for block in re.findall(r"(?ms)^```\n(scaler .*?)^```$", page)]
 
 
@@ -135,8 +141,10 @@ def test_the_page_leads_to_a_working_cluster_and_upgrades_it_after_the_publisher
     for line in (change_pause, *upgrade):
         shell(site, line)
     judge.assert_cluster_works(cluster)
+    nodes = json.loads(shell(site, "scaler kubectl --cluster prod -- get nodes -o json"))["items"]
+    assert {node["status"]["nodeInfo"]["kubeletVersion"] for node in nodes} == {f"v{NEWEST}"}
     assert "/coredns:2" in shell(site, "scaler kubectl --cluster prod -- -n kube-system get deployment -o wide")
-    checked = json.loads(shell(site, "scaler inventory check --cluster prod --output json"))["data"]
+    checked = json.loads(shell(site, "scaler inventory check --offline --cluster prod --output json"))["data"]
     assert (checked["offline"]["complete"], checked["todo"]) == (True, [])
     pinned = judge.Judge(cluster).ssh("n1", "ctr -n k8s.io images list | grep pinned=pinned")
     assert all(name in pinned for name in ("/pause:2", "/busybox@", "/coredns:2")), pinned

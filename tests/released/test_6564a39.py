@@ -47,7 +47,7 @@ def test_output_has_all_keys(name: str, argv: str, cluster: str) -> None:
 def test_the_output_of_inventory_new_and_check_has_all_keys() -> None:
     argv = "inventory new prod --masters 192.0.2.11,192.0.2.12 --workers 192.0.2.21 --loadbalancers 192.0.2.10"
     assert_keeps("inventory-new", scaler(*argv.split(), cluster=""), RELEASE.name)
-    assert_keeps("inventory-check", scaler("inventory", "check", "--online"), RELEASE.name)
+    assert_keeps("inventory-check", scaler("inventory", "check"), RELEASE.name)
 
 
 def test_an_adopted_inventory_and_its_worker_model_are_read_whole() -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app import trust
 from scaler.app.inventories import place_of, read_managed
 from scaler.app.inventory import digests, networks
-from scaler.app.offline import missing
+from scaler.app.offline import missing, needs
 from scaler.drivers import cni, lb
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import inventory
@@ -61,7 +61,8 @@ def check(
 ) -> Checked:
     """Check the inventory of cluster ``name``; ``more`` returns mistakes and warnings of other files beside it.
 
-    If ``offline`` is None, the environment and the inventory decide whether the site has internet access.
+    If ``offline`` is None, the environment and the inventory decide whether the site has internet access. No host is
+    contacted then, and the mistakes and ``todo`` are the same as with internet access.
     """
     try:
         if managed := read_managed(name):
@@ -79,21 +80,21 @@ def check(
     if not of_settings:
         warnings += tuple(networks.warnings(cluster))
     checked = Checked(cluster, mistakes, (), warnings, found.ignored)
-    if offline is None:
-        offline = not mistakes and missing.is_offline(cluster.settings)
-    if offline:
-        return _check_offline(checked, cluster, name)
-    return checked if mistakes else checked._replace(todo=tuple(_todo(cluster, name, None)))
+    if not mistakes:
+        checked = checked._replace(todo=tuple(_todo(cluster, name, offline=bool(offline))))
+    is_implied = offline is None and not mistakes and needs.is_offline(cluster.settings)
+    return _check_offline(checked, cluster, requested=bool(offline)) if offline or is_implied else checked
 
 
-def _check_offline(checked: Checked, cluster: Cluster, name: str) -> Checked:
+def _check_offline(checked: Checked, cluster: Cluster, *, requested: bool) -> Checked:
     """Add what is missing offline, also beside mistakes: a machine outside the site lacks the keys."""
     try:
-        lacking = missing.find(cluster)
-        todo = tuple(_todo(cluster, name, lacking))
+        lacking = missing.find(cluster, read_hosts=requested)
     except ScalerError as e:
-        return checked._replace(mistakes=checked.mistakes or (e,))
-    return checked._replace(todo=todo, warnings=(*checked.warnings, *lacking.warnings), offline=lacking)
+        if requested:
+            return checked._replace(mistakes=checked.mistakes or (e,))
+        return checked._replace(warnings=(*checked.warnings, f"cannot list what is missing offline: {e.with_hint}"))
+    return checked._replace(warnings=(*checked.warnings, *lacking.warnings), offline=lacking)
 
 
 def _check_managed(cluster: CloudCluster, mistakes: Sequence[ScalerError], warnings: Sequence[str]) -> Checked:
@@ -158,7 +159,7 @@ def _must_exist(path: Path) -> None:
         raise InputError(f"{path}: no such file", hint="correct the path in the inventory")
 
 
-def _todo(cluster: Cluster, name: str, offline: missing.MissingOffline | None) -> Iterator[Todo]:
+def _todo(cluster: Cluster, name: str, *, offline: bool) -> Iterator[Todo]:
     """Yield what commands need and a new inventory does not have yet, in the order of the first day."""
     settings, option = cluster.settings, f"--cluster {shlex.quote(name)}"
     for host in cluster.hosts().values():
@@ -166,9 +167,7 @@ def _todo(cluster: Cluster, name: str, offline: missing.MissingOffline | None) -
             yield Todo(f"{host.name}: {host.unresolved}", "correct DNS, or set its node_ip")
     if unknown := trust.unknown(cluster):
         yield Todo(f"{settings.known_hosts} has no SSH key of " + host_list(unknown), f"scaler trust {option}")
-    if offline:
-        yield from map(Todo._make, offline.describe(name))
-    elif lacking := digests.find_missing(cluster).published:
+    if not offline and (lacking := digests.find_missing(cluster).published):
         what = f"{settings.binaries_manifest} lacks {len(lacking)} digests"
         yield Todo(f"{what} (without internet access, check with --offline)", f"scaler inventory digests {option}")
     if not settings.admin_kubeconfig.exists():

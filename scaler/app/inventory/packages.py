@@ -45,15 +45,22 @@ class HostPackages(Value):
     not_asked: str = ""
 
 
-def find_missing(cluster: Cluster) -> tuple[HostPackages, ...]:
+def find_missing(cluster: Cluster, *, read_hosts: bool = True) -> tuple[HostPackages, ...]:
     """Read all hosts in parallel; return those that lack packages, and those that cannot be read."""
     try:
         model = _worker_model(cluster)
     except ScalerError as e:
         return tuple(HostPackages(host=name, not_asked=e.with_hint) for name in cluster.hosts())
-    roles = {name: _Roles(cluster, host, model) for name, host in cluster.hosts().items()}
-    no_key = InputError("its SSH key is unknown", hint=f"run: scaler trust --cluster {shlex.quote(argument(cluster))}")
-    results: dict[str, HostFacts | ScalerError] = dict.fromkeys(trust.unknown(cluster), no_key)
+    workers = {host.name for host in (*cluster.workers, *cluster.standby)}
+    roles = {name: _Roles(cluster, host, model, is_worker=name in workers) for name, host in cluster.hosts().items()}
+    option = f"--cluster {shlex.quote(argument(cluster))}"
+    results: dict[str, HostFacts | ScalerError]
+    if read_hosts:
+        no_key = InputError("its SSH key is unknown", hint=f"run: scaler trust {option}")
+        results = dict.fromkeys(trust.unknown(cluster), no_key)
+    else:
+        no_option = InputError("hosts are read only on request", hint=f"run: scaler inventory check --offline {option}")
+        results = dict.fromkeys(roles, no_option)
     trusted = [host for host in cluster.hosts().values() if host.name not in results]
     snapshot = networks.NetworkSnapshot(_expected_network(cluster.settings))
     if trusted:
@@ -109,9 +116,9 @@ def _running_network(session: sessions.Session, nodes: Sequence[Host], expected:
 class _Roles:
     """The roles of one host; a host on standby counts as a worker. Without facts, all that it needs is missing."""
 
-    def __init__(self, cluster: Cluster, host: Host, model: WorkerModel | None) -> None:
+    def __init__(self, cluster: Cluster, host: Host, model: WorkerModel | None, *, is_worker: bool) -> None:
         is_master = host in cluster.masters
-        is_worker = not is_master and (host in cluster.workers or host in cluster.standby)
+        is_worker = is_worker and not is_master
         self._cluster = cluster
         self._host = host
         self._is_node = is_worker or (is_master and cluster.settings.masters_are_nodes)

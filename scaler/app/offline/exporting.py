@@ -6,8 +6,6 @@ import hashlib
 import os
 from contextlib import suppress
 from fnmatch import fnmatchcase
-from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.inventory import digests
@@ -15,7 +13,7 @@ from scaler.app.offline import needs, without_vault
 from scaler.errors import InputError, IntegrityError, UnreachableError
 from scaler.gateways.inventory import node_inputs
 from scaler.gateways.local import image_archives, offline_archive, releases, skopeo, unnamed_files
-from scaler.gateways.local.files import sha256
+from scaler.gateways.local.files import private_directory, sha256
 from scaler.gateways.local.store import Store, add_digests, cache_dir
 from scaler.gateways.meter import Meter
 from scaler.model import imported_images
@@ -24,6 +22,7 @@ from scaler.model.registries import merge_registries
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+    from pathlib import Path
 
     from scaler.app.offline.needs import OfflineNeeds
     from scaler.gateways.local.store import Binary
@@ -62,9 +61,9 @@ def export(cluster: Cluster, needed: OfflineNeeds, target: Path, progress: Calla
         cache_dir().mkdir(parents=True, exist_ok=True)
         with (
             unnamed_files.create(target.parent) as archive,
-            TemporaryDirectory(dir=cache_dir(), prefix="export.") as scratch,
+            private_directory(cache_dir()) as scratch,
         ):
-            content = _Content(cluster, Path(scratch), progress)
+            content = _Content(cluster, scratch, progress)
             content.add_binaries(needed.binaries)
             images = content.add_images(needed.images, needed.architectures)
             progress(f"writing {target}")
@@ -114,7 +113,11 @@ class _Content:
                         self.files[binary.path] = self._store.path(binary, self._progress)
         others = [binary for binary in binaries if binary.path not in self.files]
         publishers = self._store_of_publishers(others)
-        publishers.verify(others, self._progress)
+        try:
+            publishers.verify(others, self._progress)
+        except IntegrityError as e:
+            e.hint = e.hint or f"if the site has its own build, copy that from the site's store to {self._store.root}"
+            raise
         self.files |= {binary.path: publishers.path(binary) for binary in others}
 
     def _store_of_publishers(self, binaries: Sequence[Binary]) -> Store:
@@ -162,7 +165,10 @@ class _Content:
         found = sha256(file)
         if self.digests.setdefault(path, found) != found:
             manifest = self._cluster.settings.binaries_manifest
-            raise IntegrityError(f"{file} has SHA-256 {found}, but {manifest} has {self.digests[path]}")
+            raise IntegrityError(
+                f"{file} has SHA-256 {found}, but {manifest} has {self.digests[path]}",
+                hint=f"if the site has imported it already, add --skip-image {name}",
+            )
         self.files[path] = file
 
 

@@ -6,7 +6,9 @@ written last, so other commands can run meanwhile.
 
 from __future__ import annotations
 
+import gzip
 import re
+import resource
 import shlex
 import shutil
 from contextlib import ExitStack, suppress
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
     from scaler.gateways.local.offline_archive import ArchivedFile
     from scaler.model.inventory import Settings
 
+_GZIP = b"\x1f\x8b"
 _UNCHANGED = "; nothing was changed"
 
 
@@ -53,7 +56,8 @@ def import_archive(settings: Settings, source: Path, expected: str | None, progr
     try:
         with stream, ExitStack() as open_files:
             progress(f"verifying {source}")
-            reader = ArchiveReader(stream, str(source))
+            content = gzip.GzipFile(fileobj=stream) if stream.peek().startswith(_GZIP) else stream
+            reader = ArchiveReader(content, str(source))
             staged = _stage(reader, root, open_files, Meter(source.name, progress))
             if expected and reader.sha256 != expected.lower():
                 raise IntegrityError(
@@ -86,6 +90,8 @@ def _stage(reader: ArchiveReader, root: Path, open_files: ExitStack, meter: Mete
             f"{directory} has {free >> 20} MiB free, and the import needs {(size >> 20) + 1} MiB",
             hint=f"make room there, or move the store with {CACHE_VARIABLE} or the variable binaries{_UNCHANGED}",
         )
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
     staged = {path: open_files.enter_context(unnamed_files.create(directory)) for path in lacking}
     meter.expect(sum(entry.size for entry in reader.entries.values()))
     for path, block in reader.blocks():

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.inventory import packages
 from scaler.app.offline import needs
-from scaler.gateways.local import releases
 from scaler.gateways.local.store import Store, cache_dir
 from scaler.host.digests import digest_of
 from scaler.model import imported_images
@@ -17,7 +16,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.app.inventory.packages import HostPackages
-    from scaler.model.inventory import Cluster, Settings
+    from scaler.model.inventory import Cluster
 
 
 class MissingOffline(NamedTuple):
@@ -51,7 +50,7 @@ class MissingOffline(NamedTuple):
         """Yield each thing that is missing, and the next step; ``cluster`` is what the user wrote after --cluster."""
         for path in self.damaged:
             yield f"{path} does not match its digest", shlex.join(["rm", str(path)])
-        lines = [*self.binaries, *(f"image {image}" for image in self.images)]
+        lines = [*self.binaries, *(f"image {image}, unless nodes can pull it on the site" for image in self.images)]
         if lines:
             arguments = f"offline.tar --cluster {shlex.quote(cluster)}"
             heading = f"missing without internet access, in {self.store} or among its digests:"
@@ -60,17 +59,13 @@ class MissingOffline(NamedTuple):
         yield from packages.describe(self.packages)
 
 
-def is_offline(settings: Settings) -> bool:
-    """Return whether downloads are disabled, or the cluster has imported images."""
-    return releases.offline() or bool(imported_images.among(settings.images))
-
-
-def find(cluster: Cluster) -> MissingOffline:
+def find(cluster: Cluster, *, read_hosts: bool) -> MissingOffline:
     """Compare the needs of ``cluster`` with its manifest, its store and its hosts; nothing is downloaded."""
     needed = needs.find(cluster)
     store = Store(cluster.settings)
     pinned = needs.pinned_digests(cluster.settings)
-    missing = MissingOffline(store.root, [], [], [], packages.find_missing(cluster), needed.warnings)
+    of_hosts = packages.find_missing(cluster, read_hosts=read_hosts)
+    missing = MissingOffline(store.root, [], [], [], of_hosts, needed.warnings)
 
     def is_usable(path: str, *, on_mirror: bool = False) -> bool:
         file = store.root / path

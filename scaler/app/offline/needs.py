@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.errors import InputError
 from scaler.gateways.kube import manifests
-from scaler.gateways.local import image_archives
+from scaler.gateways.local import image_archives, releases
 from scaler.gateways.local.store import Store, read_manifest
 from scaler.install import binaries
 from scaler.model import imported_images
@@ -61,6 +61,11 @@ def find(
     return OfflineNeeds(sorted(files), sorted(names), all_architectures, sorted(set(_pull_warnings(containers))))
 
 
+def is_offline(settings: Settings) -> bool:
+    """Return whether downloads are disabled, or the cluster has imported images."""
+    return releases.offline() or bool(imported_images.among(settings.images))
+
+
 def pinned_digests(settings: Settings) -> dict[str, str]:
     """Return the digests in the cluster's manifest, which a new inventory does not have yet."""
     return read_manifest(settings.binaries_manifest) if settings.binaries_manifest.exists() else {}
@@ -68,10 +73,16 @@ def pinned_digests(settings: Settings) -> dict[str, str]:
 
 def _binaries(settings: Settings) -> list[Binary]:
     """Return the files for one architecture. Any host may become a master."""
-    files = (*binaries.master_binaries(settings), *binaries.worker_binaries(settings))
-    if settings.masters_from_reference or (settings.worker_model and "add-master" in settings.refused_commands):
-        # New hosts get their programs from running ones. A restore may have to bring etcdutl.
-        return [file for file in files if file.name in {"kubectl", "etcdutl"}]
+    files = list(binaries.master_binaries(settings))
+    copies_masters = settings.masters_from_reference or (
+        settings.worker_model and "add-master" in settings.refused_commands
+    )
+    if copies_masters:
+        # New masters get their programs from running ones. A restore may have to bring etcdutl.
+        files = [file for file in files if file.name in {"kubectl", "etcdutl"}]
+    workers_need_store = not settings.worker_model and "add-node" not in settings.refused_commands
+    if workers_need_store or not copies_masters:
+        files += binaries.worker_binaries(settings)
     return [file for file in files if file.component != imported_images.COMPONENT]
 
 

@@ -112,25 +112,27 @@ _PREFIX = "scaler-run-"
 
 
 @contextmanager
-def private_directory() -> Iterator[Path]:
+def private_directory(parent: Path | None = None) -> Iterator[Path]:
     """Create a directory that only this user can read; it is locked while in use, and removed afterwards."""
-    _sweep()
-    path = Path(tempfile.mkdtemp(prefix=_PREFIX))
+    _sweep(parent or Path(tempfile.gettempdir()))
+    path = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))
     lock = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+        # NFS may refuse the lock; then the sweep cannot get it either.
+        with suppress(OSError):
+            fcntl.flock(lock, fcntl.LOCK_EX)
         yield path
     finally:
         shutil.rmtree(path, ignore_errors=True)
         os.close(lock)
 
 
-def _sweep() -> None:
+def _sweep(parent: Path) -> None:
     """Remove this user's directories that no running process has locked.
 
     Keep an empty one: another process may have just created it, and not locked it yet.
     """
-    for path in Path(tempfile.gettempdir()).glob(f"{_PREFIX}*"):
+    for path in parent.glob(f"{_PREFIX}*"):
         # Another process may remove the directory at the same time.
         with contextlib.suppress(OSError):
             lock = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)

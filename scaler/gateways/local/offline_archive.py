@@ -10,7 +10,8 @@ import hashlib
 import json
 import re
 import tarfile
-from typing import IO, TYPE_CHECKING, Annotated, Literal
+import zlib
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field, ValidationError
 
@@ -21,12 +22,14 @@ from scaler.model.names import matches
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
+    from io import BufferedIOBase
     from pathlib import Path
 
 INDEX = "scaler-offline.json"
 VERSION = 1
 MAX_FILES = 900  # An import has all of them open.
 _MAX_INDEX_BYTES = 1 << 20
+_UNPACK = "if it was packed for the transfer, like with xz, zip or tar, unpack it first; otherwise "
 _END = bytes(2 * tarfile.BLOCKSIZE)
 _STORE_PATH = re.compile(r"[-a-z0-9]+/v[-+.\w]+/linux-[a-z0-9]+/\w[-.\w]*", re.ASCII)
 
@@ -82,7 +85,7 @@ class ArchiveReader:
     ``entries`` is its index. Nothing is verified until ``blocks`` has ended without an error.
     """
 
-    def __init__(self, stream: IO[bytes], name: str) -> None:
+    def __init__(self, stream: BufferedIOBase, name: str) -> None:
         self._stream = stream
         self._name = name
         self._digest = hashlib.sha256()
@@ -112,14 +115,13 @@ class ArchiveReader:
         if missing:
             raise self._refusal(f"it lacks {next(iter(missing))}")
         self._must_be_zeros(self._read(tarfile.BLOCKSIZE))
-        while rest := self._stream.read(BLOCK):
-            self._digest.update(rest)
+        while rest := self._read_at_most(BLOCK):
             self._must_be_zeros(rest)
 
     def _read_index(self) -> dict[str, ArchivedFile]:
         header = self._read_header()
         if header is None or header.name != INDEX:
-            raise self._refusal(f"it does not begin with {INDEX}, so it is not an archive of an export")
+            raise self._refusal(f"it does not begin with {INDEX}, so it is not an archive of an export", _UNPACK)
         if not 0 <= header.size <= _MAX_INDEX_BYTES:
             raise self._refusal("its index is larger than 1 MiB")
         try:
@@ -145,7 +147,7 @@ class ArchiveReader:
         try:
             header = tarfile.TarInfo.frombuf(block, "utf-8", "replace")
         except tarfile.HeaderError as e:
-            raise self._refusal("it is damaged, compressed, or not a tar file") from e
+            raise self._refusal("it is damaged, compressed, or not a tar file", _UNPACK) from e
         if header.type == tarfile.GNUTYPE_LONGNAME and 0 < header.size <= tarfile.BLOCKSIZE and not long_name:
             return self._read_header(b"".join(self._read_content(header.size)).decode(errors="replace"))
         header.name = long_name.removesuffix("\0") or header.name
@@ -159,12 +161,16 @@ class ArchiveReader:
         self._must_be_zeros(self._read(-size % tarfile.BLOCKSIZE))
 
     def _read(self, size: int) -> bytes:
-        try:
-            block = self._stream.read(size)
-        except OSError as e:
-            raise self._refusal(f"it cannot be read: {e.strerror or e}") from e
+        block = self._read_at_most(size)
         if len(block) < size:
             raise self._refusal("it is truncated")
+        return block
+
+    def _read_at_most(self, size: int) -> bytes:
+        try:
+            block = self._stream.read(size)
+        except (OSError, EOFError, zlib.error) as e:
+            raise self._refusal(f"it cannot be read: {e}") from e
         self._digest.update(block)
         return block
 
@@ -172,6 +178,6 @@ class ArchiveReader:
         if any(padding):
             raise self._refusal("it has data outside its files")
 
-    def _refusal(self, reason: str) -> IntegrityError:
-        hint = "copy it again from the machine that exported it; nothing was changed"
+    def _refusal(self, reason: str, advice: str = "") -> IntegrityError:
+        hint = f"{advice}copy it again from the machine that exported it; nothing was changed"
         return IntegrityError(f"{self._name} is refused: {reason}", hint=hint)

@@ -73,7 +73,7 @@ class Skopeo:
         raise UnreachableError(
             f"{name} cannot be pulled for {arch}: " + "\n".join(reasons),
             hint=f"check its name; if it needs a login: skopeo login {name.partition('/')[0]}; "
-            f"if the site's own registry has it, add --skip-image {name}",
+            f"if the site has it in a registry or from an earlier import, add --skip-image {name}",
         )
 
     def _repositories(self, name: str) -> Iterator[_Repository]:
@@ -97,9 +97,10 @@ class Skopeo:
             image = ImportedImage(name, hashlib.sha256(manifest).hexdigest())
             if wanted not in {"", image.digest}:
                 raise IntegrityError(f"{source} has the digest {image.digest}")
-            copy = ["skopeo", "--override-os=linux", f"--override-arch={arch}", "copy", "--quiet", "--retry-times=3"]
+            instance = _instance_for(image, manifest, arch)
+            copy = ["skopeo", "copy", "--quiet", "--retry-times=3"]
             copy += [f"--src-{option}" for option in options]
-            run([*copy, f"{repository.url}@sha256:{image.digest}", f"dir:{pulled}"], timeout=_PULL_SECONDS)
+            run([*copy, f"{repository.url}@{instance}", f"dir:{pulled}"], timeout=_PULL_SECONDS)
             target = self._directory / image.path(arch)
             target.parent.mkdir(parents=True, exist_ok=True)
             image_archives.write(name, arch, Path(pulled), manifest, target)
@@ -117,6 +118,27 @@ class Skopeo:
             (private / "auth.json").write_text(json.dumps({"auths": {repository.server: {"auth": login}}}))
             options.append(f"authfile={private / 'auth.json'}")
         return options
+
+
+def _instance_for(image: ImportedImage, manifest: bytes, arch: str) -> str:
+    """Return the digest of the first manifest for the lowest variant of ``arch``.
+
+    skopeo's own choice depends on its version: newer ones prefer a copy that is compressed with zstd.
+    """
+    entries = json.loads(manifest).get("manifests")
+    if entries is None:
+        return f"sha256:{image.digest}"
+    variants: dict[str, str] = {}
+    for entry in entries:
+        platform = entry.get("platform", {})
+        if platform.get("os") == "linux" and platform.get("architecture") == arch:
+            variants.setdefault(platform.get("variant", ""), entry["digest"])
+    if not variants:
+        raise InputError(
+            f"{image.name} is not built for {arch}",
+            hint=f"use an image for all architectures, or add --skip-image {image.name}",
+        )
+    return variants[min(variants)]
 
 
 def _reason(error: ProcessError) -> str:

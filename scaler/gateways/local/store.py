@@ -71,6 +71,7 @@ class Store:
         self._manifest_file = settings.binaries_manifest
         option = f"--cluster {shlex.quote(cluster or settings.cluster_name)}"
         self._adds = f"scaler inventory digests {option}"
+        self._import_command = f"scaler offline import FILE {option}"
         self._offline_hint = (
             f"without internet access, list all that is missing: scaler inventory check --offline {option}"
         )
@@ -142,7 +143,11 @@ class Store:
     def _download(self, binary: Binary, progress: Callable[[str], None]) -> None:
         path = self.root / binary.path
         if binary.component == imported_images.COMPONENT and not self.has_mirror:
-            raise InputError(f"{binary.name} was not imported into {self.root}", hint=self._offline_hint)
+            raise InputError(
+                f"{self._manifest_file} lists the imported image {binary.name}, which {self.root} lacks",
+                hint=f"import its archive as this user too: {self._import_command}; "
+                "or, if nodes can pull the image, delete its lines",
+            )
         if self._remote is None:
             raise InputError(f"{path} does not exist", hint="fill the store, or set 'binaries' to a mirror")
         try:
@@ -222,6 +227,10 @@ def add_digests(path: Path, digests: Mapping[str, str]) -> None:
         old = path.read_bytes()
         if not text.encoding_of(old).startswith("utf-8"):
             old = text.read(path).encode()
-        replace(path, old + (b"" if old.endswith(b"\n") or not old else b"\n") + lines.encode())
+        if old and not old.endswith(b"\n"):
+            lines = f"\n{lines}"
+        if b"\r\n" in old:
+            lines = lines.replace("\n", "\r\n")
+        replace(path, old + lines.encode())
     except OSError as e:
         raise InputError(f"{path} cannot be written: {e.strerror or e}") from e

@@ -113,11 +113,18 @@ def _export(ssh: Ssh, host: Host, client: str, image: str) -> str:
     return digest
 
 
-def from_offline_import(store: Store, settings: Settings, arch: str) -> dict[str, str]:
-    """Copy the images of ``scaler offline import`` to the cache; return the SHA-256 of each archive, by image."""
+def from_offline_import(store: Store, settings: Settings, copied: Mapping[str, str]) -> dict[str, str]:
+    """Copy the images of ``scaler offline import`` to the cache; return the SHA-256 of each archive, by image.
+
+    Those that were ``copied`` from a running node are left out, so the store may lack them.
+    """
+    as_written = {full_name(image): image for image in (settings.pause_image, settings.verify_image, *copied)}
     digests = {}
-    for name, image in among(settings.images).items():
-        binary = Binary(COMPONENT, image.digest, arch, image.file_name)
+    for image in among(settings.images).values():
+        name = as_written.get(image.name, image.name)
+        if copied.get(name):
+            continue
+        binary = Binary(COMPONENT, image.digest, settings.kubernetes_arch, image.file_name)
         digest = store.digest(binary)
         if not has_copy(digest):
             directory().mkdir(parents=True, exist_ok=True)

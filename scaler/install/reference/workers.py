@@ -39,7 +39,6 @@ from scaler.install.workers import (
 )
 from scaler.model import entry_lines
 from scaler.model.endpoints import by_family, first_ipv6, split_pair
-from scaler.model.imported_images import full_name
 from scaler.model.names import is_address
 from scaler.model.node_marks import Marks
 from scaler.model.worker_model import ModelFile, NodeValues, is_for_peers, placeholder
@@ -390,6 +389,10 @@ def copy_from_node(
         masters = [host for host in session.cluster.masters if (node := state.node(host.name)) and node.ready]
         binaries.fetch_programs(session.ssh, masters, model.programs, progress)
         images = _masters_images(session, model, masters, progress)
+    settings = session.cluster.settings
+    if image_client(model, settings.kubernetes_version):
+        reference = session.cluster.hosts().get(running.node.name if running else model.reference)
+        images |= from_offline_import(session.store, settings.for_host(reference) if reference else settings, images)
     if failed := ", ".join(image for image, digest in images.items() if not digest):
         origin = running.node.name if running else "a master"
         warn(f"{origin} cannot export its imported images {failed}; if new nodes cannot pull them, import them there")
@@ -408,14 +411,7 @@ def copy_from_node(
 def _images(session: PlanningSession, model: WorkerModel, host: Host, progress: Progress) -> dict[str, str]:
     settings = session.cluster.settings
     client, wanted = image_client(model, settings.kubernetes_version), (settings.pause_image, settings.verify_image)
-    if not client:
-        return {}
-    images = fetch_images(session.ssh, session.kube, host, client, wanted, progress)
-    as_written = {full_name(image): image for image in (*wanted, *images)}
-    for name, digest in from_offline_import(session.store, settings, settings.for_host(host).kubernetes_arch).items():
-        image = as_written.get(name, name)
-        images[image] = images.get(image) or digest
-    return images
+    return fetch_images(session.ssh, session.kube, host, client, wanted, progress) if client else {}
 
 
 def _masters_images(

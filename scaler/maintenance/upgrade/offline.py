@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.offline.needs import pinned_digests
 from scaler.app.workers import outdated_settings
 from scaler.errors import InputError, PreflightError
-from scaler.gateways.local.store import Store
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.settings.compare.facts import IMAGES
 from scaler.maintenance.upgrade import checks, dns, versions
@@ -25,30 +24,53 @@ if TYPE_CHECKING:
     from scaler.model.upgrade import Project
 
 
-def predict(cluster: Cluster, targets: Sequence[str], others: Mapping[str, str]) -> list[Settings]:
-    """Return the settings after each upgrade to ``targets``; ``others`` are the ``--with`` of the last one."""
+class Stage(NamedTuple):
+    """The ``command`` of one upgrade, and the ``settings`` after it."""
+
+    command: str
+    settings: Settings
+
+
+def predict(cluster: Cluster, targets: Sequence[str], others: Mapping[str, str]) -> list[Stage]:
+    """Return all upgrades on the way through ``targets``; ``others`` are the ``--with`` of the last one."""
     settings = cluster.settings
     if others and not targets:
         targets = [settings.kubernetes_version]
     if targets:
         checks.must_be_own(cluster)
     patches = versions.Patches(pinned_digests(settings), own_store=False)
-    stages = []
+    stages: list[Stage] = []
     for target in targets:
+        own = others if target == targets[-1] else {}
         try:
-            settings = _after_upgrade(settings, target, others if target == targets[-1] else {}, patches)
+            stages += _stages_to(
+                settings, versions.parse_request(target, own), patches, versions.parse_dns_request(own)
+            )
         except PreflightError as e:
-            hint = "give one --to for each minor version, in order; upgrade etcd and containerd one release at a time"
-            raise InputError(e.message, hint=hint) from e
-        stages.append(settings)
+            raise InputError(e.message, hint=e.hint) from e
+        settings = stages[-1].settings
     return stages
 
 
-def _after_upgrade(settings: Settings, target: str, others: Mapping[str, str], patches: versions.Patches) -> Settings:
+def _stages_to(
+    settings: Settings, requested: Mapping[Project, str], patches: versions.Patches, dns_version: str = ""
+) -> list[Stage]:
+    """Return the ``requested`` upgrade, after those that have to come first."""
     running: dict[Project, list[str]] = {"kubernetes": [settings.kubernetes_version], "etcd": [settings.etcd_version]}
-    chosen = versions.choose(versions.parse_request(target, others), settings, running, patches)
-    image = dns.wanted_image(settings.coredns_image, chosen["kubernetes"], versions.parse_dns_request(others))
-    return Upgrade(versions=chosen).applied_to(settings).model_copy(update={"coredns_image": image})
+    try:
+        chosen = versions.choose(requested, settings, running, patches)
+    except versions.SkippedUpgradeError as e:
+        if e.first == requested:
+            raise
+        earlier = _stages_to(settings, e.first, patches)
+        if earlier[-1].settings == settings:
+            raise
+        return [*earlier, *_stages_to(earlier[-1].settings, requested, patches, dns_version)]
+    command = versions.command_for({project: chosen[project] for project in requested})
+    if dns_version:
+        command += f" --with coredns={dns_version}"
+    image = dns.wanted_image(settings.coredns_image, chosen["kubernetes"], dns_version)
+    return [Stage(command, Upgrade(versions=chosen).applied_to(settings).model_copy(update={"coredns_image": image}))]
 
 
 def must_have_images(session: Session, state: ClusterState, upgrade: Upgrade) -> None:
@@ -58,7 +80,9 @@ def must_have_images(session: Session, state: ClusterState, upgrade: Upgrade) ->
     used = [cluster.settings.pause_image, cluster.settings.verify_image]
     if upgrade.dns:
         used.append(upgrade.dns.image)
-    files = {name: IMAGES + imported[name].path().replace("/", "_") for name in map(full_name, used) if name in imported}
+    files = {
+        name: IMAGES + imported[name].path().replace("/", "_") for name in map(full_name, used) if name in imported
+    }
     if not files:
         return
 

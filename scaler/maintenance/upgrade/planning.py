@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import dns_spread
+from scaler.app.offline.needs import is_offline
 from scaler.app.workers.scale import find_pool
 from scaler.engine import history
 from scaler.errors import PreflightError, ScalerError
@@ -21,7 +22,7 @@ from scaler.maintenance.upgrade.steps.components import upgrade_in
 from scaler.maintenance.upgrade.steps.dns import read_own
 from scaler.maintenance.upgrade.steps.files import write_versions
 from scaler.maintenance.upgrade.versions import Patches, choose
-from scaler.model import imported_images, versions
+from scaler.model import versions
 from scaler.model.summaries import by_host, host_list
 from scaler.model.upgrade import (
     API_SERVER,
@@ -131,8 +132,7 @@ class _Planner:
     def _choose_versions(self) -> Upgrade:
         settings = self.cluster.settings
         store = self.session.store
-        has_imported = bool(imported_images.among(settings.images))
-        patches = Patches(store.manifest, own_store=has_imported or not store.from_releases)
+        patches = Patches(store.manifest, own_store=is_offline(settings) or not store.from_releases)
         running = {project_of(name): checks.found_versions(self.found, name) for name in (*MEMBER, *API_SERVER)}
         chosen = choose(self.request.versions, settings, running, patches)
         before = {

@@ -10,7 +10,7 @@ from scaler.model import component_versions, versions
 from scaler.model.versions import facts, minor, newest_row, parts, release
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from scaler.model.inventory import Settings
     from scaler.model.upgrade import Project
@@ -18,6 +18,20 @@ if TYPE_CHECKING:
 _OTHERS: tuple[Project, ...] = ("etcd", "containerd", "runc")
 _DNS = "coredns"
 _UNCHANGED = "; nothing was changed"
+
+
+class SkippedUpgradeError(PreflightError):
+    """Another upgrade has to come ``first``."""
+
+    def __init__(self, message: str, first: Mapping[Project, str]) -> None:
+        super().__init__(message, hint=f"first run: {command_for(first)}{_UNCHANGED}")
+        self.first = first
+
+
+def command_for(requested: Mapping[Project, str]) -> str:
+    """Return the command that upgrades to the ``requested`` versions."""
+    others = "".join(f" --with {project}={requested[project]}" for project in _OTHERS if project in requested)
+    return f"scaler upgrade --to {requested['kubernetes']}{others}"
 
 
 def parse_request(to: str, others: Mapping[str, str]) -> dict[Project, str]:
@@ -83,7 +97,7 @@ def choose(
         known = ", ".join(map(release, component_versions.table().newest[project]))
         raise InputError(f"unknown {project} release {requested[project]}", hint=f"one of {known}, or a whole version")
     kubernetes = given["kubernetes"]
-    _must_be_next("Kubernetes", found["kubernetes"], kubernetes, "scaler upgrade --to {}")
+    _must_be_next("Kubernetes", found["kubernetes"], kubernetes, lambda following: {"kubernetes": following})
     etcd = max((*found["etcd"], settings.etcd_version), key=parts)
     least = newest_row(facts().etcd_min, kubernetes) or ""
     chosen: dict[Project, str] = {"kubernetes": kubernetes}
@@ -125,10 +139,10 @@ def _tested_containerd(present: str, kubernetes: str, new_kubernetes: str, patch
     # A very old containerd has no successor that scaler can install.
     known = [successor for successor in successors[1:] if patches.newest("containerd", successor)]
     first = known[0] if known else release(component_versions.table().newest["containerd"][-1])
-    raise PreflightError(
+    raise SkippedUpgradeError(
         f"Kubernetes {release(new_kubernetes)} is tested with containerd {least} or newer, "
         f"which containerd {present} cannot reach in one upgrade",
-        hint=f"first run: scaler upgrade --to {kubernetes} --with containerd={first}{_UNCHANGED}",
+        {"kubernetes": kubernetes, "containerd": first},
     )
 
 
@@ -147,24 +161,23 @@ def _must_not_be_older(name: str, found: Sequence[str], wanted: str) -> None:
         )
 
 
-def _must_be_next(name: str, found: Sequence[str], wanted: str, command: str) -> None:
-    """Refuse a downgrade, and a jump over a minor; ``command`` upgrades to the release in its braces."""
+def _must_be_next(name: str, found: Sequence[str], wanted: str, request: Callable[[str], dict[Project, str]]) -> None:
+    """Refuse a downgrade, and a jump over a minor; ``request`` returns the upgrade to a release."""
     _must_not_be_older(name, found, wanted)
     oldest = min(found, key=parts, default=wanted)
     if minor(wanted) > minor(following := versions.next_minor(oldest)):
-        raise PreflightError(
+        raise SkippedUpgradeError(
             f"{name} cannot go from {oldest} to {wanted}: it is upgraded one minor at a time",
-            hint=f"first run: {command.format(following)}{_UNCHANGED}",
+            request(following),
         )
 
 
 def _must_allow_etcd(found: Sequence[str], wanted: str, kubernetes: str) -> None:
-    command = f"scaler upgrade --to {kubernetes} --with etcd={{}}"
-    _must_be_next("etcd", found, wanted, command)
+    _must_be_next("etcd", found, wanted, lambda following: {"kubernetes": kubernetes, "etcd": following})
     oldest = min(found, key=parts, default=wanted)
     least = facts().etcd_upgrades_from.get(release(wanted), "")
     if parts(oldest) < parts(least):
-        raise PreflightError(
+        raise SkippedUpgradeError(
             f"etcd {release(wanted)} needs {least} or newer on all members before its upgrade, and one has {oldest}",
-            hint=f"first run: {command.format(component_versions.newest('etcd', release(oldest)))}{_UNCHANGED}",
+            {"kubernetes": kubernetes, "etcd": component_versions.newest("etcd", release(oldest))},
         )

@@ -12,7 +12,7 @@ from scaler.model.verification import Result
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.context import UntestedError
 from scaler.steps.units import failing_units
-from scaler.steps.workers import daemon_pods, pool_resources, readiness
+from scaler.steps.workers import daemon_pods, pool_resources, readiness, verify_image
 from scaler.verify import checks, cluster_faults, dns, network_faults, old_peer
 from scaler.verify.checks import ClusterFeatures, dual_stack
 from scaler.verify.checks.addresses import REACHES_ADDRESSES
@@ -386,7 +386,8 @@ class RunSmokeTests:
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        return describe_smoke_tests(settings, joins=bool(plan.joining)) + pool_resources.describe(plan, settings)
+        tests = describe_smoke_tests(settings, joins=bool(plan.joining))
+        return verify_image.describe(plan, settings) + tests + pool_resources.describe(plan, settings)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run the smoke tests on the hosts' nodes, and wait until the nodes stay Ready; return the failures.
@@ -396,9 +397,12 @@ class RunSmokeTests:
         names = [host.name for host in hosts]
         masters = [master.name for master in context.cluster.masters]
         possible_peers = candidates(context.kube, names, least_preferred=masters)
-        failures = run_smoke_tests(
-            context, names, possible_peers, least_preferred=masters, hosts=context.cluster.hosts()
-        )
+        last_choice = masters
+        if with_image := verify_image.provide(context, names):
+            others = [node for node in possible_peers if node.name not in with_image]
+            possible_peers = [*nodes(context.kube, with_image), *others]
+            last_choice = [node.name for node in others]
+        failures = run_smoke_tests(context, names, possible_peers, last_choice, context.cluster.hosts())
 
         passed = [name for name in names if name not in failures]
         failures |= readiness.wait_until_stable(context, passed)

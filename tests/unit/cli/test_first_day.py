@@ -73,7 +73,7 @@ def test_wrong_options_write_nothing(options: str, named: str) -> None:
 def test_hosts_can_be_pasted_and_hints_repeat_the_cluster_as_given() -> None:
     written = scaler("inventory new ./x/prod --masters 192.0.2.1 --workers", "192.0.2.21-22\r\n192.0.2.30 192.0.2.31\n")
     assert [address[-2:] for address in written["groups"]["standby"].values()] == ["21", "22", "30", "31"]
-    assert {each["next"].split()[-1] for each in scaler("inventory check --online -c ./x/prod")["todo"]} == {"./x/prod"}
+    assert {each["next"].split()[-1] for each in scaler("inventory check -c ./x/prod")["todo"]} == {"./x/prod"}
 
 
 def test_other_commands_take_such_lists_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -142,7 +142,7 @@ def test_a_new_inventory_passes_its_check_and_explains_every_variable(here: Path
     assert done.exit_code == 0, done.output
     steps = ["trust", "inventory digests", "init", "add-master m2", "add-node w7"]
     assert [line.strip() for line in done.stdout.splitlines()[-5:]] == [f"scaler {s} --cluster prod" for s in steps]
-    checked = invoke_cli("check", "--online", "--cluster", "prod", "--output", "json")
+    checked = invoke_cli("check", "--cluster", "prod", "--output", "json")
     assert (checked.exit_code, json.loads(checked.stdout)["data"]["mistakes"]) == (0, [])
     assert [
         todo["next"].rpartition(": ")[2].split(" --")[0] for todo in json.loads(checked.stdout)["data"]["todo"]

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import codecs
+import gzip
 import hashlib
 import io
 import json
+import lzma
 import os
 import shutil
 import subprocess
@@ -17,6 +20,7 @@ from unittest.mock import Mock
 import pytest
 from typer.testing import CliRunner
 
+from scaler.app import session, trust
 from scaler.app.offline import importing
 from scaler.app.session import read_cluster, store_of
 from scaler.cli.main import app
@@ -27,6 +31,7 @@ from scaler.install.reference.images import from_offline_import
 from scaler.lab.images import docker_archive
 from scaler.model.imported_images import ImportedImage
 from scaler.model.versions import facts, newest_row
+from scaler.preflight import probe
 from tests.messages import naming
 
 KUBELET = "kubernetes/v1.36.8/linux-amd64/kubelet"
@@ -100,7 +105,7 @@ def test_new_nodes_get_what_was_imported(monkeypatch: pytest.MonkeyPatch, *, has
     found = filter(None, map(store.here, worker_binaries(cluster.settings)))
     assert [path.read_bytes() for path in found] == [b"kubelet", b"pause"]
     assert os.access(STORE / KUBELET, os.X_OK)
-    for_adopted = from_offline_import(store, cluster.settings, "amd64")
+    for_adopted = from_offline_import(store, cluster.settings, {})
     assert (directory() / for_adopted[PAUSE.name]).read_bytes() == b"pause"
     before = all_files()
     assert run_import(archive(FILES))["added"] == []
@@ -122,6 +127,7 @@ FAULTS = {
     "format 2": archive(FILES, version=2),
     "1 MiB": member("scaler-offline.json", bytes(2 << 20)),
     "not JSON": member("scaler-offline.json", b"[" * 100_000),
+    "cannot be read": gzip.compress(archive(FILES))[:-4],
     "outside its files": archive(FILES) * 2,
 }
 
@@ -178,7 +184,9 @@ def test_the_check_misses_all_that_the_export_would_bring(monkeypatch: pytest.Mo
     (STORE / KUBELET).write_text("damaged")
     checked = scaler("inventory check")
     assert set(missing["images"]) - set(checked["offline"]["images"]) == {f"{PAUSE.name} (amd64)"}
-    assert f"rm {(STORE / KUBELET).absolute()}" in [todo["next"] for todo in checked["todo"]]
+    assert (
+        f"rm {(STORE / KUBELET).absolute()}" in CliRunner().invoke(app, ["inventory", "check", "-c", "./prod"]).output
+    )
 
 
 def test_a_missing_ssh_key_does_not_hide_what_is_missing_offline() -> None:
@@ -218,8 +226,10 @@ def test_an_image_in_the_inventorys_own_archives_is_not_pulled() -> None:
     assert PAUSE.name not in planned["images"]
 
 
-def test_an_adopted_cluster_needs_no_programs_for_its_hosts() -> None:
+def test_an_adopted_cluster_needs_programs_only_without_a_worker_model() -> None:
     add_variables("masters_from_reference: true")
+    assert KUBELET in scaler("offline export prod.tar --plan")["binaries"]
+    add_variables("worker_model: worker")
     assert {Path(path).name for path in scaler("offline export prod.tar --plan")["binaries"]} == {"kubectl", "etcdutl"}
 
 
@@ -243,3 +253,66 @@ def test_the_export_needs_no_password_of_the_vault() -> None:
 )
 def test_the_export_refuses_wrong_input(arguments: str, named: str) -> None:
     assert named in scaler(f"offline export {arguments}", 3)["message"]
+
+
+def test_without_the_option_the_check_contacts_no_host_and_finds_no_new_mistake(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(trust, "unknown", lambda _: ())
+    monkeypatch.setattr(session, "opened", Mock(side_effect=AssertionError("hosts are contacted")))
+    missing = scaler("inventory check")["offline"]
+    assert KUBELET in missing["binaries"]
+    assert "iptables" in missing["packages"][-1]["packages"]
+    add_variables(f"verify_image: registry.internal/{'a' * 140}:1")
+    assert naming("too long") in scaler("inventory check")["warnings"]
+
+
+def test_gzip_is_read_and_other_compression_is_explained() -> None:
+    content = archive(FILES | {KUBELET: os.urandom(1024)})
+    Path("prod.xz").write_bytes(lzma.compress(content))
+    assert "unpack" in scaler("offline import prod.xz", REFUSED)["hint"]
+    Path("prod.gz").write_bytes(gzip.compress(content))
+    assert scaler(f"offline import prod.gz --sha256 {hashlib.sha256(content).hexdigest()}")["added"] == list(FILES)
+
+
+def test_a_manifest_from_windows_keeps_its_form_and_its_images() -> None:
+    path = PAUSE.path("amd64").replace("/", "\\")
+    before = codecs.BOM_UTF8 + f"# ours\r\nSHA256 ({path}) = {hashlib.sha256(b'pause').hexdigest()}".encode()
+    MANIFEST.write_bytes(before)
+    run_import(archive(FILES))
+    assert MANIFEST.read_bytes() == before + f"\r\n{hashlib.sha256(b'kubelet').hexdigest()}  {KUBELET}\r\n".encode()
+    assert read_cluster("./prod").settings.images == (PAUSE.path(),)
+
+
+def test_two_imports_at_once_with_few_open_files_add_each_digest_once() -> None:
+    files = {f"own/v1/linux-amd64/{number}": b"x" for number in range(70)}
+    Path("prod.tar").write_bytes(archive(files))
+    script = 'ulimit -Sn 64; "$0" offline import prod.tar -c ./prod'
+    command = ["sh", "-c", script, str(Path(sys.executable).with_name("scaler"))]
+    with subprocess.Popen(command) as first, subprocess.Popen(command) as second:
+        assert (first.wait(), second.wait()) == (0, 0)
+    assert MANIFEST.read_text().count("own/") == len(files)
+
+
+def test_an_export_removes_the_files_of_a_killed_one() -> None:
+    left = Path("cache/scaler-run-killed")
+    (left / "image").mkdir(parents=True)
+    scaler("offline export prod.tar --skip-image=*", 3)
+    assert not left.exists()
+
+
+def test_a_colleague_has_to_import_only_images_that_no_running_node_gave() -> None:
+    run_import(archive(FILES))
+    shutil.rmtree("cache")
+    cluster = read_cluster("./prod")
+    assert from_offline_import(store_of(cluster), cluster.settings, {PAUSE.name: "b" * 64}) == {}
+    with pytest.raises(InputError) as refused:
+        from_offline_import(store_of(cluster), cluster.settings, {})
+    assert refused.value.with_hint == naming(MANIFEST.name, "scaler offline import")
+
+
+def test_preflight_still_tries_the_images_that_were_not_imported() -> None:
+    run_import(archive(FILES))
+    cluster = read_cluster("./prod")
+    request = probe.request(cluster, cluster.standby[0], "workers", b"", (), None, ())
+    assert request["images"] == [cluster.settings.verify_image]

@@ -1,0 +1,77 @@
+"""Bring the imported image of the smoke tests to running nodes of an adopted cluster, which apply does not change."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError, StepError
+from scaler.gateways.local.store import Binary
+from scaler.gateways.ssh import on_each
+from scaler.install.reference import stored
+from scaler.install.reference.images import image_client, import_command
+from scaler.model import imported_images
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.model.imported_images import ImportedImage
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import StepContext
+
+_IMPORT_SECONDS = 300
+
+
+def describe(plan: Plan, settings: Settings) -> list[str]:
+    """Return the plan's line about the image, if nodes may get it."""
+    places = " and ".join(["the node", *plan.file_sources.values()])
+    return [f"Import the test image on {places}, if it is missing."] if _imported(settings) else []
+
+
+def provide(context: StepContext, names: Iterable[str]) -> list[str]:
+    """Import the image on the nodes ``names``, and on the running workers that the plan names; return those workers.
+
+    A failure is only a warning, since the node may still pull the image.
+    """
+    image = _imported(context.cluster.settings)
+    if image is None:
+        return []
+    peers = list(context.plan.file_sources.values())
+    known = context.cluster.hosts()
+    hosts = [known[name] for name in (*names, *peers) if name in known]
+    for name, result in on_each(hosts, lambda host: _import(context, host, image)).items():
+        if isinstance(result, ScalerError):
+            context.warn(f"{image.name} was not imported on {name}: {result.with_hint}")
+    return peers
+
+
+def _imported(settings: Settings) -> ImportedImage | None:
+    if not settings.adopted:
+        return None
+    return imported_images.among(settings.images).get(imported_images.full_name(settings.verify_image))
+
+
+def _client(context: StepContext) -> str:
+    settings = context.cluster.settings
+    if context.plan.from_model:
+        return image_client(context.plan.from_model.model, settings.kubernetes_version)
+    if settings.worker_model:
+        return image_client(stored.read(settings.worker_model), settings.kubernetes_version)
+    return ""
+
+
+def _import(context: StepContext, host: Host, image: ImportedImage) -> None:
+    client = _client(context) or "ctr"
+    if client.endswith("docker"):
+        find = [client, "image", "inspect", "--format={{.Id}}", image.name]
+        load = [client, "load"]
+    else:
+        find = [client, "--namespace", "k8s.io", "images", "list", "--quiet", f'name=="{image.name}"']
+        load = [*import_command(client), "-"]
+    if context.ssh.run(host, find).out.strip():
+        return
+    arch = context.cluster.settings.for_host(host).kubernetes_arch
+    archive = context.store.path(Binary(imported_images.COMPONENT, image.digest, arch, image.file_name))
+    result = context.ssh.feed(host, load, [archive.read_bytes()], timeout=_IMPORT_SECONDS)
+    if result.status:
+        raise StepError(result.err.strip())
