@@ -67,6 +67,8 @@ def test_a_worker_and_a_master_join_and_leave(tmp_path: Path) -> None:
     here = f"{own['m1'].rpartition('.')[0]}.1"
     for name in ("m1", "m2"):
         hosts[name].exec(["iptables", "-I", "INPUT", "-s", here, "-p", "tcp", "--dport", "6443", "-j", "DROP"])
+    # A tunnel would hide it if scaler did not try the addresses for SSH.
+    cluster.environment["SCALER_API_TUNNEL"] = "never"
 
     does(cluster, "add-node", worker.upper(), "--yes", *option)
     key = f"--key={cluster.where.client_key}"
@@ -79,6 +81,7 @@ def test_a_worker_and_a_master_join_and_leave(tmp_path: Path) -> None:
         assert not any(each in files for host in hosts.values() for each in (str(host.ssh_address), DOMAIN))
     assert [master["ready"] for master in does(cluster, "status", *option)["masters"]] == [True, True]
 
+    del cluster.environment["SCALER_API_TUNNEL"]
     # Without its ip, DNS has only the address for SSH.
     cluster.inventory.write_text(cluster.inventory.read_text().replace(f"{{ip: {own['n1']}}}", "{}"))
     done = cluster.scaler("remove-node", worker, "n2", "--yes", *option)

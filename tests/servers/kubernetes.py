@@ -44,11 +44,8 @@ class ApiServer:
 @contextlib.contextmanager
 def running(directory: Path, *options: str) -> Iterator[ApiServer]:
     """Run an API server with its etcd in ``directory``; the store is filled first, which takes minutes once."""
-    if reason := _fill_store():
-        (pytest.skip if os.environ.get("NO_LAB") else pytest.fail)(f"no API server can be built here: {reason}")
-    store, architecture, versions = cache_dir() / "store", architecture_here(), choose({})
-    etcd = store / "etcd" / f"v{versions['etcd']}" / f"linux-{architecture}" / "etcd"
-    binaries = store / "kubernetes" / f"v{versions['kubernetes']}" / f"linux-{architecture}"
+    etcd = programs_of("etcd") / "etcd"
+    binaries = programs_of("kubernetes")
     client, peer, secure = _ports(3)
     authority = _certificate(directory)
     argv = [
@@ -82,6 +79,13 @@ def running(directory: Path, *options: str) -> Iterator[ApiServer]:
         trust = ssl.create_default_context(cafile=str(authority))
         _must_answer(url, trust, process, directory / "api.log")
         yield ApiServer(url, binaries / "kubectl", _kubeconfig(directory, url, authority), ApiNodes(url, TOKEN, trust))
+
+
+def programs_of(component: str) -> Path:
+    """Return the store's directory with the programs of etcd or Kubernetes; filling it takes minutes once."""
+    if reason := _fill_store():
+        (pytest.skip if os.environ.get("NO_LAB") else pytest.fail)(f"no API server can be built here: {reason}")
+    return cache_dir() / "store" / component / f"v{choose({})[component]}" / f"linux-{architecture_here()}"
 
 
 @cache

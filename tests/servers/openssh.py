@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import socket
@@ -16,7 +17,7 @@ from typing import TYPE_CHECKING
 import pytest
 from filelock import FileLock
 
-from scaler.gateways.local.process import run
+from scaler.gateways.local.process import ProcessError, run
 from scaler.model.inventory import Connection, Host
 
 if TYPE_CHECKING:
@@ -29,6 +30,8 @@ _HELPERS = {"SshdSessionPath": "sshd-session", "SshdAuthPath": "sshd-auth"}
 
 def new_key(path: Path, passphrase: str = "") -> str:
     """Write a private key and its .pub, and return the public key."""
+    if not shutil.which("ssh-keygen"):
+        pytest.skip("needs OpenSSH's client")
     run(["ssh-keygen", "-q", "-t", "ed25519", "-N", passphrase, "-C", "", "-f", str(path)])
     return Path(f"{path}.pub").read_text().strip()
 
@@ -64,13 +67,22 @@ def _sshd_command(home: Path) -> list[str]:
 def _unpack() -> None:
     """Only unpack the packages: installing them would start a server."""
     with tempfile.TemporaryDirectory(dir=_UNPACKED.parent) as scratch:
-        download = ["apt-get", "download", "openssh-server", "libwrap0", "libnss-wrapper"]
-        if run(download, cwd=Path(scratch), check=False).status:
+        try:
+            _download(Path(scratch))
+        except ProcessError:
             run(["apt-get", "update", "-qq"], timeout=300)
-            run(download, cwd=Path(scratch))
+            _download(Path(scratch))
         for package in Path(scratch).glob("*.deb"):
             run(["dpkg-deb", "--extract", str(package), f"{scratch}/root"])
         Path(scratch, "root").rename(_UNPACKED)
+
+
+def _download(directory: Path) -> None:
+    """Download the packages, and the libraries that this machine lacks for them: those depend on its release."""
+    packages = ["openssh-server", "libnss-wrapper"]
+    simulation = run(["apt-get", "install", "--simulate", "--no-install-recommends", *packages]).out
+    libraries = re.findall(r"(?m)^Inst (lib\S+) \(", simulation)
+    run(["apt-get", "download", *packages, *libraries], cwd=directory, timeout=300)
 
 
 class OpenSshd:

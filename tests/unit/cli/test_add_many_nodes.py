@@ -199,7 +199,7 @@ def test_the_advice_for_an_abandoned_run_keeps_the_pool(live: FakeSession) -> No
 
 def test_trust_takes_the_same_words(live: FakeSession) -> None:
     targets = trust.targets(inventory.read(live.cluster.directory), ["n4=10.0.0.24", "n5=2001:db8::5", "n6"], None)
-    assert [target.address for target in targets] == ["10.0.0.24", "2001:db8::5", "10.0.0.26"]
+    assert [target.hop.address for target in targets] == ["10.0.0.24", "2001:db8::5", "10.0.0.26"]
 
 
 def test_add_master_takes_them_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -96,7 +96,7 @@ def test_a_connection_that_is_lost_as_a_channel_opens_is_opened_again(
     ssh: ParamikoSsh, jump: JumpHost, target: Host, monkeypatch: pytest.MonkeyPatch, noticed: str
 ) -> None:
     channel = ssh._through(target)
-    assert channel
+    assert isinstance(channel, paramiko.Channel)
     if noticed == "by the request":
         monkeypatch.setattr(channel.get_transport().packetizer, "write_all", Mock(side_effect=EOFError))
     else:
@@ -125,7 +125,7 @@ def test_data_that_races_with_the_end_of_a_channel_is_not_sent(
     ssh: ParamikoSsh, target: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     channel = ssh._through(target)
-    assert channel
+    assert isinstance(channel, paramiko.Channel)
     sent, add_string = list[bytes](), paramiko.Message.add_string
 
     def close_meanwhile(message: paramiko.Message, data: bytes) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import http.client
 import json
-import shutil
 import signal
 from contextlib import closing
 from pathlib import Path
@@ -17,11 +16,15 @@ from scaler.app import kubectl
 from scaler.gateways.kube import manifests
 from scaler.gateways.tunnel.origins import is_own_address
 from scaler.steps.cluster import hooks
+from tests.servers import kubernetes
 
 if TYPE_CHECKING:
     from tests.unit.gateways.tunnel.private_site import PrivateSite
 
-KUBECTL = shutil.which("kubectl")
+
+@pytest.fixture(scope="module")
+def real_kubectl() -> Path:
+    return kubernetes.programs_of("kubernetes") / "kubectl"
 
 
 def program(site: PrivateSite, script: str) -> Path:
@@ -35,11 +38,15 @@ def proxy_of_copy(site: PrivateSite) -> str:
     return str(json.loads((site.directory / "program.copy").read_text())["clusters"][0]["cluster"]["proxy-url"])
 
 
-@pytest.mark.skipif(not KUBECTL, reason="no kubectl")
-def test_the_real_kubectl_reaches_the_api(site: PrivateSite, capfd: pytest.CaptureFixture[str]) -> None:
+# These markers select the tests that may wait for a build of Kubernetes.
+@pytest.mark.cloud
+@pytest.mark.api_server
+def test_the_real_kubectl_reaches_the_api(
+    site: PrivateSite, real_kubectl: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     master = site.sshd("m1", "LogLevel DEBUG1")
     arguments = ["get", "--raw", "/version", f"--cache-dir={site.directory}"]
-    assert kubectl.run(site.cluster(master), Path(str(KUBECTL)), arguments, pytest.fail) == 0
+    assert kubectl.run(site.cluster(master), real_kubectl, arguments, pytest.fail) == 0
     assert "v1.30.0" in capfd.readouterr().out
     # The first connection is scaler's own probe.
     assert master.log.read_text().count("server_request_direct_tcpip") > 1
