@@ -59,7 +59,7 @@ def must_be_same(
         result = results[host.name]
         node = state.node(host.name)
         if isinstance(result, JumpHostError):
-            raise result
+            raise PreflightError(result.message, hint=result.hint)
         if isinstance(result, ScalerError):
             if is_silent(result):
                 raise SilentHostError(host.name, result.message, hint=_absent_host_hint(host, node, group))
@@ -88,7 +88,8 @@ def must_be_lost(
         found, node = results[host.name], state.node(host.name)
         answers = f"{host.name} is not dead: SSH answers there"
         if isinstance(found, JumpHostError):
-            raise found
+            lost_too = f"if its jump host or proxy is lost too, take that out of the settings of {host.name}"
+            raise JumpHostError(found.message, hint=f"{found.hint}; {lost_too}")
         if isinstance(found, ScalerError):
             if not is_silent(found):
                 raise PreflightError(f"{answers} ({found.message})", hint=_failed_login_hint(host, found))

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways import dns
 from scaler.gateways.inventory.hosts import validate
 from scaler.gateways.ssh.config import aliases
+from scaler.gateways.tunnel.choice import TunnelChoice
 from scaler.model import logins
 from scaler.model.summaries import host_list
 
@@ -79,9 +81,15 @@ def _resolve_address(cluster: Cluster, new: Host) -> Host:
                 hint=f"give only {dns_name}, or the address of {new.name}",
             )
     (host,) = dns.resolve([new], cluster.settings)
-    if host.unresolved:
+    if not host.unresolved:
+        return host
+    with closing(TunnelChoice(cluster.settings.known_hosts)) as site:
+        site.use(cluster)
+        address = dns.resolve_with(site.lookup, new, cluster.settings).resolved_ip
+    if address is None:
         raise InputError(host.unresolved, hint="correct the name, or give its address in the cluster with --node-ip")
-    return host
+    # The inventory keeps it, since later commands cannot resolve the name here either.
+    return new.model_copy(update={"node_ip": address})
 
 
 def _merge_with_inventory(cluster: Cluster, host: Host) -> Host:

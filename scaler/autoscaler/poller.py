@@ -9,6 +9,7 @@ from scaler.app.session import read_cluster
 from scaler.app.workers import failed_joins
 from scaler.autoscaler import node_groups
 from scaler.autoscaler.model import GroupSnapshot
+from scaler.errors import UnreachableError
 from scaler.gateways import kube, pins
 from scaler.gateways.kube import JsonObject, Kube, endpoint, resources
 from scaler.gateways.routes import Routes
@@ -72,6 +73,7 @@ class Poller:
         at = self._clock.now()
         stamp = _stamp(self._cluster.directory)
         if stamp != self._stamp:
+            self._routes.forget()
             self._cluster = read_cluster(self._name)
             self._kube = self._connect()
             self._stamp = stamp
@@ -91,7 +93,11 @@ class Poller:
         return self._read_snapshot(at)
 
     def _read_snapshot(self, at: datetime) -> GroupSnapshot:
-        nodes = tuple(kube.nodes(self._kube))
+        try:
+            nodes = tuple(kube.nodes(self._kube))
+        except UnreachableError:
+            self._routes.forget()
+            raise
         failed = failed_joins.read(self._kube, self._cluster)
         return GroupSnapshot(cluster=self._cluster, nodes=nodes, failed_joins=failed, at=at)
 

@@ -47,7 +47,7 @@ def site_resolver(resolver: Callable[[str], list[str]]) -> Iterator[None]:
 
 
 def lookup_in_site(name: str) -> list[str]:
-    """Return the addresses that the cluster's hosts get for ``name``; none unless the API is reached through SSH."""
+    """Return the addresses that the cluster's hosts get for ``name``; none on a machine inside their site."""
     return _SITE_RESOLVERS[-1](name) if _SITE_RESOLVERS else []
 
 
@@ -59,13 +59,12 @@ def resolve(hosts: Iterable[Host], settings: Settings) -> list[Host]:
     hosts = list(hosts)
     waiting = deque(host for host in hosts if host.by_dns and not host.unresolved)
     found = {host.name: _unresolved(host, f"DNS has no answer within {limit_text(SECONDS)}") for host in waiting}
-    version = ip_address(settings.cluster_dns).version
 
     def work(_: str) -> None:
         with suppress(IndexError):
             while True:
                 host = waiting.popleft()
-                found[host.name] = _resolve(host, version)
+                found[host.name] = resolve_with(lookup, host, settings)
 
     run_each(map(str, range(min(len(waiting), _AT_ONCE))), work, seconds=SECONDS)
     waiting.clear()
@@ -82,10 +81,12 @@ def resolve_all(cluster: Cluster) -> Cluster:
     return cluster.with_hosts(resolve(cluster.hosts().values(), cluster.settings))
 
 
-def _resolve(host: Host, version: int) -> Host:
+def resolve_with(resolver: Callable[[str], list[str]], host: Host, settings: Settings) -> Host:
+    """Return ``host`` with the address that ``resolver`` has for it, or with the reason why it has none."""
+    version = ip_address(settings.cluster_dns).version
     try:
         name = _real_name(host)
-        answers = lookup(name)
+        answers = resolver(name)
     except InputError as e:
         return _unresolved(host, e.message)
     usable = [answer for answer in answers if ip_address(answer).version == version]

@@ -6,7 +6,7 @@ import socket
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from scaler.gateways.ssh import JumpHostError
+from scaler.gateways.ssh import JumpHostError, config
 from scaler.gateways.ssh.hops import hop_of
 from scaler.gateways.timeouts import scaled
 from scaler.model.endpoints import is_loopback
@@ -14,8 +14,9 @@ from scaler.model.endpoints import is_loopback
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.gateways.tunnel.choice import Handshake, TunnelChoice
+    from scaler.gateways.tunnel.choice import TunnelChoice
     from scaler.gateways.tunnel.forwarding import Tunnel
+    from scaler.gateways.tunnel.probes import Handshake
     from scaler.model.inventory import Cluster, Host
 
 _SECONDS = 1.0
@@ -46,6 +47,13 @@ class Routes:
         for address, host in direct.items():
             if host.connection.address != address and users[host.connection.address] == 1:
                 self._others[address] = host
+
+    def forget(self) -> None:
+        """Read SSH configurations and choose each way again; for a process that outlives changes of the network."""
+        config.forget()
+        self._chosen = {}
+        if self.choice:
+            self.choice.forget()
 
     def tunnel_to(self, address: str, port: int, handshake: Handshake, seconds: float) -> Tunnel | None:
         """Return the SSH tunnel if the API server needs it; raises SilentServerError if no way leads there."""

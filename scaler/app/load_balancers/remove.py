@@ -88,7 +88,7 @@ def _read_leaving(session: Session, hosts: Sequence[Host], *, dead: bool) -> dic
     for host in hosts:
         found = results[host.name]
         if isinstance(found, JumpHostError):
-            raise found
+            raise PreflightError(found.message, hint=found.hint)
         if isinstance(found, ScalerError) and is_silent(found):
             if not dead:
                 raise PreflightError(found.message, hint=f"if it is permanently lost, use --dead; {_UNCHANGED}")

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def choose(cluster: Cluster, given: Sequence[str | Host], pool: str | None) -> list[Host]:
-    """Return the ``given`` hosts, in ``pool`` if there is one; no host is contacted.
+    """Return the ``given`` hosts, in ``pool`` if there is one; none of them is contacted.
 
     Raises InputError if the inventory contradicts the command line, and GuardError if the pool would exceed its max.
     """

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from contextlib import suppress
+from fnmatch import fnmatchcase
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
@@ -22,10 +23,40 @@ _SECONDS = 30
 
 
 class Aliases(NamedTuple):
-    """The names in Host lines, without patterns: by their lower case, and by the HostName that follows them."""
+    """The names in Host lines, by their lower case and by the HostName that follows them; and the patterns there."""
 
     spellings: dict[str, str]
     by_address: dict[str, list[str]]
+    patterns: list[str]
+
+    def spell(self, name: str) -> str:
+        """Return ``name`` with the capitals of Host lines: they match by case, and scaler keeps names in lower case."""
+        if name in self.spellings:
+            return self.spellings[name]
+        for pattern in self.patterns:
+            candidate = _spell_like(pattern, name)
+            if candidate != name and self._matching(candidate) > self._matching(name):
+                name = candidate
+        return name
+
+    def _matching(self, name: str) -> set[str]:
+        return {pattern for pattern in self.patterns if fnmatchcase(name, pattern)}
+
+
+def _spell_like(pattern: str, name: str) -> str:
+    """Return ``name`` with the capitals of ``pattern``, if only they keep it from matching."""
+    expression = re.escape(pattern).replace(r"\*", "(.*)").replace(r"\?", "(.)")
+    match = re.fullmatch(expression, name, re.IGNORECASE)
+    if match is None:
+        return name
+    wildcard_texts = iter(match.groups())
+    return re.sub(r"[*?]", lambda _: next(wildcard_texts), pattern)
+
+
+def forget() -> None:
+    """Evaluate each configuration again when it is next needed."""
+    aliases.cache_clear()
+    settings_for.cache_clear()
 
 
 @cache
@@ -35,8 +66,7 @@ def settings_for(config: Path, name: str, user: str | None, port: int | None) ->
         raise InputError(f"{name!r} is not a host name", hint="give an address, a DNS name or an alias")
     arguments = ["-l", user] if user else []
     arguments += ["-p", str(port)] if port else []
-    # scaler keeps names in lower case, but Host lines match by case.
-    spelling = aliases(config).spellings.get(name, name)
+    spelling = aliases(config).spell(name)
     found = dict[str, list[str]]()
     for line in _evaluate(config, *arguments, "--", spelling).out.splitlines():
         keyword, _, value = line.partition(" ")
@@ -47,7 +77,7 @@ def settings_for(config: Path, name: str, user: str | None, port: int | None) ->
 @cache
 def aliases(config: Path) -> Aliases:
     """Return the aliases in ``config`` and in the files that it includes; ssh has no option that lists them."""
-    found = Aliases({}, {})
+    found = Aliases({}, {}, [])
     log = _evaluate(config, "-v", "-o", "CanonicalizeHostname=no", "localhost").err
     for file in dict.fromkeys(_READ_FILE.findall(log)):
         with suppress(OSError):
@@ -61,7 +91,9 @@ def _add_aliases(found: Aliases, text: str) -> None:
         if keyword.lower() == "hostname":
             found.by_address.setdefault(value.strip().lower(), []).extend(name.lower() for name in names)
             continue
-        names = list(filter(_NAME.fullmatch, value.split())) if keyword.lower() == "host" else []
+        words = value.split() if keyword.lower() == "host" else []
+        names = list(filter(_NAME.fullmatch, words))
+        found.patterns.extend(word.removeprefix("!") for word in words if word not in names)
         for name in names:
             if name.islower() or name.lower() not in found.spellings:
                 found.spellings[name.lower()] = name

@@ -24,6 +24,7 @@ from scaler.gateways.ssh.login import (
     log_in,
     shown_key,
 )
+from scaler.gateways.ssh.proxy_check import ProxyCheck
 from scaler.gateways.ssh.proxy_command import ProxySocket, with_proxy_output
 from scaler.gateways.ssh.shared import SharedClients
 from scaler.gateways.ssh.sudo import check_sudo_password
@@ -31,7 +32,7 @@ from scaler.gateways.ssh.transport import BUSY_TIMEOUT, ForwardRefusedError, Ssh
 from scaler.model.endpoints import join_host_port
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Hashable, Iterator
+    from collections.abc import Callable, Hashable, Iterator, Mapping
     from pathlib import Path
 
     from scaler.model.inventory import Connection, Host
@@ -48,16 +49,17 @@ _JUMP_KEY = (
 class SshConnections:
     """Connections stay open until ``close``. ``answered`` are the names of hosts with a login.
 
-    ``listed`` are the names in the inventory; hints name any other host by its address.
+    ``listed`` are the hosts in the inventory; hints name any other host by its address.
     """
 
-    def __init__(self, known_hosts: Path, listed: Collection[str] | None = None) -> None:
+    def __init__(self, known_hosts: Path, listed: Mapping[str, Host] | None = None) -> None:
         self.answered: set[str] = set()
         self._listed = listed
         self._known_hosts = known_hosts
         self._clients = SharedClients()
         self._jumps = SharedClients()
         self._sudo_errors: dict[Connection, SudoError] = {}
+        self._proxy_check = ProxyCheck(self._log_in)
 
     def connect(self, host: Host, *, to_jump: bool) -> None:
         """Log in to ``host``, or only to its last jump host, unless that connection is open."""
@@ -120,17 +122,12 @@ class SshConnections:
         if refusal := self._sudo_errors.get(connection):
             # Several attempts with a wrong password can lock the user.
             raise refusal
-        hop = hop_of(connection)
-        by_address = connection.address + (f" --port {connection.port}" if connection.port != SSH_PORT else "")
-        trust_arguments = host.name if self._listed is None or host.name in self._listed else by_address
-        client = log_in(
-            hop,
-            self._known_hosts,
-            login.HopNames(host.name, f"{host.name} ({hop})", trust_arguments),
-            link=self._through(host),
-            seconds=BUSY_TIMEOUT if len(self.answered) >= MANY_HOSTS else _login_seconds(hop),
-            password=connection.password.get_secret_value() if connection.password else None,
-        )
+        try:
+            client = self._log_in(host)
+        except UnreachableError as e:
+            if type(e) is UnreachableError and self._proxy_may_be_broken(host):
+                raise JumpHostError(f"{e.message}; no other host answers through that command", hint=e.hint) from e
+            raise
         self.answered.add(host.name)
         try:
             check_sudo_password(with_real_login(host), client)
@@ -140,6 +137,28 @@ class SshConnections:
                 self._sudo_errors[connection] = e
             raise
         return client
+
+    def _log_in(self, host: Host) -> paramiko.SSHClient:
+        connection = host.connection
+        hop = hop_of(connection)
+        by_address = connection.address + (f" --port {connection.port}" if connection.port != SSH_PORT else "")
+        trust_arguments = host.name if self._listed is None or host.name in self._listed else by_address
+        return log_in(
+            hop,
+            self._known_hosts,
+            login.HopNames(host.name, f"{host.name} ({hop})", trust_arguments),
+            link=self._through(host),
+            seconds=BUSY_TIMEOUT if len(self.answered) >= MANY_HOSTS else _login_seconds(hop),
+            password=connection.password.get_secret_value() if connection.password else None,
+        )
+
+    def _proxy_may_be_broken(self, silent: Host) -> bool:
+        hop = hop_of(silent.connection)
+        if not hop.proxy_command or self._listed is None:
+            return False
+        others = [host for host in self._listed.values() if host.name != silent.name]
+        others.sort(key=lambda host: host.name not in self.answered)
+        return not self._proxy_check.reaches_another(hop, others)
 
     def _through(self, host: Host) -> login.Link | None:
         with _naming(host.name):

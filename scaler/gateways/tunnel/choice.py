@@ -7,19 +7,17 @@ address here. The command then keeps that way, so a server that fails later is n
 from __future__ import annotations
 
 import os
-import socket
 import ssl
-from functools import partial
+from contextlib import suppress
 from typing import TYPE_CHECKING, get_args
 
 from scaler.errors import InputError
-from scaler.gateways import dns
 from scaler.gateways.kube.errors import NoAnswerError, SilentServerError, TunnelError, TunnelForbiddenError
 from scaler.gateways.timeouts import Exact, limit_text
 from scaler.gateways.tunnel.forwarding import Tunnel
 from scaler.gateways.tunnel.origins import SiteHosts, is_own_address
-from scaler.gateways.tunnel.race import HEAD_START_SECONDS, Race, error_of, has_succeeded
-from scaler.gateways.tunnel.relay import as_socket
+from scaler.gateways.tunnel.probes import Handshake, Probes, Server
+from scaler.gateways.tunnel.race import error_of, has_succeeded
 from scaler.model.endpoints import join_host_port
 from scaler.model.inventory import ApiTunnel
 
@@ -30,12 +28,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
 
-    # Makes a TLS handshake with the server that has this address; raises OSError unless it is the cluster's.
-    Handshake = Callable[[socket.socket, str], None]
-
 VARIABLE = "SCALER_API_TUNNEL"
-# How long DNS, and a direct handshake, are waited for before SSH is tried too.
-_GRACE_SECONDS = 1.5
 
 
 class TunnelChoice:
@@ -45,8 +38,9 @@ class TunnelChoice:
         self.tunnel = Tunnel(known_hosts)
         self._mode = "never"
         self._api_server_port = 0
-        self._direct: set[tuple[str, int]] = set()
-        self._tunnelled: set[tuple[str, int]] = set()
+        self._direct: set[Server] = set()
+        self._tunnelled: set[Server] = set()
+        self._has_timed_out_directly = False
 
     def use(self, cluster: Cluster) -> None:
         """Take the hosts and settings of ``cluster``."""
@@ -74,12 +68,24 @@ class TunnelChoice:
         """Close the tunnel."""
         self.tunnel.close()
 
+    def forget(self) -> None:
+        """Choose the way to each server again."""
+        self._direct = set()
+        self._tunnelled = set()
+        self._has_timed_out_directly = False
+
     def lookup(self, name: str) -> list[str]:
-        """Return the addresses of ``name`` in the site; none while the tunnel is not in use."""
-        return self.tunnel.lookup(name) if self.tunnel.has_worked else []
+        """Return the addresses of ``name`` in the site; none if nothing shows that this machine is outside of it."""
+        if self.tunnel.has_worked:
+            return self.tunnel.lookup(name)
+        if self._mode == "always" or (self._mode == "auto" and self.tunnel.hosts.is_proxied()):
+            # A command that needs SSH reports that failure itself.
+            with suppress(TunnelError):
+                return self.tunnel.lookup(name)
+        return []
 
     def needs_tunnel(
-        self, server: tuple[str, int], handshake: Handshake, seconds: float, second_address: Callable[[str], str]
+        self, server: Server, handshake: Handshake, seconds: float, second_address: Callable[[str], str]
     ) -> bool:
         """Return whether to reach ``server`` through SSH; raises SilentServerError if it answers on neither way.
 
@@ -89,117 +95,106 @@ class TunnelChoice:
             return self._mode == "always"
         if server in self._direct or server in self._tunnelled:
             return server not in self._direct
-        probes = _Probes(handshake, seconds, second_address, self._direct)
-        address = server[0]
-        resolves = probes.resolves(address)
-        # A machine that reaches the masters is inside their network. Through SSH, it would overlook a closed firewall
-        # or a VIP that only its holder reaches.
-        may_be_inside = resolves and not is_own_address(address) and not self.tunnel.hosts.is_proxied()
-        masters = [(master.address, self._api_server_port) for master in self.tunnel.hosts.masters]
+        return self._probe(server, Probes(handshake, seconds, second_address, self._direct))
+
+    def _probe(self, server: Server, probes: Probes) -> bool:
+        """Try the direct way and then the tunnel beside it; return whether the tunnel has won."""
+        neighbours = self._neighbours(server, probes)
 
         def is_direct() -> bool:
-            return server in self._direct or (may_be_inside and not self._direct.isdisjoint(masters))
+            return not self._direct.isdisjoint({server, *neighbours})
 
-        direct = [] if is_direct() else probes.try_directly([server])
-        if may_be_inside and not is_direct():
-            probes.try_directly([master for master in masters if master != server])
-        if not is_direct():
-            tunnelled = probes.race.start(partial(probes.try_tunnel, self.tunnel, server))
-            probes.race.wait(lambda: is_direct() or tunnelled.done())
-            if has_succeeded(tunnelled) and isinstance(error_of(direct[0]), ConnectionError | ssl.SSLEOFError):
-                # The server may have started in between.
-                probes.try_directly([server])
-            if not _has_connected(tunnelled):
-                probes.race.wait(lambda: is_direct() or all(attempt.done() for attempt in direct))
-            if not is_direct() and not has_succeeded(tunnelled):
-                return self._without_trusted_way(server, seconds, direct, tunnelled)
-        (self._direct if is_direct() else self._tunnelled).add(server)
-        return server not in self._direct
+        direct = [] if is_direct() else probes.start_direct([server])
+        if not self._is_outside():
+            probes.wait_briefly(direct)
+            if not is_direct():
+                probes.wait_briefly(probes.start_direct(neighbours))
+        if is_direct():
+            self._direct.add(server)
+            return False
+
+        tunnelled = probes.start_tunnelled(self.tunnel, server)
+        probes.race.wait(lambda: is_direct() or tunnelled.done())
+        tunnel_error = error_of(tunnelled)
+        if has_succeeded(tunnelled) and isinstance(error_of(direct[0]), ConnectionError | ssl.SSLEOFError):
+            # The server may have started in between.
+            probes.wait_briefly(probes.start_direct([server]))
+        elif tunnel_error and self._is_outside() and not isinstance(tunnel_error, TunnelError):
+            # The site does not reach the server. It may still be one that only this machine reaches.
+            probes.wait_briefly(direct)
+        elif isinstance(tunnel_error, SilentServerError):
+            probes.race.wait(lambda: is_direct() or all(attempt.done() for attempt in direct))
+
+        if is_direct():
+            self._direct.add(server)
+            return False
+        if has_succeeded(tunnelled):
+            self._tunnelled.add(server)
+            return True
+        return self._without_trusted_way(server, probes.seconds, direct, tunnelled)
+
+    def _masters(self) -> set[Server]:
+        return {(master.address, self._api_server_port) for master in self.tunnel.hosts.masters}
+
+    def _neighbours(self, server: Server, probes: Probes) -> set[Server]:
+        """Return the other servers whose direct answer also decides for ``server``.
+
+        A machine that reaches the masters is inside their network. Through SSH, it would overlook a closed firewall
+        or a VIP that only its holder reaches.
+        """
+        address, _ = server
+        if self.tunnel.hosts.is_proxied() or is_own_address(address) or not probes.resolves(address):
+            return set()
+        return self._masters() - {server}
+
+    def _is_outside(self) -> bool:
+        """Return whether earlier probes show that a direct connection is not worth waiting for."""
+        if self._direct:
+            return False
+        if self.tunnel.hosts.is_proxied():
+            return bool(self._tunnelled) or self._has_timed_out_directly
+        return not self._tunnelled.isdisjoint(self._masters())
 
     def _without_trusted_way(
-        self, server: tuple[str, int], seconds: float, direct: Sequence[Future[None]], tunnelled: Future[None]
+        self, server: Server, seconds: float, direct: Sequence[Future[None]], tunnelled: Future[None]
     ) -> bool:
         """Return the way on which a request shows what is wrong with the server's TLS, or raise the reasons."""
         direct_errors = [error_of(attempt) for attempt in direct]
+        self._has_timed_out_directly |= isinstance(direct_errors[-1], TimeoutError)
         speaks_tls = any(isinstance(error, ssl.SSLError) for error in direct_errors)
+        direct_error = _direct_error(join_host_port(*server), direct_errors[-1], seconds)
         try:
             tunnelled.result()
         except OSError:
+            # The tunnel has a connection, but its handshake fails.
             return self.tunnel.hosts.is_proxied() or not speaks_tls
+        except TunnelError as e:
+            if self._depends_on_tunnel(e, direct_errors):
+                raise type(e)(f"{direct_error.why}; {e.why}", e.hint) from e
+            if not speaks_tls:
+                failure = type(direct_error)(f"{direct_error.why}; no SSH tunnel either: {e.why}")
+                failure.hint += f"; if only SSH leads there, {e.hint}"
+                raise failure from e
         except SilentServerError as e:
-            tunnel_error = e
-        direct_error = _direct_error(join_host_port(*server), direct_errors[-1], seconds)
-        why = f"{direct_error.why}; {tunnel_error.why}"
-        if not isinstance(tunnel_error, TunnelError):
-            error = type(tunnel_error)(why)
-            error.hint = tunnel_error.hint
-            raise error from tunnel_error
-        is_refused = any(isinstance(error, ConnectionError) for error in direct_errors)
-        has_direct_route = speaks_tls or is_refused or bool(self._direct)
-        is_direct_site = isinstance(tunnel_error, TunnelForbiddenError) and has_direct_route
-        if self._tunnelled or (self.tunnel.hosts.is_proxied() and not is_direct_site):
-            raise type(tunnel_error)(why, tunnel_error.hint) from tunnel_error
-        # Nothing shows that this machine depends on SSH for the API, so the direct result counts.
-        if speaks_tls:
+            # The tunnel works, and the server is down.
+            failure = type(e)(f"{direct_error.why}; {e.why}")
+            failure.hint = e.hint
+            raise failure from e
+        return False
+
+    def _depends_on_tunnel(self, tunnel_error: TunnelError, direct_errors: Sequence[BaseException | None]) -> bool:
+        """Return whether the direct result says nothing about the server, as this machine needs SSH for the API."""
+        if self._tunnelled:
+            return True
+        got_response = any(isinstance(error, ssl.SSLError | ConnectionError) for error in direct_errors)
+        if isinstance(tunnel_error, TunnelForbiddenError) and (got_response or self._direct):
             return False
-        error = type(direct_error)(f"{direct_error.why}; no SSH tunnel either: {tunnel_error.why}")
-        error.hint += f"; if only SSH leads there, {tunnel_error.hint}"
-        raise error from tunnel_error
-
-
-class _Probes:
-    """Handshakes on both ways. Each server that is verified directly is added to ``direct``, however late."""
-
-    def __init__(
-        self, handshake: Handshake, seconds: float, second_address: Callable[[str], str], direct: set[tuple[str, int]]
-    ) -> None:
-        self.race = Race()
-        self._handshake = handshake
-        self._seconds = seconds
-        self._second_address = second_address
-        self._direct = direct
-
-    def resolves(self, address: str) -> bool:
-        """Return whether ``address`` is an IP address, or resolves soon on this machine."""
-        lookup = self.race.start(partial(dns.lookup, address))
-        self.race.wait(lookup.done, _GRACE_SECONDS)
-        return has_succeeded(lookup)
-
-    def try_directly(self, servers: Iterable[tuple[str, int]]) -> list[Future[None]]:
-        """Start a handshake at each address of ``servers``, and give them a head start."""
-        connections = []
-        attempts = []
-        for address, port in servers:
-            for candidate in filter(None, (address, self._second_address(address))):
-                connection = self.race.start(partial(socket.create_connection, (candidate, port), self._seconds))
-                connections.append(connection)
-                attempts.append(self.race.start(partial(self._verify, connection, (address, port))))
-
-        def is_decided() -> bool:
-            return any(map(has_succeeded, attempts)) or all(attempt.done() for attempt in attempts)
-
-        self.race.wait(is_decided, HEAD_START_SECONDS)
-        if any(map(has_succeeded, connections)):
-            self.race.wait(is_decided, _GRACE_SECONDS)
-        return attempts
-
-    def try_tunnel(self, tunnel: Tunnel, server: tuple[str, int]) -> None:
-        """Raise SilentServerError if there is no connection, and OSError if its handshake fails."""
-        with as_socket(tunnel.connect(*server, self._seconds).channel) as connection:
-            connection.settimeout(self._seconds)
-            self._handshake(connection, server[0])
-
-    def _verify(self, connecting: Future[socket.socket], server: tuple[str, int]) -> None:
-        with connecting.result() as connection:
-            self._handshake(connection, server[0])
-        self._direct.add(server)
-
-
-def _has_connected(tunnelled: Future[None]) -> bool:
-    return has_succeeded(tunnelled) or isinstance(error_of(tunnelled), OSError)
+        return self.tunnel.hosts.is_proxied()
 
 
 def _direct_error(server: str, error: BaseException | None, seconds: float) -> SilentServerError:
+    if error is None:
+        return NoAnswerError(f"no direct answer from {server}")
     if isinstance(error, TimeoutError):
         return NoAnswerError(f"no answer from {server} within {limit_text(Exact(seconds))}")
     if isinstance(error, ssl.SSLCertVerificationError):

@@ -21,6 +21,7 @@ from scaler.gateways.ssh.hops import hop_of
 from scaler.jobs.cronjob import files
 from scaler.model.inventory import Host
 from tests.servers.openssh import openssh
+from tests.unit.cli.new_hosts import with_inventory
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
@@ -130,3 +131,14 @@ def test_a_cronjob_gets_the_key_of_the_jump_host(tmp_path: Path) -> None:
 def test_a_cronjob_cannot_have_a_configuration() -> None:
     with pytest.raises(InputError, match="m1 is reached by an SSH configuration"):
         list(files._credentials(new("--masters m1 --ssh-config config")))
+
+
+def test_a_worker_joins_by_its_alias(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    Path("config").write_text(f"Host N4\nHostName 10.0.0.24\n{CONFIG}")
+    text = "[masters]\nm1 ansible_host=10.0.0.1\n[etcd]\nm1\n[workers]\nw1 ansible_host=10.0.0.2\n"
+    live = with_inventory(tmp_path, monkeypatch, "hosts.ini", f"{text}[all:vars]\nuse_ssh_config=config\n")
+    for _ in range(2):
+        assert not scaler("add-node N4 -c prod --yes").get("error")
+    assert "n4" in live.fakes.kube.of("Node")
+    worker = inventory.read(tmp_path / "hosts.ini").hosts()["n4"]
+    assert (worker.address, str(hop_of(worker.connection))) == ("10.0.0.24", "ops@10.0.0.24:22")

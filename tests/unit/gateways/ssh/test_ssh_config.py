@@ -52,8 +52,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     Path(".ssh").mkdir()
     Path("relay").write_text(RELAY)
     Path("relay").chmod(0o755)
-    config.settings_for.cache_clear()
-    config.aliases.cache_clear()
+    config.forget()
 
 
 @pytest.fixture
@@ -251,3 +250,28 @@ def test_a_way_is_read_as_it_was_written(seed: int) -> None:
     ]
     way = SshWay(config=file, jumps=tuple(jumps))
     assert listed(**way.variables).connection.way == way
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Host Prod-*\nUser ops\nPort 2222",
+        "Host Prod-*\nUser ops\nHost *-M?\nPort 2222",
+        "Host PROD-*\nUser other\nHost prod-*\nUser ops\nPort 2222",
+        "Host * !Prod-*\nUser other\nHost *\nUser ops\nPort 2222",
+    ],
+)
+def test_a_pattern_with_capitals_matches(text: str) -> None:
+    assert str(hop_of(configured(text, ansible_host="Prod-M1").connection)) == "ops@prod-m1:2222"
+
+
+def test_a_running_control_master_is_neither_used_nor_ended(m1: OpenSshd) -> None:
+    with private_directory() as private:
+        host = configured(m1.block("ControlMaster auto", f"ControlPath {private}/m1", "UserKnownHostsFile known_hosts"))
+        argv = ["ssh", "m1", "echo ready; cat"]
+        with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as master:
+            assert master.stdout
+            master.stdout.readline()
+            assert by_paramiko(host) == by_openssh(host) == "m1"
+            assert m1.logins == 3
+            run(["ssh", "-O", "check", "m1"])

@@ -13,6 +13,8 @@ import trustme
 
 from scaler.app.session import Session, opened
 from scaler.gateways.kube import kubeconfig
+from scaler.model.inventory import Connection
+from scaler.model.ssh_ways import SshWay
 from tests.servers.loopback import LoopbackServer
 from tests.servers.openssh import OpenSshd, openssh
 from tests.servers.tls import authority
@@ -27,6 +29,10 @@ if TYPE_CHECKING:
 
 NO_FORWARDING = "AllowTcpForwarding no"
 _CONNECT = socket.create_connection
+_RELAY = """[ -e "$0.ticket" ] || { echo "the ticket has expired" >&2; exit 1; }
+exec 3<>"/dev/tcp/$1/$2" || exit 1
+cat <&3 & exec cat >&3
+"""
 _ERRORS = {
     "no route": OSError(errno.ENETUNREACH, "Network is unreachable"),
     "refuses": ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused"),
@@ -43,6 +49,8 @@ class PrivateSite:
         self.api = stack.enter_context(Server())
         self.firewall = "no route"
         self.kubeconfig = directory / "admin.kubeconfig"
+        self.ssh_config = directory / "ssh_config"
+        self.ticket = directory / "relay.ticket"
         self._ended = threading.Event()
         stack.callback(self._ended.set)
         self.write_kubeconfig({})
@@ -65,6 +73,26 @@ class PrivateSite:
 
     def session(self, *masters: OpenSshd, jump: OpenSshd | None = None, **variables: Any) -> Session:
         return self.stack.enter_context(opened(self.cluster(*masters, jump=jump, **variables)))
+
+    def behind_command(self, *masters: OpenSshd) -> Cluster:
+        """Return a cluster of aliases in ``ssh_config``, whose ProxyCommand works while ``ticket`` exists."""
+        (self.directory / "relay").write_text(_RELAY)
+        self.ticket.touch()
+        proxy = f"ProxyCommand bash --norc {self.directory}/relay %h %p"
+        self.ssh_config.write_text("".join(master.block(proxy) for master in masters))
+        cluster = self.cluster(*masters)
+        hosts = []
+        for host in cluster.masters:
+            connection = Connection(address=host.name, way=SshWay(config=self.ssh_config))
+            hosts.append(host.model_copy(update={"connection": connection, "node_ip": host.address}))
+        return cluster.with_hosts(hosts)
+
+    def resolving_sshd(self, name: str) -> OpenSshd:
+        """Return a host on which known.internal is 192.0.2.1."""
+        getent = self.directory / "getent"
+        getent.write_text('#!/bin/sh\n[ "$3" = known.internal ] && echo "192.0.2.1    STREAM $3"\n')
+        getent.chmod(0o755)
+        return self.sshd(name, f"SetEnv PATH={self.directory}:/usr/bin:/bin HOME={self.directory}")
 
     def stop_api(self) -> None:
         self.api.shutdown()

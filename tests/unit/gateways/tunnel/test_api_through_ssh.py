@@ -7,11 +7,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.app import new_hosts
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.kubeconfig import export
 from scaler.app.leaving_hosts import must_be_lost
+from scaler.app.session import opened
 from scaler.app.status.api import master_snapshot
 from scaler.autoscaler.poller import Poller
+from scaler.cli.options import NewHostFlags
 from scaler.errors import InputError, UnreachableError
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.kube import SilentServerError, resources
@@ -201,12 +204,87 @@ def test_parallel_requests_share_one_login_and_leave_nothing_open(site: PrivateS
 
 
 def test_guards_get_the_addresses_of_a_name_that_only_the_site_resolves(site: PrivateSite) -> None:
-    getent = site.directory / "getent"
-    getent.write_text('#!/bin/sh\n[ "$3" = api.internal ] && echo "192.0.2.1    STREAM $3"\n')
-    getent.chmod(0o755)
-    assert write(site.session(site.sshd("m1", f"SetEnv PATH={site.directory}:/usr/bin:/bin HOME={site.directory}")))
-    assert addresses_of("api.internal") == {"192.0.2.1"}
+    assert write(site.session(site.resolving_sshd("m1")))
+    assert addresses_of("known.internal") == {"192.0.2.1"}
     assert addresses_of("other.internal") == set()
+
+
+def test_behind_a_bastion_the_site_resolves_names_before_the_first_request(site: PrivateSite) -> None:
+    site.session(site.resolving_sshd("m1"), jump=site.sshd("bastion"))
+    assert addresses_of("known.internal") == {"192.0.2.1"}
+
+
+def test_a_new_host_keeps_the_address_that_only_the_site_resolves(site: PrivateSite) -> None:
+    cluster = site.cluster(site.resolving_sshd("m1"), jump=site.sshd("bastion"))
+    (host,) = new_hosts.choose(cluster, NewHostFlags().parse_hosts(["w=known.internal"]))
+    assert (host.node_ip, host.connection.address) == ("192.0.2.1", "known.internal")
+    with pytest.raises(InputError, match="does not resolve"):
+        new_hosts.choose(cluster, NewHostFlags().parse_hosts(["w=other.internal"]))
+
+
+def test_the_endpoint_may_have_a_name_that_only_the_site_resolves(site: PrivateSite) -> None:
+    # sshd takes this for 127.0.0.1, but the resolver of the tests does not know it.
+    site.write_kubeconfig({"server": f"https://0x7f000001:{site.api.server_port}"})
+    site.firewall = "open"
+    master = site.sshd("m1")
+    assert write(site.session(master))
+    assert master.logins == 1
+
+
+def test_further_servers_do_not_wait_for_a_firewall_that_drops(
+    site: PrivateSite, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    site.firewall = "drops"
+    session = site.session(site.sshd("m1"), jump=site.sshd("bastion"))
+    assert write(session)
+
+    def version_at(address: str) -> str:
+        return session.kube.at(f"{address}:{site.api.server_port}").within(10).version()
+
+    assert "refused" in str(run_each(["127.0.0.3"], version_at, seconds=8)["127.0.0.3"])
+    monkeypatch.setattr("scaler.gateways.tunnel.probes.HEAD_START_SECONDS", 60)
+    assert run_each(["127.1"], version_at, seconds=8) == {"127.1": "1.30.0"}
+
+
+def test_a_watch_streams_through_a_proxy_command_until_it_is_cut(
+    site: PrivateSite, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def send_one_event(handler: Handler) -> None:
+        handler.wfile.write(b'HTTP/1.1 200 OK\r\nContent-Length: 999\r\n\r\n{"type": "ADDED", "object": {}}\n')
+
+    monkeypatch.setattr(Handler, "do_GET", send_one_event)
+    monkeypatch.setattr("scaler.gateways.ssh.transport._PROBE_SECONDS", 0.05)
+    master = site.sshd("m1")
+    with opened(site.behind_command(master)) as session:
+        events = session.kube.watch(resources.NODES, seconds=10)
+        assert next(events) == ("ADDED", {})
+        master.cut()
+        with pytest.raises(UnreachableError, match="SSH was lost"):
+            next(events)
+
+
+@pytest.mark.parametrize("first_firewall", ["open", "no route"])
+def test_the_autoscaler_finds_a_new_way_after_a_failed_poll(
+    site: PrivateSite, monkeypatch: pytest.MonkeyPatch, first_firewall: str
+) -> None:
+    old = site.sshd("m1")
+    new = site.sshd("moved")
+    cluster = site.behind_command(old).model_copy(update={"directory": site.directory / "unchanged"})
+    site.ssh_config.write_text(old.block())
+    monkeypatch.setattr(
+        "scaler.gateways.kube.nodes", lambda kube: kube.within(5).patch(resources.NODES, "n", {}) and []
+    )
+    monkeypatch.setattr("scaler.app.workers.failed_joins.read", lambda *_: {})
+    site.firewall = first_firewall
+    poller = Poller("prod", cluster, SystemClock())
+    poller.inspect()
+    site.firewall = "no route"
+    old.stop()
+    site.ssh_config.write_text(new.block(alias="m1"))
+    with pytest.raises(UnreachableError):
+        poller.inspect()
+    poller.inspect()
+    assert new.logins == 1
 
 
 def test_an_exported_kubeconfig_says_how_to_pass_the_bastion(site: PrivateSite) -> None:

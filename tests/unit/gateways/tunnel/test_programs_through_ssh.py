@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 import json
+import os
 import signal
 from contextlib import closing
 from pathlib import Path
@@ -87,3 +88,14 @@ def test_a_hook_gets_a_kubeconfig_with_the_proxy(site: PrivateSite, monkeypatch:
 def test_knows_the_spellings_of_a_machine_s_own_address() -> None:
     assert all(map(is_own_address, ["127.0.0.1", "127.1.2.3", "::1", "::", "::ffff:127.0.0.1", "LocalHost."]))
     assert not any(map(is_own_address, ["10.0.0.1", "api.example.test"]))
+
+
+def test_kubectl_gets_all_of_the_input_behind_a_proxy_command(site: PrivateSite) -> None:
+    binary = program(site, 'cat > "$0.seen"')
+    original = os.dup(0)
+    site.stack.callback(os.close, original)
+    site.stack.callback(os.dup2, original, 0)
+    with Path(__file__).open("rb") as source:
+        os.dup2(source.fileno(), 0)
+    assert kubectl.run(site.behind_command(site.sshd("m1")), binary, ["apply", "-f", "-"], pytest.fail) == 0
+    assert binary.with_suffix(".seen").read_bytes() == Path(__file__).read_bytes()
