@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.app import addresses, preflight
+from scaler.app import addresses, networks, preflight
 from scaler.app.change import Change, Proposal
 from scaler.app.inventory.networks import must_be_supported
 from scaler.app.load_balancers.checks import check_router_id
@@ -34,8 +34,6 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.preflight import Finding
 
-# Preflight checks that compare a host with its cluster. ``existing`` finds what earlier installations left.
-_OF_CLUSTERS = frozenset({"leftovers", "network"})
 _NEXT = (
     "nothing was changed. init only builds new clusters: use hosts on which no other cluster runs. "
     "To manage the existing cluster, set admin_kubeconfig to its administrator's kubeconfig, then run: scaler status"
@@ -120,11 +118,13 @@ def _put_on_standby(session: Session, later: Sequence[Host]) -> None:
 def _run_preflight(session: Session, own: Collection[str]) -> list[Finding]:
     """Return the findings about the new master and member of etcd, except hosts in ``own``, which are set up."""
     cluster = session.cluster
-    check = partial(preflight.inspect, session, state=NO_CLUSTER, ca=b"", endpoints=())
+    read_network = partial(networks.expected, cluster.settings)
+    check = partial(preflight.inspect, session, state=NO_CLUSTER, ca=b"", endpoints=(), read_network=read_network)
     findings = check([host for host in cluster.masters if host.name not in own], becomes="masters")
     if not cluster.has_stacked_etcd:
         findings += check([host for host in cluster.etcd if host.name not in own], becomes="etcd")
-    return [finding for finding in findings if finding.check not in _OF_CLUSTERS]
+    # ``existing`` finds what earlier installations left.
+    return [finding for finding in findings if finding.check != "leftovers"]
 
 
 def build_plan(cluster: Cluster) -> Plan:

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import assets
 from scaler.drivers import cni
-from scaler.drivers.cni import CniClients
+from scaler.drivers.cni import CniClients, routed
 from scaler.errors import GuardError, ScalerError
 from scaler.facts import running
 from scaler.gateways.parallel import Threads
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model import node_features, profiles
 from scaler.model import proxy as proxies
-from scaler.model.network import Network
+from scaler.model.network import ExpectedNetwork, Needs, Network
 from scaler.model.proxy import ExistingProxy
 from scaler.plan import plan
 
@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 _AT_ONCE = 3
 # Timeout for these nodes: others are queried at the same time, and without any response the run continues.
 SECONDS = 12.0
+# The kernel modules of each network's default configuration.
+_DEFAULT_MODULES = {"calico": ("ip_set", "ipip"), "cilium": ("vxlan",), "flannel": ("vxlan",)}
 
 
 class NetworkSnapshot(NamedTuple):
@@ -75,6 +77,14 @@ class NetworkSnapshot(NamedTuple):
                 f"to choose, set {names} in the inventory"
             )
         return tuple(warnings)
+
+
+def expected(settings: Settings) -> NetworkSnapshot:
+    """Return the network's needs as far as the inventory shows them."""
+    needs = Needs(modules=dict.fromkeys(_DEFAULT_MODULES.get(settings.cni, ()), settings.cni))
+    if settings.cni == "routed" and settings.cni_routing != "static":
+        needs = routed.bird_needs(settings)
+    return NetworkSnapshot(ExpectedNetwork(needs=needs))
 
 
 def inspect(

@@ -2,7 +2,8 @@
 
 Go finds an issuer by its subject and signature alone, and ignores key IDs, nsCertType and the key usage of a leaf. The
 verifier of ``cryptography`` has the rules of browsers, which refuse CAs of X.509 version 1 and Ed25519 keys; so that
-library only parses certificates and checks signatures here.
+library only parses certificates and checks signatures here. Its parser is stricter than Go's, so some certificates get
+no verdict.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from cryptography.x509.oid import CertificatePoliciesOID, ExtendedKeyUsageOID, ExtensionOID
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
     from datetime import datetime
 
 E = TypeVar("E", bound=x509.ExtensionType)
@@ -43,6 +44,8 @@ _MAY_BE_CRITICAL = (
     ExtensionOID.SUBJECT_ALTERNATIVE_NAME,
 )
 _UNREADABLE = (
+    NotImplementedError,
+    TypeError,
     ValueError,
     UnsupportedAlgorithm,
     x509.DuplicateExtension,
@@ -53,14 +56,15 @@ _USAGES = {"serverAuth": ExtendedKeyUsageOID.SERVER_AUTH, "clientAuth": Extended
 
 # cryptography warns about certificates that Go accepts: with the serial number 0, or a country like "China".
 warnings.filterwarnings("ignore", module=__name__)
-warnings.filterwarnings("ignore", message="Attribute's length must be")
+warnings.filterwarnings("ignore", message="Attribute's length must be|Parsed a (negative )?serial number")
 
 
 class CertificateFault(NamedTuple):
-    """Why a certificate is refused, and what to do."""
+    """Why a certificate is refused, and what to do; if the fault is ``undecided``, Go may accept the certificate."""
 
     cause: str
     remedy: str = "replace that certificate"
+    undecided: bool = False
 
     @property
     def message(self) -> str:
@@ -74,46 +78,74 @@ def find_fault(chain: Sequence[str], cas: Sequence[str], name: str | None, now: 
     Each text is one certificate in PEM. ``chain`` starts with the leaf.
     """
     try:
-        leaf, *sent = (x509.load_pem_x509_certificate(each.encode()) for each in chain[:_LONGEST_CHAIN])
-        trusted = _possible_issuers(cas, [leaf, *sent])
-        fault = _path_fault(leaf, sent, trusted, "clientAuth" if name is None else "serverAuth", now)
-        return fault or (None if name is None else _name_fault(leaf, name))
+        leaf = x509.load_pem_x509_certificate("".join(chain[:1]).encode())
+        sent, errors = _parse(chain[1:_LONGEST_CHAIN])
+        trusted, errors_of_cas = _parse(_possible_issuers(cas, [leaf, *sent]))
+        errors += errors_of_cas
+        # A certificate that cannot be read may be the missing issuer.
+        no_path = _undecided(errors[0]) if errors else _unknown_issuer(leaf)
+        usage = "clientAuth" if name is None else "serverAuth"
+        faults = _path_faults(leaf, sent, trusted, usage, now)
+        if faults is not None:
+            return faults[-1] if faults else no_path
+        return None if name is None else _name_fault(leaf, name)
     except _UNREADABLE as e:
-        return CertificateFault(f"a certificate cannot be read: {e}")
+        return _undecided(e)
 
 
-def _possible_issuers(cas: Sequence[str], chain: list[x509.Certificate]) -> list[x509.Certificate]:
-    """Parse the CAs that may matter for ``chain``. A system's store has many, and some are malformed."""
-    issuers = {certificate.issuer.public_bytes() for certificate in chain}
-    found = []
-    for ca in cas:
-        with suppress(*_UNREADABLE):
-            encoded = ssl.PEM_cert_to_DER_cert(ca)
-            if any(issuer in encoded for issuer in issuers):
-                found.append(x509.load_der_x509_certificate(encoded))
-    return found
+def _undecided(error: Exception) -> CertificateFault:
+    return CertificateFault(f"a certificate cannot be read: {error}", undecided=True)
 
 
-def _path_fault(
-    leaf: x509.Certificate, sent: list[x509.Certificate], trusted: list[x509.Certificate], usage: str, now: datetime
-) -> CertificateFault | None:
-    """Search for a path of valid certificates from ``leaf`` to a trusted one; each certificate is tried once."""
-    fault = CertificateFault(
+def _unknown_issuer(leaf: x509.Certificate) -> CertificateFault:
+    return CertificateFault(
         f"{_title(leaf)} is not signed by a trusted CA (its issuer is {leaf.issuer.rfc4514_string()!r})",
         "check that the address and the CA belong to the same cluster",
     )
+
+
+def _parse(texts: Iterable[str]) -> tuple[list[x509.Certificate], list[Exception]]:
+    """Return the certificates that can be read, and the errors of the others."""
+    certificates = []
+    errors: list[Exception] = []
+    for text in texts:
+        try:
+            certificates.append(x509.load_der_x509_certificate(ssl.PEM_cert_to_DER_cert(text.strip())))
+        except _UNREADABLE as e:
+            errors.append(e)
+    return certificates, errors
+
+
+def _possible_issuers(cas: Sequence[str], chain: list[x509.Certificate]) -> Iterator[str]:
+    """Yield the CAs that may matter for ``chain``. A system's store has many, and some are malformed."""
+    issuers = {certificate.issuer.public_bytes() for certificate in chain}
+    for ca in cas:
+        with suppress(ValueError):
+            encoded = ssl.PEM_cert_to_DER_cert(ca)
+            if any(issuer in encoded for issuer in issuers):
+                yield ca
+
+
+def _path_faults(
+    leaf: x509.Certificate, sent: list[x509.Certificate], trusted: list[x509.Certificate], usage: str, now: datetime
+) -> list[CertificateFault] | None:
+    """Return None if a path of valid certificates leads from ``leaf`` to a trusted one, or else the faults found.
+
+    Each certificate is tried once.
+    """
+    faults = []
     paths, unused = [[leaf]], list(dict.fromkeys([*trusted, *sent]))
     while paths:
         *below, last = path = paths.pop(0)
         if found := next(_faults(last, below, usage, now, trusted=last in trusted), None):
-            fault = found
+            faults.append(found)
         elif last in trusted:
             return None
         else:
             for issuer in [each for each in unused if _has_signed(each, last)]:
                 unused.remove(issuer)
                 paths.append([*path, issuer])
-    return fault
+    return faults
 
 
 def _has_signed(issuer: x509.Certificate, certificate: x509.Certificate) -> bool:
@@ -198,11 +230,13 @@ def _requires_policy(path: list[x509.Certificate]) -> bool:
 
 
 def _share_policy(path: list[x509.Certificate]) -> bool:
-    """Return whether one policy is valid for all certificates of ``path``. Policy mappings are not followed."""
+    """Return whether one policy is valid for all certificates of ``path``."""
     wildcard = CertificatePoliciesOID.ANY_POLICY
     shared = {wildcard}
     wildcards_left = len(path)
     for certificate in reversed(path):
+        if any(extension.oid == ExtensionOID.POLICY_MAPPINGS for extension in certificate.extensions):
+            raise NotImplementedError("policy mappings are not supported")
         own = {policy.policy_identifier for policy in _extension(certificate, x509.CertificatePolicies) or ()}
         if wildcards_left <= 0:
             own.discard(wildcard)
@@ -232,11 +266,13 @@ def _why_no_issuer(ca: x509.Certificate, below: list[x509.Certificate], *, trust
 
 
 def _is_allowed(name: x509.GeneralName, constraints: x509.NameConstraints) -> bool:
-    """Return whether a CA may issue ``name``; a constraint on mail addresses or URIs allows none of them."""
+    """Return whether a CA may issue ``name``."""
     permitted, excluded = constraints.permitted_subtrees or [], constraints.excluded_subtrees or []
     inside, outside = ([each.value for each in trees if type(each) is type(name)] for trees in (permitted, excluded))
     if not isinstance(name, x509.DNSName | x509.IPAddress):
-        return not (isinstance(name, _CONSTRAINED_NAMES) and (inside or outside))
+        if isinstance(name, _CONSTRAINED_NAMES) and (inside or outside):
+            raise NotImplementedError("name constraints on mail addresses and URIs are not supported")
+        return True
 
     def is_within(tree: str | ipaddress.IPv4Network | ipaddress.IPv6Network) -> bool:
         if not isinstance(tree, str):

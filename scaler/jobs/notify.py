@@ -15,7 +15,6 @@ from scaler.errors import InputError, ScalerError, UnreachableError
 from scaler.gateways.clock import retry
 from scaler.gateways.local.process import run
 from scaler.gateways.timeouts import scaled
-from scaler.gateways.tls import web_context
 from scaler.jobs import messages, secrets
 from scaler.jobs.targets import Mail
 
@@ -70,9 +69,7 @@ def _send(target: Webhook, url: str, body: bytes, headers: dict[str, str]) -> No
     """Send the request. Errors never have the address, which is a secret."""
     name = target.display_name
     try:
-        response = httpx.post(
-            url, content=body, headers=headers, timeout=scaled(_SECONDS), follow_redirects=False, verify=web_context()
-        )
+        response = httpx.post(url, content=body, headers=headers, timeout=scaled(_SECONDS), follow_redirects=False)
     except (httpx.HTTPError, httpx.InvalidURL) as e:
         # httpx's own message may contain the address.
         raise UnreachableError(f"{name} does not answer: {type(e).__name__}") from None

@@ -126,6 +126,8 @@ class SystemFacts(Value):
     container: str = ""
     may_lower_oom_score: bool = True
     selinux: Selinux | None = None
+    # Whether the user of Debian's nginx exists; only read for nginx.
+    has_www_data: bool = False
     firewalld: Firewalld | None = None
     network_manager: NetworkManager | None = None
     networkd_deletes_routes: bool = False

@@ -88,6 +88,10 @@ class Network(Value):
     needs_leave_step: bool = False
 
 
+class ExpectedNetwork(Network):
+    """A network that cannot be read: it has only ``needs``, with the modules of the CNI's default configuration."""
+
+
 def network_driver(daemonset: str, pod_spec: Mapping[str, Any]) -> str:
     """Return the driver of the network whose agent a DaemonSet runs; empty for none, and for two, as in Canal."""
     if re.search("windows|pre-flight", daemonset):

@@ -46,8 +46,8 @@ def balancer_violations(variables: Mapping[str, object], facts: SystemFacts) -> 
 
 
 def wrong_nginx_paths(variables: Mapping[str, object], facts: SystemFacts) -> Iterator[Violation]:
-    """Yield a violation if a new nginx would get Debian's user and modules on another distribution."""
-    if "nginx" not in facts.balancers or variables.keys() & {"operating_system", "nginx_user"}:
+    """Yield a violation if a new nginx would get Debian's user, which its host lacks."""
+    if "nginx" not in facts.balancers or facts.has_www_data or variables.keys() & {"operating_system", "nginx_user"}:
         return
     family = systems.of_host(variables, facts).family
     if family not in {"", systems.DEFAULT}:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
 from scaler.model import proxy, versions
-from scaler.model.network import on_one_subnet, overlapping
+from scaler.model.network import ExpectedNetwork, on_one_subnet, overlapping
 from scaler.preflight import Check, NewHost, Violation, calico_names, kernel
 
 if TYPE_CHECKING:
@@ -34,6 +34,9 @@ _BACKPORTED = {"rhel", "openeuler", "kylin"}
 def _check_network(subject: NewHost) -> Iterator[Violation]:
     """Check that the host can join the cluster's network: kernel, subnet, MTU, and what the CNI driver requires."""
     network, nodes = subject.network, subject.state.nodes
+    if isinstance(network, ExpectedNetwork):
+        yield from _expected_needs(subject, network.needs)
+        return
     for why in network.refusals:
         yield Violation(why, "correct the inventory, or the CNI's configuration")
     yield from _unmet_needs(subject, network.needs)
@@ -44,6 +47,15 @@ def _check_network(subject: NewHost) -> Iterator[Violation]:
     yield from _pools(subject)
     yield from _subnets(subject)
     yield from _mtu(subject)
+
+
+def _expected_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:
+    """Check a cluster's first node; a missing module is only a warning, since the manifests may choose another mode."""
+    yield from _unmet_needs(subject, needs.model_copy(update={"modules": {}}))
+    for module, what in needs.modules.items():
+        if subject.facts.modules.get(module) == "absent":
+            message = f"its kernel has no {module}, which {what} needs by default"
+            yield kernel.missing_module(subject, module, message)._replace(warning=True)
 
 
 def _pools(subject: NewHost) -> Iterator[Violation]:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.gateways.local.process import run
-from tests.servers.certificates import CONTROLLER_CASES, Case, Presenter
+from tests.servers.certificates import CONTROLLER_CASES, LENIENT_CASES, Case, Presenter
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -15,9 +15,10 @@ if TYPE_CHECKING:
     from tests.servers.kubernetes import ApiServer
 
 pytestmark = pytest.mark.cloud
+CASES = CONTROLLER_CASES | LENIENT_CASES
 
 
-@pytest.mark.parametrize("case", CONTROLLER_CASES.values(), ids=CONTROLLER_CASES)
+@pytest.mark.parametrize("case", CASES.values(), ids=CASES)
 def test_kubectl_has_the_verdict_of_the_table(api_server: ApiServer, tmp_path: Path, case: Case) -> None:
     with Presenter(tmp_path, case.served) as server:
         argv = [str(api_server.kubectl), f"--kubeconfig={server.kubeconfig(case)}", "get", "--raw", "/version"]

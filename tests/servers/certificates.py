@@ -187,6 +187,47 @@ def _cases_that_openssl_accepts() -> dict[str, Case]:
     }
 
 
+def _lenient_cases() -> dict[str, Case]:
+    """Return certificates that Go and OpenSSL read, and cryptography does not."""
+    key = rsa.generate_private_key(65537, 2048)
+    root = sign("kubernetes,O=aaa+O=bbb", None, IS_CA, key=key)
+    # Without the CA's key, its names are of no use.
+    twin = sign("kubernetes,O=aaa+O=bbb", None, IS_CA)
+
+    def renamed(pair: Pair, organization: bytes) -> Pair:
+        certificate = bundles.certificates(pair.certificate)[0]
+        old = certificate.tbs_certificate_bytes
+        new = old.replace(b"\x0c\x03aaa", organization)
+        encoded = certificate.public_bytes(serialization.Encoding.DER).replace(old, new)
+        encoded = encoded.replace(certificate.signature, key.sign(new, padding.PKCS1v15(), hashes.SHA256()))
+        return Pair(ssl.DER_cert_to_PEM_cert(encoded).encode(), pair.key)
+
+    def of_organization(organization: bytes) -> Case:
+        return Case(renamed(sign("apiserver", root, NAMES), organization), renamed(root, organization).certificate)
+
+    no_ca = x509.UnrecognizedExtension(x509.BasicConstraints.oid, bytes.fromhex("3003010100"))
+    explicit = Case(sign("localhost", root, _ONLY_ADDRESS, no_ca), root.certificate)
+    unsorted = of_organization(b"\x0c\x03zzz")
+    mail_ca = sign("kubernetes", None, IS_CA, x509.NameConstraints([x509.RFC822Name("cluster.test")], None))
+
+    def with_mail(address: str, fault: str = "") -> Case:
+        names = x509.SubjectAlternativeName([*NAMES, x509.RFC822Name(address)])
+        return Case(sign("apiserver", mail_ca, names), mail_ca.certificate, fault)
+
+    return {
+        "unsorted organizations": unsorted,
+        "repeated organization": of_organization(b"\x0c\x03bbb"),
+        "ampersand": of_organization(b"\x13\x03a&b"),
+        "explicit default": explicit,
+        "explicit default, common name": explicit._replace(name="localhost", fault="localhost"),
+        "explicit default, wrong address": explicit._replace(name="127.0.0.2", fault="127.0.0.2"),
+        "explicit default, wrong CA": explicit._replace(ca=twin.certificate, fault="verify failed"),
+        "permitted mail address": with_mail("a@cluster.test"),
+        "other mail address": with_mail("a@other.test", "subtree"),
+    }
+
+
+LENIENT_CASES = _lenient_cases()
 # Hosts leave these to OpenSSL.
 CONTROLLER_CASES = CASES | _cases_that_openssl_accepts()
 

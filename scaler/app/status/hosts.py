@@ -88,29 +88,31 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, snapshot: H
         )
         if vip := cluster.settings.vip:
             snapshot.vip = catch_error(lambda: holds(ssh, host, vip))
-            # Without a master that is up, the check is right to fail.
-            if not isinstance(snapshot.backends, ScalerError) and any(backend.up for backend in snapshot.backends):
-                seconds = keepalived.CHANGE_SECONDS
-                snapshot.keepalived_fault = keepalived.find_fault(ssh, session.clock, cluster.settings, host, seconds)
     if has_etcd:
-        etcd, listens = (
-            session.etcd_on(host),
-            isinstance(snapshot.running, ScalerError) or snapshot.running.etcd_listens,
-        )
-        snapshot.member = _read_twice(
-            lambda: _status(etcd.status([Member(id=0, client_urls=(LOCAL,))])),
-            lambda first: listens and isinstance(first, ScalerError),
-        )
-        if isinstance(snapshot.member, ScalerError):
-            snapshot.health = snapshot.members = snapshot.member
-            return
-        snapshot.health = _read_twice(
-            lambda: https.send(ssh, host, [_health(cluster, host)], seconds=3)[0],
-            lambda first: isinstance(first, ScalerError) or first.status != HTTPStatus.OK,
-        )
-        snapshot.members = _read_twice(
-            etcd.members, lambda first: snapshot.etcd_healthy and isinstance(first, ScalerError)
-        )
+        _inspect_member(session, host, snapshot)
+    # Without a master that is up, the check is right to fail.
+    serves = not isinstance(snapshot.backends, ScalerError) and any(backend.up for backend in snapshot.backends)
+    if cluster.settings.vip and serves:
+        # This comes last, since a failing check takes seconds of the host's limit.
+        seconds = keepalived.CHANGE_SECONDS
+        snapshot.keepalived_fault = keepalived.find_fault(ssh, session.clock, cluster.settings, host, seconds)
+
+
+def _inspect_member(session: Session, host: Host, snapshot: HostSnapshot) -> None:
+    etcd = session.etcd_on(host)
+    listens = isinstance(snapshot.running, ScalerError) or snapshot.running.etcd_listens
+    snapshot.member = _read_twice(
+        lambda: _status(etcd.status([Member(id=0, client_urls=(LOCAL,))])),
+        lambda first: listens and isinstance(first, ScalerError),
+    )
+    if isinstance(snapshot.member, ScalerError):
+        snapshot.health = snapshot.members = snapshot.member
+        return
+    snapshot.health = _read_twice(
+        lambda: https.send(session.ssh, host, [_health(session.cluster, host)], seconds=3)[0],
+        lambda first: isinstance(first, ScalerError) or first.status != HTTPStatus.OK,
+    )
+    snapshot.members = _read_twice(etcd.members, lambda first: snapshot.etcd_healthy and isinstance(first, ScalerError))
 
 
 def _read_twice(read: Callable[[], T], needs_retry: Callable[[T | ScalerError], bool]) -> T | ScalerError:

@@ -28,6 +28,16 @@ _DESCRIPTIONS = {
 }
 
 
+def bird_needs(settings: Settings) -> Needs:
+    """Return what BGP needs of a host."""
+    what = f"cni_routing {settings.cni_routing}"
+    return Needs(
+        programs={"bird": what, "birdc": what},
+        ports={BGP_PORT: "BGP of BIRD"},
+        conflicting_units={"bird.service": "it would delete the routes of the BIRD that scaler starts"},
+    )
+
+
 class Routed(Plain):
     """The driver for routed networks.
 
@@ -50,14 +60,9 @@ class Routed(Plain):
             return Network(description=description, cidrs=settings.pod_networks)
         mesh = settings.cni_routing == "bgp-mesh"
         names = tuple(node.name for node in node_metadata(clients.kube, "" if mesh else REFLECTOR_LABEL))
-        what = f"cni_routing {settings.cni_routing}"
         return Network(
             description=description,
-            needs=Needs(
-                programs={"bird": what, "birdc": what},
-                ports={BGP_PORT: "BGP of BIRD"},
-                conflicting_units={"bird.service": "it would delete the routes of the BIRD that scaler starts"},
-            ),
+            needs=bird_needs(settings),
             cidrs=settings.pod_networks,
             needs_one_subnet=True,
             reflectors=None if mesh else names,

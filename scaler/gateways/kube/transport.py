@@ -1,4 +1,7 @@
-"""TLS to an API server, whose certificate is verified by Go's rules at the end of each handshake."""
+"""TLS to an API server, whose certificate is verified by Go's rules at the end of each handshake.
+
+If ``trust`` cannot decide about a certificate, OpenSSL does in a second handshake.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +11,7 @@ import ssl
 import tempfile
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -28,6 +32,7 @@ class UntrustedServerError(SilentServerError):
     """The API server's certificate is refused, so no request was sent."""
 
     def __init__(self, address: str, fault: trust.CertificateFault) -> None:
+        self.fault = fault
         self.why = f"{address}: {fault.message}"
         UnreachableError.__init__(self, f"the API server is not trusted: {self.why}", hint=fault.remedy)
 
@@ -36,25 +41,43 @@ class ClientTls:
     """The TLS context for a CA and a client certificate; without ``ca``, the system's CAs are trusted."""
 
     def __init__(self, ca: bytes, key_pair: bytes, *, verify: bool) -> None:
-        self.context = context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_NONE
         # Python's ssl takes only ASCII; anything else is in comments.
-        ca_text = ca.decode("ascii", "ignore")
-        if ca:
-            # This refuses a damaged CA, and lets OpenSSL complete the chain of the client certificate.
-            context.load_verify_locations(cadata=ca_text)
+        self._ca = ca.decode("ascii", "ignore") if ca else None
+        self._key_pair = key_pair
+        self.context = self._new_context()
+        self.context.check_hostname = False
+        self.context.verify_mode = ssl.CERT_NONE
+        self._cas = []
         if verify:
-            _verify_handshakes(context, _CERTIFICATE.findall(ca_text) if ca else _system_cas())
+            self._cas = _system_cas() if self._ca is None else _CERTIFICATE.findall(self._ca)
+            _verify_handshakes(self.context, self._cas)
+
+    @cached_property
+    def with_openssl(self) -> ssl.SSLContext:
+        """The context in which OpenSSL verifies too, so that ``trust`` may leave a certificate undecided."""
+        context = self._new_context()
+        context.hostname_checks_common_name = False
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        if self._ca is None:
+            context.load_default_certs()
+        _verify_handshakes(context, self._cas)
+        return context
+
+    def _new_context(self) -> ssl.SSLContext:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        if self._ca is not None:
+            # This refuses a damaged CA, and lets OpenSSL complete the chain of the client certificate.
+            context.load_verify_locations(cadata=self._ca)
         # httpcore sets this for each connection. OpenSSL then frees the previous value, which another thread may be
         # copying into its handshake.
         context.set_alpn_protocols(["http/1.1"])
         context.set_alpn_protocols = lambda _: None  # type: ignore[method-assign, assignment]
-        if key_pair:
+        if self._key_pair:
             # ssl reads keys only from files. This one has mode 0600.
             with tempfile.NamedTemporaryFile(buffering=0) as file:
-                file.write(key_pair + b"\n")
+                file.write(self._key_pair + b"\n")
                 context.load_cert_chain(file.name, password="")
+        return context
 
 
 def _verify_handshakes(context: ssl.SSLContext, cas: list[str]) -> None:
@@ -62,10 +85,18 @@ def _verify_handshakes(context: ssl.SSLContext, cas: list[str]) -> None:
 
     class Verified:
         def do_handshake(self: Any, *args: bool) -> None:
-            super().do_handshake(*args)  # type: ignore[misc]
+            try:
+                super().do_handshake(*args)  # type: ignore[misc]
+            except ssl.SSLCertVerificationError as e:
+                remedy = "check the address, the CA and the server's certificate"
+                raise ssl.SSLCertVerificationError(
+                    trust.CertificateFault(e.verify_message, remedy, undecided=True)
+                ) from e
             # The method is public only from Python 3.13 on.
             chain = [certificate.public_bytes() for certificate in self._sslobj.get_unverified_chain() or ()]
-            if fault := trust.find_fault(chain, cas, self.server_hostname or "", datetime.now(UTC)):
+            fault = trust.find_fault(chain, cas, self.server_hostname or "", datetime.now(UTC))
+            has_passed_openssl = context.verify_mode == ssl.CERT_REQUIRED
+            if fault and not (fault.undecided and has_passed_openssl):
                 raise ssl.SSLCertVerificationError(fault)
 
     context.sslsocket_class = type("VerifiedSocket", (Verified, ssl.SSLSocket), {})
@@ -93,15 +124,37 @@ class ApiTransport(httpx.BaseTransport):
 
     def __init__(self, address: str, tls: ClientTls, proxy: str | None, network: NetworkBackend | None = None) -> None:
         self._address = address
-        via = httpx.Proxy(proxy) if proxy else None
-        if via and via.url.scheme == "https":
-            via.ssl_context = web_context()
-        self._transport = httpx.HTTPTransport(verify=tls.context, proxy=via, trust_env=False)
-        if network:
-            self._transport._pool._network_backend = network  # noqa: SLF001 - httpx does not pass this option on
+        self._tls = tls
+        self._network = network
+        self._proxy = httpx.Proxy(proxy) if proxy else None
+        if self._proxy and self._proxy.url.scheme == "https":
+            self._proxy.ssl_context = web_context()
+        self._use(tls.context)
+
+    def _use(self, context: ssl.SSLContext) -> None:
+        self._context = context
+        self._transport = httpx.HTTPTransport(verify=context, proxy=self._proxy, trust_env=False)
+        if self._network:
+            self._transport._pool._network_backend = self._network  # noqa: SLF001 - httpx does not pass this option on
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         """Send ``request``; raises UntrustedServerError if the server's certificate is refused."""
+        try:
+            return self._send(request)
+        except UntrustedServerError as e:
+            if not e.fault.undecided:
+                raise
+        # A refused handshake has sent no request, so even a write may try the other context.
+        self.close()
+        self._use(self._tls.with_openssl if self._context is self._tls.context else self._tls.context)
+        try:
+            return self._send(request)
+        except UntrustedServerError:
+            # The next request then reports the same cause.
+            self._use(self._tls.context)
+            raise
+
+    def _send(self, request: httpx.Request) -> httpx.Response:
         try:
             return self._transport.handle_request(request)
         except httpx.ConnectError as e:

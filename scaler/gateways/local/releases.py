@@ -24,7 +24,6 @@ from scaler.gateways.clock import SystemClock, retry
 from scaler.gateways.local.files import BLOCK
 from scaler.gateways.meter import Meter
 from scaler.gateways.timeouts import limit_text, scaled
-from scaler.gateways.tls import web_context
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping
@@ -74,9 +73,7 @@ def _download(url: str, path: Path, wanted: str, meter: Meter) -> None:
     try:
         with (
             os.fdopen(descriptor, "wb") as file,
-            httpx.stream(
-                "GET", url, timeout=_scaled_timeout(), follow_redirects=True, verify=web_context()
-            ) as response,
+            httpx.stream("GET", url, timeout=_scaled_timeout(), follow_redirects=True) as response,
         ):
             os.fchmod(file.fileno(), 0o755)  # kubectl runs from here
             response.raise_for_status()
@@ -100,7 +97,7 @@ def read(url: str) -> str:
 
 def _read(url: str) -> str:
     content = b""
-    with httpx.stream("GET", url, timeout=_scaled_timeout(), follow_redirects=True, verify=web_context()) as response:
+    with httpx.stream("GET", url, timeout=_scaled_timeout(), follow_redirects=True) as response:
         for block in response.raise_for_status().iter_bytes():
             content += block
             if len(content) > _MAX_TEXT:

@@ -150,6 +150,8 @@ def read(*, balancers: List[str], joins: bool, balancer_files: Sequence[str] = (
         "python": platform.python_version(),
         "balancers": {name: version_in(query("/usr/sbin/" + name, "-v")) for name in balancers},
     }
+    if "nginx" in balancers:
+        facts["has_www_data"] = bool(output("getent", "passwd", "www-data"))
     if balancer_files:
         facts["edited"] = may_be_edited(balancer_files)
     if joins:

@@ -90,6 +90,7 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
         warnings.append(f"this continues the restore that began on {began}; no member's data is replaced twice")
         # The cluster may still have the journals of the snapshot, by which the inventory would be out of date.
         session.shared_journals = SharedJournals()
+    warnings += standby.balancer_warnings(session, recipe.new_balancers(session.cluster, restore))
     plan = _plan(session, found, restore, done, warnings)
     plan = nodes.with_nodes(session, plan, _restored_nodes(found, snapshot))
     return _with_balancers(session, plan) if plan.has_step("fences-lost-hosts") else plan

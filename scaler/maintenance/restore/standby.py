@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import preflight
 from scaler.errors import InputError, PreflightError, ScalerError
-from scaler.facts import etcd_data
+from scaler.facts import balancer_host, etcd_data
 from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.inventory import fenced
 from scaler.gateways.parallel import run_each
@@ -14,11 +14,12 @@ from scaler.gateways.ssh import on_each
 from scaler.maintenance.restore.steps.fence import must_be_silent
 from scaler.maintenance.restore.survey import UNCHANGED, lacks_unit, read_host
 from scaler.model.state import NO_CLUSTER
+from scaler.preflight import components, selinux
 from scaler.steps.base import hosts_except
 from scaler.steps.host_identity import HostIdentity, other_owner, read_identity
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from scaler.app.session import Session
     from scaler.install.masters import Group
@@ -59,6 +60,26 @@ def assign_roles(session: Session, found: HostSurvey, named: Sequence[str], prog
     found.states.update({host.name: read_host(session, host, member=host in members) for host in roles.rebuilt})
     must_be_silent(session.ssh, roles.rebuilt, {host.address: host.name for host in found.lost})
     return roles
+
+
+def balancer_warnings(session: Session, names: Sequence[str]) -> Iterator[str]:
+    """Yield what the hosts ``names`` lack as new load balancers; that is no reason to keep etcd and the API down."""
+    cluster = session.cluster
+    for name in names:
+        host = cluster.hosts()[name]
+        try:
+            facts = balancer_host.inspect(session.ssh, host, cluster.settings)
+        except ScalerError as e:
+            yield e.message
+            continue
+        variables = cluster.variables_of(host)
+        violations = (
+            *components.balancer_violations(variables, facts),
+            *components.wrong_nginx_paths(variables, facts),
+            *selinux.violations(facts, cluster.settings.api_port),
+        )
+        for violation in violations:
+            yield f"{name} becomes the load balancer: {violation.message}; remedy: {violation.remedy}"
 
 
 def _must_have_no_member_on_standby(session: Session, blank: Host) -> None:

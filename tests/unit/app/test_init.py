@@ -14,6 +14,7 @@ from scaler.gateways.ssh import SshResult
 from scaler.install.installer import choose
 from scaler.plan.earlier_rounds import EarlierRounds
 from scaler.preflight import NEXT_STEP
+from tests.messages import naming
 from tests.unit.examples import M1, cluster, facts, host, settings
 
 if TYPE_CHECKING:
@@ -55,3 +56,17 @@ def test_etcds_own_host_is_checked_for_what_etcd_needs() -> None:
     assert warnings(**apart, found={"swaps": ("/swap",)}, own=["m1"]) == []
     with pytest.raises(PreflightError, match=r"e1: .*/etc/machine-id"):
         warnings(**apart, found={"machine_id": ""}, own=["m1"])
+
+
+@pytest.mark.parametrize("routing", ["bgp-mesh", "bgp-reflector"])
+def test_bgp_needs_bird_on_the_first_master(routing: str) -> None:
+    bgp = settings(cni_routing=routing)
+    with pytest.raises(PreflightError) as refused:
+        warnings(settings=bgp, found={"programs": ("iptables", "conntrack")})
+    assert refused.value.message == naming("bird2", "--prepare")
+    assert warnings(settings=bgp, found={"programs": ("iptables", "conntrack", "bird", "birdc")}) == []
+
+
+def test_a_module_of_the_networks_default_mode_is_a_warning() -> None:
+    found = {"os_id": "ubuntu", "modules": facts().modules | {"vxlan": "absent"}}
+    assert warnings(settings=settings(cni="flannel"), found=found) == [naming("vxlan", "--prepare")]

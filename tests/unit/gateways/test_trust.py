@@ -25,7 +25,19 @@ from scaler.pki.renewal import Signer
 from tests.fakes.ssh import ThisMachine
 from tests.pythons import HOST_PYTHON
 from tests.servers import tls
-from tests.servers.certificates import ADDRESS, CA, CASES, CONTROLLER_CASES, NAMES, NOW, Case, Presenter, client, sign
+from tests.servers.certificates import (
+    ADDRESS,
+    CA,
+    CASES,
+    CONTROLLER_CASES,
+    LENIENT_CASES,
+    NAMES,
+    NOW,
+    Case,
+    Presenter,
+    client,
+    sign,
+)
 from tests.unit.gateways.kube.server import Server
 from tests.unit.gateways.ssh.here import HERE, Here, free, put, reached
 
@@ -197,6 +209,8 @@ def test_a_ca_with_serial_number_0_as_from_kubeadm_causes_no_warning(tmp_path: P
     code = f"""
 import datetime
 from scaler.gateways import trust
+from cryptography import x509
+x509.load_pem_x509_certificate({chains[1][0].encode()!r})
 print(trust.find_fault(*{chains}, "{ADDRESS}", datetime.datetime.now(datetime.UTC)))
 """
     done = run([sys.executable, "-c", code], timeout=60)
@@ -209,3 +223,23 @@ def test_a_proxy_with_only_a_common_name_is_refused(tmp_path: Path, monkeypatch:
     with Presenter(tmp_path, case.served) as proxy:
         why = client(proxy, case, f"https://localhost:{proxy.server_port}").why_not_ready()
     assert "the proxy answered with a certificate that is refused" in why
+
+
+@pytest.mark.parametrize("case", LENIENT_CASES.values(), ids=LENIENT_CASES)
+def test_a_certificate_that_cryptography_cannot_read_has_kubectls_verdict(tmp_path: Path, case: Case) -> None:
+    with Presenter(tmp_path, case.served) as server:
+        kube = client(server, case)
+        for _ in range(2):
+            if case.fault:
+                with pytest.raises(UnreachableError, match=f"not trusted: .*{case.fault}"):
+                    kube.cordon(["n1"])
+            else:
+                kube.cordon(["n1"])
+    assert len(server.requests) == (0 if case.fault else 2)
+
+
+def test_an_unreadable_certificate_beside_the_path_changes_no_verdict(tmp_path: Path) -> None:
+    case = CONTROLLER_CASES["nsSGC"]
+    chain = case.served.certificate + LENIENT_CASES["unsorted organizations"].ca
+    with Presenter(tmp_path, Pair(chain, case.served.key)) as server:
+        assert case.fault in client(server, case).why_not_ready()

@@ -43,6 +43,7 @@ sys.stdin.read()
         (OWN, CHECK.replace("GOOD", "BAD") + OTHER_CHECK, "fails"),
         (OWN, OTHER_CHECK + CHECK.replace("= no", "= yes"), "disabled"),
         (OWN, OTHER_CHECK, "disabled"),
+        pytest.param(OWN, OTHER_CHECK + CHECK[:20], "unknown", id="full disk"),
         (OWN, "another format", "unknown"),
         pytest.param(f"# {OWN}", OTHER_CHECK, "unknown", id="foreign"),
         pytest.param(OWN, "", "unknown", id="starting"),

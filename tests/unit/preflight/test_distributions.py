@@ -73,6 +73,7 @@ def test_nginx_on_rhel_needs_operating_system() -> None:
     (violation,) = components.wrong_nginx_paths({}, rocky)
     assert violation.remedy == naming("operating_system: rhel")
     assert not list(components.wrong_nginx_paths({"operating_system": "rhel"}, rocky))
+    assert not list(components.wrong_nginx_paths({}, rocky.model_copy(update={"has_www_data": True})))
 
 
 @pytest.mark.parametrize(
@@ -148,6 +149,7 @@ def booting(root: Path, files: dict[str, str], mountpoint: str = "/", flags: str
 )
 def test_swap_of_the_next_boot_is_refused_until_the_remedy_has_run(tmp_path: Path, files: dict[str, str]) -> None:
     script = booting(tmp_path, files)
+    assert list(script.swaps())
     (finding,) = findings("reboot", boot=script.read([])["boot"])
     assert findings("swap", swaps=("/dev/sda2",), boot=script.read([])["boot"])[0].remedy == finding.remedy
     stand_ins = "swapoff() { :; }; systemctl() { shift; for u; do ln -s /dev/null etc/systemd/system/$u; done; }; "
@@ -173,10 +175,13 @@ def test_swap_that_no_boot_turns_on_is_accepted(tmp_path: Path, host: dict[str, 
 @pytest.mark.parametrize("becomes", ["workers", "etcd"])
 def test_fapolicyd_is_a_warning_until_the_printed_rules_exist(tmp_path: Path, becomes: str) -> None:
     script = below(tmp_path, system, {"etc/fapolicyd/rules.d/90-deny.rules": "deny_audit perm=execute all : all\n"})
-    script.state = lambda _: (False, True)
-    (finding,) = findings("fapolicyd", becomes=becomes, fapolicyd_allows=script.fapolicyd_allows())
-    assert finding.warning
-    command = finding.message.partition("to allow them: ")[2].replace("/etc/fapolicyd/", "")
+    script.state = lambda unit: (False, unit == "fapolicyd.service")
+
+    def examine() -> list[preflight.Finding]:
+        return findings("fapolicyd", becomes=becomes, **script.read(balancers=[], joins=True))
+
+    assert [finding.warning for finding in examine()] == [True]
+    command = examine()[0].message.partition("to allow them: ")[2].replace("/etc/fapolicyd/", "")
     stand_in = "systemctl() { cat rules.d/* > compiled.rules; }; "
     subprocess.run(["/bin/sh", "-c", stand_in + command], cwd=tmp_path / "etc/fapolicyd", check=True)
-    assert findings("fapolicyd", becomes=becomes, fapolicyd_allows=script.fapolicyd_allows()) == []
+    assert examine() == []

@@ -31,7 +31,8 @@ def read() -> Json:
 
 
 def _state_in(dump: str) -> str:
-    if "< VRRP Topology >" not in dump:
+    # A full disk cuts the dump off.
+    if "< VRRP Topology >" not in dump or not dump.endswith("\n"):
         return "unknown"
     for section in re.split(r"VRRP Script = |-< ", dump):
         fields = dict(re.findall(r"(?m)^ +(Command|Insecure|Status) = (.*)", section))
