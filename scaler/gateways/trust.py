@@ -87,7 +87,7 @@ def find_fault(chain: Sequence[str], cas: Sequence[str], name: str | None, now: 
         usage = "clientAuth" if name is None else "serverAuth"
         faults = _path_faults(leaf, sent, trusted, usage, now)
         if faults is not None:
-            return faults[-1] if faults else no_path
+            return faults[-1] if faults and not errors_of_cas else no_path
         return None if name is None else _name_fault(leaf, name)
     except _UNREADABLE as e:
         return _undecided(e)

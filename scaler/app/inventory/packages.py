@@ -16,7 +16,6 @@ from scaler.install.reference import stored
 from scaler.model import kernel_packages, proxy, systems
 from scaler.model.base import Value
 from scaler.model.facts import SystemFacts
-from scaler.model.network import Needs, Network
 from scaler.model.state import NO_CLUSTER
 from scaler.model.summaries import host_list
 from scaler.preflight import cni_plugins, components, kernel, probe
@@ -26,11 +25,9 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.facts import HostFacts
-    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.network import Network
     from scaler.model.worker_model import WorkerModel
-
-# The kernel modules of each network's default configuration.
-_DEFAULT_MODULES = {"calico": ("ip_set", "ipip"), "cilium": ("vxlan",), "flannel": ("vxlan",)}
 
 
 class HostPackages(Value):
@@ -62,7 +59,7 @@ def find_missing(cluster: Cluster, *, read_hosts: bool = True) -> tuple[HostPack
         no_option = InputError("hosts are read only on request", hint=f"run: scaler inventory check --offline {option}")
         results = dict.fromkeys(roles, no_option)
     trusted = [host for host in cluster.hosts().values() if host.name not in results]
-    snapshot = networks.NetworkSnapshot(_expected_network(cluster.settings))
+    snapshot = networks.expected(cluster.settings)
     if trusted:
         with sessions.opened(cluster) as session:
             results |= on_each(trusted, lambda host: roles[host.name].read(session.ssh))
@@ -97,13 +94,6 @@ def describe(entries: Iterable[HostPackages]) -> list[tuple[str, str]]:
 def _worker_model(cluster: Cluster) -> WorkerModel | None:
     directory = cluster.settings.worker_model
     return stored.read(directory) if directory else None
-
-
-def _expected_network(settings: Settings) -> Network:
-    """Return the network's needs as far as the inventory shows them."""
-    modules = dict.fromkeys(_DEFAULT_MODULES.get(settings.cni, ()), settings.cni)
-    uses_bird = settings.cni == "routed" and settings.cni_routing != "static"
-    return Network(needs=Needs(modules=modules, programs={"bird": "BGP"} if uses_bird else {}))
 
 
 def _running_network(session: sessions.Session, nodes: Sequence[Host], expected: Network) -> networks.NetworkSnapshot:

@@ -148,7 +148,7 @@ class ApiConnection:
             tls, _ = self._tls(context.model_copy(update={"user": {}}) if context.plugin else context, None)
 
             def handshake(connection: socket.socket, host: str) -> None:
-                tls.context.wrap_socket(connection, server_hostname=fixed_name or host).close()
+                tls.identify(connection, fixed_name or host)
 
             if tunnel := self._routes.tunnel_to(url.host, port, handshake, seconds):
                 return url, name, tunnel

@@ -23,6 +23,8 @@ from scaler.gateways.kube.errors import SilentServerError
 from scaler.gateways.tls import web_context
 
 if TYPE_CHECKING:
+    import socket
+
     from httpcore2 import NetworkBackend
 
 _CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
@@ -47,7 +49,7 @@ class ClientTls:
         self.context = self._new_context()
         self.context.check_hostname = False
         self.context.verify_mode = ssl.CERT_NONE
-        self._cas = []
+        self._cas: list[str] = []
         if verify:
             self._cas = _system_cas() if self._ca is None else _CERTIFICATE.findall(self._ca)
             _verify_handshakes(self.context, self._cas)
@@ -62,6 +64,14 @@ class ClientTls:
             context.load_default_certs()
         _verify_handshakes(context, self._cas)
         return context
+
+    def identify(self, connection: socket.socket, name: str) -> None:
+        """Shake hands and close; raises OSError unless the peer may be the server ``name``. Requests verify again."""
+        try:
+            self.context.wrap_socket(connection, server_hostname=name).close()
+        except ssl.SSLCertVerificationError as e:
+            if not e.args[0].undecided:
+                raise
 
     def _new_context(self) -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)

@@ -63,7 +63,7 @@ def test_bgp_needs_bird_on_the_first_master(routing: str) -> None:
     bgp = settings(cni_routing=routing)
     with pytest.raises(PreflightError) as refused:
         warnings(settings=bgp, found={"programs": ("iptables", "conntrack")})
-    assert refused.value.message == naming("bird2", "--prepare")
+    assert refused.value.message == naming("--prepare", "bird2")
     assert warnings(settings=bgp, found={"programs": ("iptables", "conntrack", "bird", "birdc")}) == []
 
 

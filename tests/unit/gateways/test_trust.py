@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import socket
 import sys
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any, cast
@@ -243,3 +244,12 @@ def test_an_unreadable_certificate_beside_the_path_changes_no_verdict(tmp_path: 
     chain = case.served.certificate + LENIENT_CASES["unsorted organizations"].ca
     with Presenter(tmp_path, Pair(chain, case.served.key)) as server:
         assert case.fault in client(server, case).why_not_ready()
+
+
+def test_a_server_with_an_unreadable_certificate_counts_as_reached(tmp_path: Path) -> None:
+    case = LENIENT_CASES["unsorted organizations"]
+    client_tls = connection._tls(case.ca, b"", verify=True)
+    with Presenter(tmp_path, case.served, CASES["ordinary, valid"].served) as server:
+        client_tls.identify(socket.create_connection((ADDRESS, server.server_port)), ADDRESS)
+        with pytest.raises(OSError, match="not signed by a trusted CA"):
+            client_tls.identify(socket.create_connection((ADDRESS, server.server_port)), ADDRESS)

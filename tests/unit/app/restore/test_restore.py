@@ -211,3 +211,12 @@ def test_a_fenced_host_that_runs_with_its_old_data_is_not_added(build: Build, co
     cluster.machines["m4"].units.add(ETCD)
     assert run(*command.split(), code=4)["message"] == naming("m4", "fenced", "old data")
     assert list(fenced.read(cluster.context.cluster)) == ["10.0.0.4"]
+
+
+def test_selinux_on_a_rebuilt_load_balancer_is_a_warning(build: Build) -> None:
+    cluster = build("m4", **ON_MASTERS)
+    snapshot = save(cluster)
+    cluster.power_off("m1", "m2", "m3")
+    cluster.lb_hosts.facts["m4"] = {"selinux": {"confined": ["keepalived"], "ports": {"http_port_t": ["80"]}}}
+    data = run("restore", "--dead", "m1,m2,m3", "--snapshot", snapshot)
+    assert naming("m4", "setsebool -P keepalived_connect_any on") in data["plan"]["warnings"]
