@@ -38,15 +38,16 @@ def test_a_missing_node_and_an_abandoned_removal_do_not_block_each_other() -> No
         assert life.words()["master"] == ["m1", "m2"]
 
 
-def test_a_resume_that_is_repeated_names_the_run_to_continue() -> None:
+def test_a_resume_that_is_repeated_finishes_the_killed_resume() -> None:
     with living("one master") as life:
         life.kill("remove-node w1", Moment("nodes_drained", 0))
         (first,) = life.controller.plans
         life.wait()
         life.kill(f"runs resume {first}", Moment("nodes_drained", 0))
-        (second,) = life.controller.plans
         life.wait()
-        assert f"scaler runs resume {second}" in life.run(f"runs resume {first}").error["hint"]
+        resumed = life.run(f"runs resume {first}")
+        assert (resumed.code, resumed.data["removed"]) == (0, ["w1"])
+        assert life.run("runs list --unfinished").data["runs"] == []
 
 
 @pytest.mark.parametrize(

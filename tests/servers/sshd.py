@@ -119,7 +119,9 @@ def _feed(channel: paramiko.Channel, stdin: IO[bytes]) -> None:
 
 def _copy(source: IO[bytes], target: Callable[[bytes], None]) -> None:
     while data := os.read(source.fileno(), 4096):
-        target(data)
+        # The client may leave before the command ends.
+        with contextlib.suppress(OSError, EOFError):
+            target(data)
 
 
 @contextmanager

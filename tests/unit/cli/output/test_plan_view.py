@@ -259,5 +259,13 @@ def test_details_of_the_progress_are_left_out_only_of_the_short_text(
 
 def test_every_command_that_changes_a_cluster_has_verbose() -> None:
     options = {path: {each.name for each in command.params} for path, command in walk(typer.main.get_group(app))}
-    local = {"runs abandon", "runs prune", "inventory digests", "job install", "job uninstall", "autoscaler install"}
+    local = {
+        "runs abandon",
+        "runs prune",
+        "inventory digests",
+        "offline export",
+        "job install",
+        "job uninstall",
+        "autoscaler install",
+    }
     assert {path for path, names in options.items() if "plan" in names and "verbose" not in names} <= local
