@@ -71,13 +71,13 @@ def _why_ignored(variable: str, value: object) -> str:
         return ""
     if variable.endswith("_exe"):
         return (
-            "" if program_or_none(value) else "scaler runs sudo; set it to a name or path, without arguments or Jinja"
+            "" if program_or_none(value) else "scaler uses sudo; set it to a name or path, without arguments or Jinja"
         )
     if variable == "ansible_become":
         return "scaler needs root, and uses sudo" if str(value).lower() in {"false", "no", "off", "0"} else ""
     if variable in connections.NAMES or set(str(value).split()) <= {"root", "-H", "-S", "-n"}:
         return ""
-    return "scaler runs sudo with its own options"
+    return "scaler uses sudo with its own options"
 
 
 def no_masters(path: object, inventory: Mapping[str, Any], *, ini: bool) -> InputError:

@@ -33,7 +33,14 @@ if TYPE_CHECKING:
 __all__ = ["certified", "fleet", "kubeconfig"]
 ROOT = Path(__file__).parents[3]
 OTHER = "0" * 16
-CHANGE_ONLY_THIS_MACHINE = {"autoscaler install", "inventory digests", "job install", "job uninstall", "runs prune"}
+CHANGE_ONLY_THIS_MACHINE = {
+    "autoscaler install",
+    "inventory digests",
+    "job install",
+    "job uninstall",
+    "offline export",
+    "runs prune",
+}
 LINES = [
     "add-node w6 w7",
     "remove-node w1 w3",
