@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from scaler.install.masters import TemplateMasters
+from scaler.install.reference import images, stored
 from scaler.install.reference.master_installer import ReferenceMasters
 from scaler.install.reference.workers import AdoptedWorkers, ModelNodes, ModelWorkers
 from scaler.install.workers import TemplateNodes, TemplateWorkers
@@ -23,6 +24,8 @@ class Installer:
 
     masters: MasterInstaller
     workers: WorkerInstaller
+    # Whether apply brings the inventory's images to running nodes.
+    applies_images: bool = False
 
 
 def choose(settings: Settings) -> Installer:
@@ -30,7 +33,7 @@ def choose(settings: Settings) -> Installer:
     model = settings.worker_model and ModelWorkers(settings.worker_model)
     if settings.masters_from_reference:
         return Installer(ReferenceMasters(), model or AdoptedWorkers())
-    return Installer(TemplateMasters(), model or TemplateWorkers())
+    return Installer(TemplateMasters(), model or TemplateWorkers(), applies_images=not settings.adopted)
 
 
 def node_installer(plan: Plan) -> NodeInstaller:
@@ -39,3 +42,12 @@ def node_installer(plan: Plan) -> NodeInstaller:
     The plan decides, not the settings: a new master's node has its own model, built from the reference master.
     """
     return ModelNodes(plan, plan.from_model) if plan.from_model else TemplateNodes(plan)
+
+
+def image_client(plan: Plan, settings: Settings) -> str:
+    """Return the program that imports images on the nodes of ``plan``; empty if no model names it."""
+    if plan.from_model:
+        return images.image_client(plan.from_model.model, settings.kubernetes_version)
+    if settings.worker_model:
+        return images.image_client(stored.read(settings.worker_model), settings.kubernetes_version)
+    return ""

@@ -12,6 +12,7 @@ from scaler.gateways.local.store import Store, read_manifest
 from scaler.install import binaries
 from scaler.model import imported_images
 from scaler.model.imported_images import ImportedImage, full_name
+from scaler.plan.catalog.changes import ADD_COMMANDS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -75,12 +76,12 @@ def _binaries(settings: Settings) -> list[Binary]:
     """Return the files for one architecture. Any host may become a master."""
     files = list(binaries.master_binaries(settings))
     copies_masters = settings.masters_from_reference or (
-        settings.worker_model and "add-master" in settings.refused_commands
+        settings.worker_model and ADD_COMMANDS["masters"] in settings.refused_commands
     )
     if copies_masters:
         # New masters get their programs from running ones. A restore may have to bring etcdutl.
         files = [file for file in files if file.name in {"kubectl", "etcdutl"}]
-    workers_need_store = not settings.worker_model and "add-node" not in settings.refused_commands
+    workers_need_store = not settings.worker_model and ADD_COMMANDS["workers"] not in settings.refused_commands
     if workers_need_store or not copies_masters:
         files += binaries.worker_binaries(settings)
     return [file for file in files if file.component != imported_images.COMPONENT]

@@ -14,6 +14,8 @@ from cryptography.hazmat.primitives import serialization
 from paramiko.agent import AgentSSH
 from paramiko.pkey import PublicBlob, UnknownKeyType
 
+from scaler.gateways.timeouts import scaled
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -101,7 +103,7 @@ def _agent_keys(connection: socket.socket, path: str) -> list[paramiko.PKey]:
     """Return the keys of the agent at ``path``; as for ssh, one that does not run has none."""
     if path:
         with suppress(OSError, paramiko.SSHException):
-            connection.settimeout(_AGENT_SECONDS)
+            connection.settimeout(scaled(_AGENT_SECONDS))
             connection.connect(path)
             return [_AgentKey(key.agent, key.blob) for key in _Agent(connection).get_keys()]
     return []

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import UnreachableError
 from scaler.gateways.local.process import last_words
 from scaler.gateways.ssh.errors import JumpHostError
+from scaler.gateways.timeouts import scaled
 from scaler.model.redaction import redact
 
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ class ProxySocket(socket.socket):
             if self._errors.closed:
                 return
             try:
-                self._child.communicate(timeout=2)
+                self._child.communicate(timeout=scaled(2))
             except subprocess.TimeoutExpired:
                 with suppress(ProcessLookupError, PermissionError):
                     os.killpg(self._child.pid, signal.SIGKILL)

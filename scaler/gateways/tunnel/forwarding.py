@@ -13,7 +13,7 @@ from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import SystemClock, retry
 from scaler.gateways.kube.errors import TunnelError, TunnelForbiddenError
 from scaler.gateways.ssh import LoginError, ParamikoSsh, is_away
-from scaler.gateways.timeouts import Exact
+from scaler.gateways.timeouts import Exact, scaled
 from scaler.gateways.tunnel.origins import Origin, SiteHosts, is_own_address
 from scaler.gateways.tunnel.search import Search, join_messages
 from scaler.model.names import is_address
@@ -140,7 +140,7 @@ class Tunnel:
             # A host that boots refuses logins for a moment.
             may_be_booting = origin.host.name in self._ssh.answered and not origin.is_jump
             if not is_away(e) or (isinstance(e, LoginError) and not may_be_booting):
-                self._refusals[origin.name] = (time.monotonic() + _REFUSAL_SECONDS, e)
+                self._refusals[origin.name] = (time.monotonic() + scaled(_REFUSAL_SECONDS), e)
             raise
         self._not_logged_in.discard(origin.name)
         if self._closed.is_set():

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.local.store import Binary
 from scaler.gateways.ssh import on_each
-from scaler.install.reference import stored
-from scaler.install.reference.images import image_client, import_command
+from scaler.gateways.timeouts import scaled
+from scaler.install.installer import choose, image_client
+from scaler.install.reference.images import import_command
 from scaler.model import imported_images
 
 if TYPE_CHECKING:
@@ -46,22 +47,13 @@ def provide(context: StepContext, names: Iterable[str]) -> list[str]:
 
 
 def _imported(settings: Settings) -> ImportedImage | None:
-    if not settings.adopted:
+    if choose(settings).applies_images:
         return None
     return imported_images.among(settings.images).get(imported_images.full_name(settings.verify_image))
 
 
-def _client(context: StepContext) -> str:
-    settings = context.cluster.settings
-    if context.plan.from_model:
-        return image_client(context.plan.from_model.model, settings.kubernetes_version)
-    if settings.worker_model:
-        return image_client(stored.read(settings.worker_model), settings.kubernetes_version)
-    return ""
-
-
 def _import(context: StepContext, host: Host, image: ImportedImage) -> None:
-    client = _client(context) or "ctr"
+    client = image_client(context.plan, context.cluster.settings) or "ctr"
     if client.endswith("docker"):
         find = [client, "image", "inspect", "--format={{.Id}}", image.name]
         load = [client, "load"]
@@ -72,6 +64,6 @@ def _import(context: StepContext, host: Host, image: ImportedImage) -> None:
         return
     arch = context.cluster.settings.for_host(host).kubernetes_arch
     archive = context.store.path(Binary(imported_images.COMPONENT, image.digest, arch, image.file_name))
-    result = context.ssh.feed(host, load, [archive.read_bytes()], timeout=_IMPORT_SECONDS)
+    result = context.ssh.feed(host, load, [archive.read_bytes()], timeout=scaled(_IMPORT_SECONDS))
     if result.status:
         raise StepError(result.err.strip())

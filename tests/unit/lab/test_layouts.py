@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import socket
+import ssl
 from typing import TYPE_CHECKING
 
 import pytest
@@ -59,7 +61,11 @@ def test_the_api_server_has_a_valid_certificate_that_openssl_refuses(tmp_path: P
     pair = with_quirks(issue(ca, subject, [SERVER], NOW), ca, wanted)
     with Presenter(tmp_path, pair) as server:
         assert client(server, Case(pair, ca.certificate)).version()
-    assert server.connections == 2
+        openssl = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        openssl.load_verify_locations(cadata=ca.certificate.decode())
+        address, _, port = server.address.rpartition(":")
+        with socket.create_connection((address, int(port))) as connection, pytest.raises(ssl.SSLCertVerificationError):
+            openssl.wrap_socket(connection, server_hostname=str(ADDRESS))
 
 
 @pytest.mark.parametrize("name", LabLayout)

@@ -73,6 +73,7 @@ FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("model", {"model": model_of(worker(1, flags="")), "hostname": "web"}, "its host name is web"),
     ("reach", {"proxied": [{"target": "a:1", "proxy": "p:3128", "error": "403"}]}, "through the proxy p:3128"),
     ("reboot", {"boot": {"swaps": ["/swapfile"]}}, "would not start after a reboot"),
+    ("selinux", {"selinux": {"confined": ["haproxy"]}}, "SELinux keeps haproxy from the API servers"),
     ("units", {"units": [{"name": "kubelet.service", "mask": "/run/x"}]}, "kubelet.service is masked"),
     ("clock", {"clock": 3600.0}, "3600.0 s ahead of"),
     ("clock", {"clock": -3600.0}, "3600.0 s behind"),

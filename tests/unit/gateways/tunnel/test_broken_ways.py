@@ -17,9 +17,10 @@ from scaler.maintenance.certs.steps import control_plane
 from scaler.maintenance.reboot import repair
 from scaler.maintenance.restore import survey
 from scaler.model.power import Power
-from scaler.model.state import NO_CLUSTER, Node
+from scaler.model.state import NO_CLUSTER
 from scaler.steps.control_plane.move_endpoint import failure_at
 from scaler.steps.load_balancers import backends
+from tests.unit.examples import node
 
 if TYPE_CHECKING:
     from tests.unit.gateways.tunnel.private_site import PrivateSite
@@ -59,8 +60,9 @@ def test_no_host_is_fenced_power_cycled_or_left_out(cut_off: Session) -> None:
     assert isinstance(error, ScalerError)
     with pytest.raises(PreflightError, match=CAUSE):
         survey._must_be_as_named(cut_off.cluster, host, error, dead=True)
+    powered = host.model_copy(update={"power": Power(power="command", power_command=("true",))})
     with pytest.raises(PreflightError, match=CAUSE):
-        repair._answers(cut_off, host.model_copy(update={"power": Power.model_construct()}), Node.model_construct())
+        repair._answers(cut_off, powered, node(host.name, host.address, ready=False))
     context = cut_off.context_for_planning("add-master")
     assert not backends._may_be_down(context, Balancer(name=host.name, host=host), error)
 
