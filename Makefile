@@ -128,7 +128,7 @@ versions: $(BIN)/.installed packages
 soak: $(BIN)/.installed packages
 	$(BIN)/python -u -m tests.lab.soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
 
-## make bench   measure and write docs/benchmarks.md; PART="start workers large masters network" ROUNDS=3 (takes root)
+## make bench   measure and write docs/benchmarks.md; PART="start workers large masters network bastion" ROUNDS=3 (takes root)
 bench: PACKAGES += vde-wirefilter vdeplug
 bench: $(BIN)/.installed packages
 	$(BIN)/python -m benchmarks $(PART) $(if $(ROUNDS),--rounds $(ROUNDS))

@@ -55,6 +55,7 @@ def change_with_cuts(cluster: Foreign, bastion: Bastion, cuts: dict[str, Callabl
     command = [*bastion.prefix, SCALER, *argv, "--cluster=prod", "--yes", "--output=jsonl"]
     listening = set()
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=os.environ | cluster.environment) as process:
+        assert process.stdout is not None
         for line in process.stdout:
             event = json.loads(line)
             if event.get("kind") == "step-intent" and event["step"] in cuts:
