@@ -125,8 +125,10 @@ def _check_routes(_: Session, workers: Workers) -> None:
     model = workers.model
     if model and model.uses("pod_cidr") and not model.uses("peer_ip") and not model.control_plane.network_daemonset:
         raise PreflightError(
-            f"no unit on {model.reference} sets routes to pods, so a new node would fail its smoke test",
-            hint="route the pod CIDR of each new host in your network before the host joins",
+            f"new nodes would get no routes to pods and fail their smoke test: only units that set static routes with "
+            f"'ip route' are copied, and {model.reference} has none",
+            hint="route the pod CIDR of each new host in your network before the host joins; if this cluster was "
+            "created with scaler, use its original inventory, which installs pod-routes.service",
         )
 
 

@@ -59,7 +59,7 @@ class Keys(NamedTuple):
     fingerprints: dict[str, tuple[str, ...]]
     trusted: bool
     missing: dict[str, str]
-    hint: str = _UNREACHABLE
+    hint: str
 
     @property
     def error(self) -> ScalerError | None:
@@ -129,8 +129,8 @@ def unknown(cluster: Cluster) -> tuple[str, ...]:
 
 def show(cluster: Cluster, hosts: Sequence[SshTarget]) -> Keys:
     """Return the fingerprint of the key that each host presents; nothing is changed."""
-    found, missing = _fetch_keys(cluster, hosts)
-    return Keys({name: (fingerprint(key),) for name, key in found.items()}, trusted=False, missing=missing)
+    found, errors = _fetch_keys(cluster, hosts)
+    return _summarize(found, errors, trusted=False)
 
 
 def trust(cluster: Cluster, hosts: Sequence[SshTarget], expected: Sequence[str]) -> Keys:
@@ -143,7 +143,7 @@ def trust(cluster: Cluster, hosts: Sequence[SshTarget], expected: Sequence[str])
         raise InputError(
             f"{len(hosts)} hosts, but {len(expected)} fingerprints", hint="give one for each host, in the same order"
         )
-    found, missing = _fetch_keys(cluster, hosts)
+    found, errors = _fetch_keys(cluster, hosts)
     wanted = {host.name: digest for host, digest in zip(hosts, expected, strict=True)}
     shown = {name: fingerprint(key) for name, key in found.items()}
     others = [f"{n} shows {key}, not {wanted[n]}; it is not trusted" for n, key in shown.items() if key != wanted[n]]
@@ -153,7 +153,7 @@ def trust(cluster: Cluster, hosts: Sequence[SshTarget], expected: Sequence[str])
             hint="compare it with the fingerprint on the host's own console: the connection may be intercepted",
         )
     _write(cluster.settings.known_hosts, hosts, {name: [key] for name, key in found.items()})
-    return Keys({name: (key,) for name, key in shown.items()}, trusted=True, missing=missing)
+    return _summarize(found, errors, trusted=True)
 
 
 def import_keys(cluster: Cluster, hosts: Sequence[SshTarget], source: Path) -> Keys:
@@ -189,7 +189,9 @@ def _read(source: Path) -> paramiko.HostKeys:
     return found
 
 
-def _fetch_keys(cluster: Cluster, hosts: Sequence[SshTarget]) -> tuple[dict[str, paramiko.PKey], dict[str, str]]:
+def _fetch_keys(
+    cluster: Cluster, hosts: Sequence[SshTarget]
+) -> tuple[dict[str, paramiko.PKey], dict[str, ScalerError]]:
     """Return the key of each host, and why others have none; raises an error if all have none."""
     by_name = {host.name: host for host in hosts}
     with closing(ParamikoSsh(cluster.settings.known_hosts)) as ssh:
@@ -205,11 +207,20 @@ def _fetch_keys(cluster: Cluster, hosts: Sequence[SshTarget]) -> tuple[dict[str,
         if len(errors) == 1 and (first.hint or not isinstance(first, UnreachableError)):
             raise first
         message = "\n".join(error.message for error in errors.values())
-        # The hosts behind one jump host all have its error.
-        shared_hint = first.hint if all(error.hint == first.hint for error in errors.values()) else ""
-        raise UnreachableError(message, hint=shared_hint or _UNREACHABLE)
+        raise UnreachableError(message, hint=_next_steps(errors))
     found = {name: result for name, result in results.items() if not isinstance(result, ScalerError)}
-    return found, {name: error.message for name, error in errors.items()}
+    return found, errors
+
+
+def _summarize(found: Mapping[str, paramiko.PKey], errors: Mapping[str, ScalerError], *, trusted: bool) -> Keys:
+    fingerprints: dict[str, tuple[str, ...]] = {name: (fingerprint(key),) for name, key in found.items()}
+    missing = {name: error.message for name, error in errors.items()}
+    return Keys(fingerprints, trusted, missing, _next_steps(errors))
+
+
+def _next_steps(errors: Mapping[str, ScalerError]) -> str:
+    """Return each hint once: the hosts behind one jump host all have its error."""
+    return "\n".join(dict.fromkeys(error.hint or _UNREACHABLE for error in errors.values()))
 
 
 def _write(path: Path, hosts: Sequence[SshTarget], keys: Mapping[str, Sequence[paramiko.PKey]]) -> None:

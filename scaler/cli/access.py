@@ -322,7 +322,7 @@ def _accept(report: Report, *, yes: bool) -> Callable[[Mapping[str, str]], None]
             return
         if not sys.stdin.isatty() or report.output is not Output.text:
             raise InputError(
-                f"cannot prompt for confirmation of {len(keys)} SSH host keys: not a terminal",
+                "cannot prompt for confirmation of SSH host keys: not a terminal",
                 hint="compare them with the hosts' own (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then use "
                 "--trust-host-keys, or --known-hosts with a file that has them",
             )

@@ -268,22 +268,30 @@ def check(
         bool | None,
         typer.Option(
             "--offline/--online",
-            help="Also list the binaries, images and system packages that are missing without internet access. "
-            "With SCALER_OFFLINE or imported images, they are listed by default, without reading the hosts.",
+            help="Also fail if binaries, images or system packages are missing without internet access. "
+            "With SCALER_OFFLINE or imported images, the default is to list missing files without failing.",
         ),
+    ] = None,
+    skip_image: Annotated[
+        list[str] | None,
+        typer.Option(metavar="PATTERN", help="With --offline: images that nodes can pull, like 'registry.internal/*'."),
     ] = None,
     flags: ClusterFlags,
 ) -> None:
     """Report all mistakes in an inventory.
 
     This includes its jobs and the files that it names. Hosts are contacted only with --offline, to read their packages.
-    Exit code 0: no mistakes. 3: mistakes.
+    Exit code 0: no mistakes. 3: mistakes. 4: with --offline, something is missing or a host cannot be read.
     """
     with reporting("inventory check", flags.output) as report:
         from scaler.app.inventory import check as use_case
         from scaler.cli.output import inventory_view
 
-        checked = use_case.check(flags.cluster, _check_jobs, offline=offline)
+        if skip_image and not offline:
+            raise InputError("--skip-image goes with --offline", hint="add --offline")
+        checked = use_case.check(flags.cluster, _check_jobs, offline=offline, skip_images=skip_image or ())
+        incomplete = checked.offline.error if offline and checked.offline else None
+        error = checked.error or incomplete
         data = {
             "mistakes": [{"message": each.message, "hint": each.hint} for each in checked.mistakes],
             "todo": [each._asdict() for each in checked.todo],
@@ -293,7 +301,7 @@ def check(
         }
 
         def show() -> None:
-            if checked.cluster and not checked.mistakes:
+            if checked.cluster and not error:
                 count = len(checked.warnings)
                 state = f"{count} warning{'s' * (count > 1)}" if count else "no mistakes"
                 typer.echo(f"cluster {checked.cluster.name}, {checked.cluster.directory}: {state}")
@@ -304,7 +312,7 @@ def check(
             if checked.offline and checked.offline.is_complete:
                 typer.echo("no binary, image or system package is missing offline")
 
-        report.result(data, show, checked.error)
+        report.result(data, show, error)
 
 
 def _check_jobs(cluster: SelfManaged | CloudCluster) -> tuple[list[InputError], list[str]]:

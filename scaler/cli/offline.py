@@ -75,7 +75,7 @@ def export(
         cluster, warnings = without_vault.read_cluster(flags.cluster)
         upgrades = predict(cluster, to or (), parse_requested(others or ()))
         needed = needs.find(cluster, [stage.settings for stage in upgrades], image or (), map(str, arch or ()))
-        needed = exporting.without_images(needed, skip_image or ())
+        needed = needs.without_images(needed, skip_image or ())
         warnings += needed.warnings
         done = None if plan else exporting.export(cluster, needed, file, report.say)
         images = done.images if done else needed.images
@@ -93,8 +93,9 @@ def export(
 
         def show() -> None:
             typer.echo(f"cluster {cluster.name}, for {' and '.join(needed.architectures)}:")
-            components = sorted({f"{binary.component} {binary.version}" for binary in needed.binaries})
-            for name in (*components, *images):
+            archives = [file.path for file in needed.binaries if file.name.endswith(".tar")]
+            components = {f"{file.component} {file.version}" for file in needed.binaries if file.path not in archives}
+            for name in (*sorted(components), *archives, *images):
                 typer.echo(f"  {name}")
             if upgrade_commands:
                 typer.echo("\n  ".join(["for these upgrades, in this order:", *upgrade_commands]))

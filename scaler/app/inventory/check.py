@@ -15,6 +15,7 @@ from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import inventory
 from scaler.gateways.inventory import node_inputs
 from scaler.gateways.kube import kubeconfig, manifests
+from scaler.gateways.local import releases
 from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh.hops import hop_of
@@ -58,11 +59,12 @@ def check(
     more: Callable[[Cluster | CloudCluster], tuple[list[InputError], list[str]]],
     *,
     offline: bool | None = False,
+    skip_images: Sequence[str] = (),
 ) -> Checked:
     """Check the inventory of cluster ``name``; ``more`` returns mistakes and warnings of other files beside it.
 
     If ``offline`` is None, the environment and the inventory decide whether the site has internet access. No host is
-    contacted then, and the mistakes and ``todo`` are the same as with internet access.
+    contacted then, and the mistakes are the same as with internet access.
     """
     try:
         if managed := read_managed(name):
@@ -83,13 +85,15 @@ def check(
     if not mistakes:
         checked = checked._replace(todo=tuple(_todo(cluster, name, offline=bool(offline))))
     is_implied = offline is None and not mistakes and needs.is_offline(cluster.settings)
-    return _check_offline(checked, cluster, requested=bool(offline)) if offline or is_implied else checked
+    if offline or is_implied:
+        return _check_offline(checked, cluster, skip_images, requested=bool(offline))
+    return checked
 
 
-def _check_offline(checked: Checked, cluster: Cluster, *, requested: bool) -> Checked:
+def _check_offline(checked: Checked, cluster: Cluster, skip_images: Sequence[str], *, requested: bool) -> Checked:
     """Add what is missing offline, also beside mistakes: a machine outside the site lacks the keys."""
     try:
-        lacking = missing.find(cluster, read_hosts=requested)
+        lacking = missing.find(cluster, read_hosts=requested, skip_images=skip_images)
     except ScalerError as e:
         if requested:
             return checked._replace(mistakes=checked.mistakes or (e,))
@@ -169,7 +173,10 @@ def _todo(cluster: Cluster, name: str, *, offline: bool) -> Iterator[Todo]:
         yield Todo(f"{settings.known_hosts} has no SSH key of " + host_list(unknown), f"scaler trust {option}")
     if not offline and (lacking := digests.find_missing(cluster).published):
         what = f"{settings.binaries_manifest} lacks {len(lacking)} digests"
-        yield Todo(f"{what} (without internet access, check with --offline)", f"scaler inventory digests {option}")
+        if releases.offline():
+            yield Todo(what, missing.transfer_steps(name))
+        else:
+            yield Todo(f"{what} (without internet access, check with --offline)", f"scaler inventory digests {option}")
     if not settings.admin_kubeconfig.exists():
         yield Todo(
             f"{settings.admin_kubeconfig} is missing",

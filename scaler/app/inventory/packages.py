@@ -56,7 +56,9 @@ def find_missing(cluster: Cluster, *, read_hosts: bool = True) -> tuple[HostPack
         no_key = InputError("its SSH key is unknown", hint=f"run: scaler trust {option}")
         results = dict.fromkeys(trust.unknown(cluster), no_key)
     else:
-        no_option = InputError("hosts are read only on request", hint=f"run: scaler inventory check --offline {option}")
+        no_option = InputError(
+            "hosts are read only with --offline", hint=f"run: scaler inventory check --offline {option}"
+        )
         results = dict.fromkeys(roles, no_option)
     trusted = [host for host in cluster.hosts().values() if host.name not in results]
     snapshot = networks.expected(cluster.settings)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import os
 from contextlib import suppress
-from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.inventory import digests
@@ -37,19 +36,6 @@ class WrittenArchive(NamedTuple):
     sha256: str
     size: int
     images: list[str]
-
-
-def without_images(needed: OfflineNeeds, patterns: Sequence[str]) -> OfflineNeeds:
-    """Return ``needed`` without the images that match one of ``patterns``; refuse a pattern that matches none."""
-    skipped: set[str] = set()
-    for pattern in patterns:
-        matching = [name for name in needed.images if fnmatchcase(name, pattern)]
-        if not matching:
-            raise InputError(
-                f"--skip-image {pattern} matches no image", hint=f"the images are: {', '.join(needed.images) or 'none'}"
-            )
-        skipped.update(matching)
-    return needed._replace(images=[name for name in needed.images if name not in skipped])
 
 
 def export(cluster: Cluster, needed: OfflineNeeds, target: Path, progress: Callable[[str], None]) -> WrittenArchive:

@@ -7,12 +7,14 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.inventory import packages
 from scaler.app.offline import needs
+from scaler.errors import PreflightError
 from scaler.gateways.local.store import Store, cache_dir
 from scaler.host.digests import digest_of
 from scaler.model import imported_images
+from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
     from pathlib import Path
 
     from scaler.app.inventory.packages import HostPackages
@@ -28,11 +30,30 @@ class MissingOffline(NamedTuple):
     damaged: list[Path]
     packages: tuple[HostPackages, ...]
     warnings: list[str]
+    hosts_were_read: bool
 
     @property
     def is_complete(self) -> bool:
         """Whether nothing is missing."""
         return not (self.binaries or self.images or self.packages)
+
+    @property
+    def error(self) -> PreflightError | None:
+        """The error that ``inventory check --offline`` ends with."""
+        if self.is_complete:
+            return None
+        causes = []
+        hint = "add what is missing, and repeat the check"
+        if self.binaries:
+            causes.append(f"binaries are missing ({len(self.binaries)})")
+        if self.images:
+            causes.append(f"images are missing ({len(self.images)})")
+            hint += "; leave out images that nodes can pull on the site with --skip-image PATTERN"
+        if lacking := [entry.host for entry in self.packages if not entry.not_asked]:
+            causes.append(f"system packages are missing on {shown(host_list(lacking))}")
+        if unread := [entry.host for entry in self.packages if entry.not_asked]:
+            causes.append(f"the system packages of {shown(host_list(unread))} could not be read")
+        return PreflightError(f"not ready to work without internet access: {'; '.join(causes)}", hint=hint)
 
     @property
     def data(self) -> dict[str, object]:
@@ -52,20 +73,33 @@ class MissingOffline(NamedTuple):
             yield f"{path} does not match its digest", shlex.join(["rm", str(path)])
         lines = [*self.binaries, *(f"image {image}, unless nodes can pull it on the site" for image in self.images)]
         if lines:
-            arguments = f"offline.tar --cluster {shlex.quote(cluster)}"
             heading = f"missing without internet access, in {self.store} or among its digests:"
-            export = f"on a machine with internet access: scaler offline export {arguments}"
-            yield "\n    ".join([heading, *lines]), f"{export}\n        then here: scaler offline import {arguments}"
-        yield from packages.describe(self.packages)
+            yield "\n    ".join([heading, *lines]), transfer_steps(cluster)
+        if self.hosts_were_read:
+            yield from packages.describe(self.packages)
+        else:
+            command = f"scaler inventory check --offline --cluster {shlex.quote(cluster)}"
+            yield "the hosts' system packages are checked only with --offline", command
 
 
-def find(cluster: Cluster, *, read_hosts: bool) -> MissingOffline:
-    """Compare the needs of ``cluster`` with its manifest, its store and its hosts; nothing is downloaded."""
+def transfer_steps(cluster: str) -> str:
+    """Return the commands that bring binaries, images and their digests to the site."""
+    arguments = f"offline.tar --cluster {shlex.quote(cluster)}"
+    export = f"on a machine with internet access: scaler offline export {arguments}"
+    return f"{export}; then here: scaler offline import {arguments}"
+
+
+def find(cluster: Cluster, *, read_hosts: bool, skip_images: Sequence[str] = ()) -> MissingOffline:
+    """Compare the needs of ``cluster`` with its manifest, its store and its hosts; nothing is downloaded.
+
+    ``skip_images`` are patterns of images that nodes can pull. An imported image has to be in the store all the same.
+    """
     needed = needs.find(cluster)
+    required_images = needs.without_images(needed, skip_images).images
     store = Store(cluster.settings)
     pinned = needs.pinned_digests(cluster.settings)
     of_hosts = packages.find_missing(cluster, read_hosts=read_hosts)
-    missing = MissingOffline(store.root, [], [], [], of_hosts, needed.warnings)
+    missing = MissingOffline(store.root, [], [], [], of_hosts, needed.warnings, hosts_were_read=read_hosts)
 
     def is_usable(path: str, *, on_mirror: bool = False) -> bool:
         file = store.root / path
@@ -82,7 +116,8 @@ def find(cluster: Cluster, *, read_hosts: bool) -> MissingOffline:
         if not is_usable(binary.path, on_mirror=store.has_mirror):
             missing.binaries.append(binary.path)
     imported = imported_images.among(pinned)
-    for name in needed.images:
+    checked_images = [name for name in needed.images if name in required_images or name in imported]
+    for name in checked_images:
         for arch in needed.architectures:
             if name not in imported or not is_usable(imported[name].path(arch)):
                 missing.images.append(f"{name} ({arch})")

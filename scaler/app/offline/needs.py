@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.errors import InputError
@@ -60,6 +61,19 @@ def find(
         if file.name.endswith(".tar"):
             names -= image_archives.read_names(root / file.path)
     return OfflineNeeds(sorted(files), sorted(names), all_architectures, sorted(set(_pull_warnings(containers))))
+
+
+def without_images(needed: OfflineNeeds, patterns: Sequence[str]) -> OfflineNeeds:
+    """Return ``needed`` without the images that match one of ``patterns``; refuse a pattern that matches none."""
+    skipped: set[str] = set()
+    for pattern in patterns:
+        matching = [name for name in needed.images if fnmatchcase(name, pattern)]
+        if not matching:
+            raise InputError(
+                f"--skip-image {pattern} matches no image", hint=f"the images are: {', '.join(needed.images) or 'none'}"
+            )
+        skipped.update(matching)
+    return needed._replace(images=[name for name in needed.images if name not in skipped])
 
 
 def is_offline(settings: Settings) -> bool:

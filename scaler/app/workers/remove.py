@@ -65,7 +65,8 @@ def prepare(  # noqa: PLR0913 - all but two are named
         state = kube.inspect(session.kube)
     hosts = choose(cluster, state, names, dead=dead)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
-    progress("reading " + host_list(names) + " and their pods")
+    whose = "its" if len(names) == 1 else "their"
+    progress("reading " + host_list(names) + f" and {whose} pods")
     ca_key_warnings: list[str] = []
     if dead:
         seen = must_be_lost(session, state, hosts)

@@ -41,8 +41,9 @@ if TYPE_CHECKING:
 # of a jump host, and often of a hypervisor.
 MANY_HOSTS = 16
 _JUMP_KEY = (
-    "put the public key into authorized_keys there, or give the jump host's own key: with --jump-key, ssh_jump_key or "
-    "IdentityFile; load one with a passphrase into ssh-agent"
+    "put the public key into authorized_keys there, or give the jump host's own key: with ssh_jump_key or the "
+    "ProxyCommand's -i in the inventory, with IdentityFile in an SSH configuration, or with --jump-key when you create "
+    "an inventory; load one with a passphrase into ssh-agent"
 )
 
 

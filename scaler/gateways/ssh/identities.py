@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 _AGENT_SECONDS = 60
 # TypeError is for a key with a passphrase.
 _UNUSABLE = (OSError, ValueError, TypeError, UnsupportedAlgorithm, paramiko.SSHException, UnknownKeyType)
+# Without an IdentityFile, ssh lists these files, and further ones that depend on its version.
+_DEFAULT_NAMES = {"id_rsa", "id_ecdsa", "id_ed25519"}
+_NO_KEY = "no IdentityFile can be read without a passphrase, and ssh-agent has no key to offer"
 
 
 class Identities(NamedTuple):
@@ -32,6 +35,18 @@ class Identities(NamedTuple):
     certificates: tuple[Path, ...]
     agent: str
     only: bool
+
+    def describe_missing(self) -> str:
+        """Name the key files that do not exist, except for ssh's defaults; empty if there are none."""
+        files = list(self.files)
+        if _DEFAULT_NAMES.issubset(file.name for file in files):
+            files = [file for file in files if not file.match(".ssh/id_*")]
+        missing = []
+        for file in dict.fromkeys(files):
+            with suppress(OSError):
+                if not file.exists():
+                    missing.append(f"{file}: no such file")
+        return "; ".join(missing)
 
 
 class IdentityLogin(NamedTuple):
@@ -43,7 +58,8 @@ class IdentityLogin(NamedTuple):
 
     def authenticate(self, transport: paramiko.Transport) -> None:
         """Try each key, and then the password; raises SSHException if none is accepted."""
-        error = paramiko.SSHException("no IdentityFile can be read without a passphrase, and ssh-agent has none")
+        missing = self.identities.describe_missing()
+        error = paramiko.SSHException(missing or _NO_KEY)
         with socket.socket(socket.AF_UNIX) as agent:
             for key in self._offers(_agent_keys(agent, self.identities.agent)):
                 try:
@@ -52,7 +68,7 @@ class IdentityLogin(NamedTuple):
                         return
                     error = paramiko.AuthenticationException(f"sshd also asks for {' or '.join(needed)}")
                 except paramiko.AuthenticationException as e:
-                    error = e
+                    error = paramiko.AuthenticationException(f"{e} ({missing})") if missing else e
                 if not transport.is_active():
                     raise error
         if self.password:

@@ -30,7 +30,10 @@ if TYPE_CHECKING:
 Link = socket.socket | paramiko.Channel
 CONNECT_TIMEOUT = 8.0
 _DNS = "correct the name, or add it to DNS"
-_KEY = "give a private key with --key or ansible_ssh_private_key_file; one with a passphrase through ssh-agent"
+_KEY = (
+    "give a private key: with ansible_ssh_private_key_file in the inventory, or with --key for a host that no "
+    "inventory has yet; load one with a passphrase into ssh-agent"
+)
 SLOW_HINT = f"if the host is only slow, {HINT}"
 
 
@@ -60,6 +63,10 @@ def describe_error(error: Exception, seconds: float | None = None) -> str:
         return f"no answer within {limit_text(seconds or CONNECT_TIMEOUT)}"
     if isinstance(error, paramiko.ssh_exception.NoValidConnectionsError):
         return ", ".join(dict.fromkeys(map(str, error.errors.values())))
+    # paramiko wraps the error of a connection that ends before the server's banner.
+    is_wrapped = type(error) is paramiko.SSHException and isinstance(error.__context__, EOFError | ConnectionResetError)
+    if is_wrapped or isinstance(error, EOFError):
+        return "the connection was closed"
     return str(error) or type(error).__name__
 
 

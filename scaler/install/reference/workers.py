@@ -495,7 +495,7 @@ def _model_warnings(source: FromModel, cluster: Cluster) -> Iterator[str]:
     if sandbox not in source.images:
         yield f"the sandbox image {sandbox} cannot be copied from a running node: new nodes have to pull it"
     if model.uses("pod_cidr") and not model.uses("peer_ip") and not model.control_plane.network_daemonset:
-        yield "no unit on the nodes sets routes to pods: your network has to route the pod CIDRs of new nodes"
+        yield "no unit of the worker model sets routes to pods: your network has to route the pod CIDRs of new nodes"
 
 
 def entries_to_add(

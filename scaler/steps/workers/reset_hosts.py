@@ -154,8 +154,8 @@ def _left_on_lost_host(plan: Plan) -> str:
     """Return what a permanently lost host of ``plan`` still has."""
     what = _HOLDS[plan.removes_from or "workers"]
     return (
-        f"it was never contacted and still holds {what}, which the API accepts until they expire (when is not known "
-        "from here); keep it off the network, or reinstall it first"
+        f"it was never contacted and still holds {what}; a certificate stays valid until it expires, so keep the host "
+        "off the network, or reinstall it first"
     )
 
 

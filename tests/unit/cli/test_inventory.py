@@ -137,7 +137,10 @@ NEW = (
 
 
 @pytest.mark.ansible
-def test_a_new_inventory_passes_its_check_and_explains_every_variable(here: Path) -> None:
+def test_a_new_inventory_passes_its_check_and_explains_every_variable(
+    here: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv("SCALER_OFFLINE")
     done = invoke_cli(*NEW, "--set", "ansible_user=ops", "--set", "kubernetes_version=1.30")
     assert done.exit_code == 0, done.output
     steps = ["trust", "inventory digests", "init", "add-master m2", "add-node w7"]

@@ -73,7 +73,7 @@ def test_a_key_that_cannot_be_used_is_not_blamed_on_sshd(
         connection = host.connection.model_copy(update={"password": None, "key": key and tmp_path / key})
         ParamikoSsh(tmp_path / "known_hosts").run(host.model_copy(update={"connection": connection}), ["true"])
     assert isinstance(refused.value, LoginError)
-    assert "--key" in refused.value.hint
+    assert "--key for a host that no inventory has yet" in refused.value.hint
 
 
 def test_the_advised_trust_command_finds_the_host(tmp_path: Path) -> None:

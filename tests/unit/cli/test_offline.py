@@ -21,6 +21,7 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler.app import session, trust
+from scaler.app.inventory import packages
 from scaler.app.offline import importing
 from scaler.app.session import read_cluster, store_of
 from scaler.cli.main import app
@@ -37,6 +38,7 @@ from tests.messages import naming
 KUBELET = "kubernetes/v1.36.8/linux-amd64/kubelet"
 PAUSE = ImportedImage("registry.k8s.io/pause:3.9", "a" * 64)
 FILES = {PAUSE.path("amd64"): b"pause", KUBELET: b"kubelet"}
+INCOMPLETE = 4
 REFUSED = 8
 MANIFEST = Path("prod/binaries.sha256")
 STORE = Path("cache/store")
@@ -46,6 +48,12 @@ def scaler(line: str, code: int = 0) -> Any:
     done = CliRunner().invoke(app, [*line.split(), "--cluster=./prod", "--output=json"])
     assert done.exit_code == code, done.output
     return json.loads(done.stdout)["error" if code else "data"]
+
+
+def printed(line: str, code: int = 0) -> str:
+    done = CliRunner().invoke(app, [*line.split(), "--cluster=./prod"])
+    assert done.exit_code == code, done.output
+    return done.stdout
 
 
 @pytest.fixture(autouse=True)
@@ -175,7 +183,7 @@ def test_the_check_misses_all_that_the_export_would_bring(monkeypatch: pytest.Mo
     monkeypatch.delenv("SCALER_OFFLINE")
     assert scaler("inventory check")["offline"] is None
     planned = scaler("offline export prod.tar --plan")
-    missing = scaler("inventory check --offline")["offline"]
+    missing = json.loads(printed("inventory check --offline --output=json", INCOMPLETE))["data"]["offline"]
     assert missing["binaries"] == planned["binaries"]
     assert missing["images"] == [f"{name} (amd64)" for name in planned["images"]]
     assert "iptables" in missing["packages"][-1]["packages"]
@@ -187,6 +195,40 @@ def test_the_check_misses_all_that_the_export_would_bring(monkeypatch: pytest.Mo
     assert (
         f"rm {(STORE / KUBELET).absolute()}" in CliRunner().invoke(app, ["inventory", "check", "-c", "./prod"]).output
     )
+
+
+def test_the_offline_check_fails_until_nothing_is_missing(monkeypatch: pytest.MonkeyPatch) -> None:
+    check = "inventory check --offline"
+    assert "no mistakes" not in printed(check, INCOMPLETE)
+    assert scaler(check, INCOMPLETE)["message"] == naming("binaries", "images", "m1, w1")
+    binaries = scaler("offline export prod.tar --plan")["binaries"]
+    run_import(archive(dict.fromkeys(binaries, b"program") | FILES))
+    skipping = f"{check} --skip-image=*"
+    assert "could not be read" in scaler(skipping, INCOMPLETE)["message"]
+
+    hosts = [packages.HostPackages(host="w1", packages=("iptables",))]
+    monkeypatch.setattr(packages, "find_missing", lambda *_, **__: tuple(hosts))
+    assert scaler(skipping, INCOMPLETE)["message"] == naming("system packages", "w1")
+    hosts.clear()
+    assert "--skip-image" in scaler(check, INCOMPLETE)["hint"]
+    assert scaler(skipping)["offline"]["complete"]
+
+    # New nodes get an imported image from the store, even if they could pull it.
+    (STORE / PAUSE.path("amd64")).unlink()
+    assert "images" in scaler(skipping, INCOMPLETE)["message"]
+
+
+@pytest.mark.parametrize("options", ["--skip-image=*", "--offline --skip-image=typo"])
+def test_the_check_refuses_a_pattern_without_effect(options: str) -> None:
+    assert "--skip-image" in scaler(f"inventory check {options}", 3)["message"]
+
+
+def test_without_downloads_the_plain_check_advises_only_what_works() -> None:
+    output = printed("inventory check")
+    assert "inventory digests" not in output
+    assert "could not" not in output
+    assert "scaler inventory check --offline --cluster ./prod" in output
+    assert scaler("inventory check")["todo"][1]["next"] == naming("scaler offline export", "scaler offline import")
 
 
 def test_a_missing_ssh_key_does_not_hide_what_is_missing_offline() -> None:
@@ -223,6 +265,7 @@ def test_an_image_in_the_inventorys_own_archives_is_not_pulled() -> None:
     add_variables(f"images: [{path}]")
     planned = scaler("offline export prod.tar --plan")
     assert path in planned["binaries"]
+    assert f"  {path}\n" in printed("offline export prod.tar --plan")
     assert PAUSE.name not in planned["images"]
 
 

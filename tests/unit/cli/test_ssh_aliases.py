@@ -111,6 +111,19 @@ def test_the_keys_of_all_hops_can_be_trusted(tmp_path: Path, source: str) -> Non
         assert not scaler("trust -c prod").get("error")
 
 
+@pytest.mark.parametrize("master_option", ["ProxyJump outer", "ProxyCommand false"])
+def test_a_jump_host_of_only_some_hosts_can_be_trusted(tmp_path: Path, master_option: str) -> None:
+    with openssh(tmp_path, "outer") as outer, openssh(tmp_path, "inner") as inner, openssh(tmp_path, "n1") as n1:
+        hosts = n1.block(master_option, alias="m1") + n1.block("ProxyJump outer,inner")
+        Path("config").write_text(outer.block() + inner.block() + hosts)
+        cluster = new("--masters m1 --workers n1 --node-ip m1=192.0.2.11 --node-ip n1=192.0.2.21 --ssh-config config")
+        cluster.settings.known_hosts.write_text(outer.known_hosts_line)
+        command = scaler("trust -c prod")["error"]["hint"].rpartition("scaler ")[2]
+        assert command.startswith("trust inner ")
+        assert scaler(command)["ok"]
+        assert scaler("trust n1 -c prod")["ok"]
+
+
 @pytest.mark.parametrize("name", ["-V", "a b", "a;b"])
 def test_ssh_gets_only_host_names(name: str) -> None:
     with pytest.raises(InputError, match="is not a host name"):

@@ -166,7 +166,7 @@ class Failing(paramiko.SSHClient):
         (ConnectionRefusedError(111, "Connection refused"), UnreachableError, "Connection refused"),
         (TimeoutError(), UnreachableError, "SSH does not answer: no answer"),
         (paramiko.SSHException("Error reading SSH protocol banner"), UnreachableError, "SSH protocol banner"),
-        (EOFError(), UnreachableError, "SSH does not answer: EOFError"),
+        (EOFError(), UnreachableError, "SSH does not answer: the connection was closed"),
         (HostKeyError("n1: unknown host key"), HostKeyError, "unknown host key"),
     ],
 )

@@ -214,12 +214,27 @@ def test_the_inventory_wins_but_scalers_defaults_do_not() -> None:
         ("Prot 22", JumpHostError, "line 1: Bad configuration option: prot"),
         ("ProxyCommand ./missing", JumpHostError, "missing"),
         ("ProxyCommand env TICKET=hunter2 ./relay", UnreachableError, "please log in"),
+        ("ProxyCommand head -c1 >/dev/null", UnreachableError, "SSH does not answer: the connection was closed;"),
     ],
 )
 def test_a_way_that_does_not_work_is_explained(text: str, kind: type[UnreachableError], cause: str) -> None:
     with pytest.raises(kind, match=cause) as caught:
         by_paramiko(configured(text))
     assert "hunter2" not in caught.value.message
+
+
+@pytest.mark.parametrize("has_other_key", [False, True])
+def test_a_missing_identity_file_is_named(m1: OpenSshd, *, has_other_key: bool) -> None:
+    m1.key_file.unlink()
+    new_key(Path("other"))
+    with pytest.raises(LoginError, match=f"{m1.key_file}: no such file"):
+        by_paramiko(configured(m1.block("IdentityFile ~/other" if has_other_key else "")))
+
+
+def test_a_missing_key_of_a_jump_host_is_named_without_sshs_default_files(m1: OpenSshd, bastion: OpenSshd) -> None:
+    proxy = f"ProxyCommand ssh -i /missing -p {bastion.port} -W %h:%p {bastion.address}"
+    with pytest.raises(LoginError, match=r"log in with: /missing: no such file$"):
+        by_paramiko(configured(m1.block(proxy)))
 
 
 def test_a_proxy_command_ends_when_scaler_is_killed() -> None:
