@@ -122,6 +122,8 @@ class UnreachableError(ScalerError):
 
     exit_code = 7
     kind = "unreachable"
+    # Whether a jump host or ProxyCommand has failed, and not the host behind it.
+    is_jump_fault = False
 
 
 class IntegrityError(ScalerError):

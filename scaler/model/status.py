@@ -25,6 +25,14 @@ class Unknown(Value):
     next: str = ""
     host: str = Field(default="", exclude=True)
     down_host: str = Field(default="", exclude=True)
+    has_jump_fault: bool = Field(default=False, exclude=True)
+
+
+class JumpFault(Value):
+    """The error of a jump host or ProxyCommand, and the next step."""
+
+    message: str
+    next: str
 
 
 class NodeSnapshot(Value):
@@ -71,7 +79,7 @@ class MasterSnapshot(Value):
     version: str = ""
     etcd_servers: tuple[str, ...] | None = None
     stopped_controllers: tuple[str, ...] = Field(default=(), exclude=True)
-    certificate_remedy: str = Field(default="", exclude=True)
+    remedy: str = Field(default="", exclude=True)
     no_answer: bool = Field(default=False, exclude=True)
 
 
@@ -334,7 +342,7 @@ class Status(AliasedValue):
     endpoint: str
     api: bool = False
     api_why: str = ""
-    api_certificate_remedy: str = Field(default="", exclude=True)
+    api_remedy: str = Field(default="", exclude=True)
     endpoint_fenced: bool = Field(default=False, exclude=True)
     unauthorized: str = ""
     answered_by: str = Field(default="", validation_alias="told_by", serialization_alias="told_by")
@@ -348,6 +356,7 @@ class Status(AliasedValue):
     uses_node_cidrs: bool = Field(default=True, exclude=True)
     proxy: dict[str, str] = Field(default={})
     hosts: dict[str, str] = Field(default={})
+    jump_faults: tuple[JumpFault, ...] = Field(default=(), exclude=True)
     nodes: tuple[NodeSnapshot, ...] | None = None
     shared_addresses: tuple[SharedAddress, ...] = ()
     # In a large cluster, only the addresses of the first pods are compared.

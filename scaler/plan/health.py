@@ -51,10 +51,24 @@ class Problem(Value):
 
 def problems(status: Status) -> tuple[Problem, ...]:
     """Return every problem, with warnings last. Unfinished runs, certificates and hosts come first, as causes."""
+    is_cut_off = status.jump_faults and not status.answered
+    of_cluster = _cut_off(status) if is_cut_off else _cluster(status)
+    found = [*_runs(status), *_certificates(status), *of_cluster]
+    return tuple(sorted(found, key=lambda problem: problem.warning))
+
+
+def _cut_off(status: Status) -> Iterator[Problem]:
+    """Yield the faults of the jump hosts, and nothing about the parts behind them, whose state is unknown."""
+    for fault in status.jump_faults:
+        yield Problem(message=f"cannot reach the cluster: {fault.message}", next=fault.next or _AGAIN)
+    yield from (_unread_host(unknown) for unknown in status.unknown if unknown.host and not unknown.has_jump_fault)
+    yield from _returned(status)
+    yield from _power(status)
+
+
+def _cluster(status: Status) -> list[Problem]:
     down = {each.down_host for each in status.unknown}
-    found = [
-        *_runs(status),
-        *_certificates(status),
+    return [
         *(_unread_host(each) for each in status.unknown if each.host),
         *_returned(status),
         *_etcd(status),
@@ -72,7 +86,6 @@ def problems(status: Status) -> tuple[Problem, ...]:
         *_power(status),
         *(_unread_part(each) for each in status.unknown if not each.host),
     ]
-    return tuple(sorted(found, key=lambda problem: problem.warning))
 
 
 def group_by_cause(found: Iterable[Problem]) -> list[list[Problem]]:
@@ -159,7 +172,7 @@ def _masters(status: Status, down: Collection[str]) -> Iterator[Problem]:
             "expired: scaler certs renew",
         )
     if not status.api:
-        advice = status.api_certificate_remedy or _if_endpoint_down(status)
+        advice = status.api_remedy or _if_endpoint_down(status)
         yield Problem(message=f"the API does not answer through {status.endpoint}: {status.api_why}", next=advice)
     for master in status.masters:
         down_host = master.name if master.name in down else ""
@@ -167,13 +180,14 @@ def _masters(status: Status, down: Collection[str]) -> Iterator[Problem]:
             advice = f"systemctl status kube-apiserver and journalctl -u kube-apiserver on {master.name}"
             yield Problem(
                 message=f"master {master.name}: its API server is not ready: {master.why}",
-                next=master.certificate_remedy or advice,
+                next=master.remedy or advice,
                 down_host=down_host,
             )
         elif master.no_answer:
+            advice = f"check the network to {master.name}, and the load there and on this machine; then: scaler status"
             yield Problem(
                 message=f"master {master.name}: no answer from its API server: {master.why}",
-                next=f"check the network to {master.name}, and the load there and on this machine; then: scaler status",
+                next=master.remedy or advice,
                 down_host=down_host,
             )
         elif master.ready is None and not status.unauthorized:

@@ -24,6 +24,7 @@ from scaler.gateways import inventory
 from scaler.gateways.inventory import fenced
 from scaler.gateways.kube import kubeconfig, lease
 from scaler.gateways.parallel import catch_error, run_each, timeout_error
+from scaler.gateways.ssh.errors import distinct_causes, jump_fault
 from scaler.gateways.timeouts import Exact, scaled
 from scaler.model.etcd_list import EtcdList
 from scaler.model.state import MASTER_ROLES
@@ -32,6 +33,7 @@ from scaler.model.status import (
     BalancerSnapshot,
     CertificateSnapshot,
     EtcdListMismatch,
+    JumpFault,
     Status,
     Unknown,
 )
@@ -99,6 +101,9 @@ def collect(session: Session) -> Status:
 
 def error(status: Status, found: Sequence[Problem]) -> ScalerError | None:
     """Return the error with which the command ends; None if there is no problem, apart from warnings."""
+    if status.jump_faults and not status.answered:
+        fault = status.jump_faults[0]
+        return UnreachableError(f"cannot reach cluster {status.cluster}: {fault.message}", hint=fault.next)
     if not status.answered:
         return UnreachableError(
             f"no host and no API server of cluster {status.cluster} answers",
@@ -183,7 +188,7 @@ def _combine(
         endpoint=settings.api_endpoint,
         api=not api.why,
         api_why=api.why,
-        api_certificate_remedy=api.certificate_remedy,
+        api_remedy=api.remedy,
         endpoint_fenced=api.endpoint_fenced,
         unauthorized=str(settings.admin_kubeconfig) if api.unauthorized else "",
         answered_by=api.answered_by,
@@ -194,6 +199,7 @@ def _combine(
         uses_node_cidrs=network.uses_node_cidrs if network else True,
         proxy=_proxies(snapshots),
         hosts={name: snapshot.ssh_error for name, snapshot in snapshots.items()},
+        jump_faults=_jump_faults(snapshots.values()),
         nodes=nodes,
         settings=api.settings,
         shared_addresses=api.shared_addresses,
@@ -237,7 +243,20 @@ def _find_disabling_run(
 
 
 def _unknown(what: str, error: ScalerError, *, host: str = "", down_host: str = "") -> Unknown:
-    return Unknown(what=what, why=error.message, next=error.hint, host=host, down_host=down_host)
+    return Unknown(
+        what=what,
+        why=error.message,
+        next=error.hint,
+        host=host,
+        down_host=down_host,
+        has_jump_fault=bool(jump_fault(error)),
+    )
+
+
+def _jump_faults(snapshots: Iterable[HostSnapshot]) -> tuple[JumpFault, ...]:
+    errors = [snapshot.running for snapshot in snapshots if isinstance(snapshot.running, ScalerError)]
+    causes = distinct_causes(filter(jump_fault, errors))
+    return tuple(JumpFault(message=cause.message, next=cause.hint) for cause in causes)
 
 
 def _if_down(name: str, snapshot: HostSnapshot) -> str:

@@ -12,6 +12,7 @@ from scaler.drivers import cni
 from scaler.engine.shared.download import download
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, csrs, nodes, resources
+from scaler.gateways.kube.errors import TunnelError
 from scaler.gateways.kube.transport import UntrustedServerError
 from scaler.gateways.parallel import Threads, catch_error, run_each
 from scaler.install.node_cidrs import are_from_node_cidrs
@@ -42,7 +43,7 @@ class ApiSnapshot:
     """Hold the responses of the API so far; each is added as it arrives, so that a timeout loses only the rest."""
 
     why: str = "no answer yet"
-    certificate_remedy: str = ""
+    remedy: str = ""
     unauthorized: UnauthorizedError | None = None
     endpoint_fenced: bool = False
     answered_by: str = ""
@@ -74,7 +75,7 @@ def inspect(session: Session, snapshot: ApiSnapshot, fenced_hosts: Sequence[Host
     ready = [name for name, version in results.items() if isinstance(version, str)]
     through = results[""]
     snapshot.why = "" if isinstance(through, str | UnauthorizedError) else _reason(through)
-    snapshot.certificate_remedy = _certificate_remedy(through)
+    snapshot.remedy = _remedy(through)
     if not ready:
         snapshot.unauthorized = next((each for each in results.values() if isinstance(each, UnauthorizedError)), None)
         silent = any(master.no_answer for master in snapshot.masters.values())
@@ -138,8 +139,9 @@ def _reason(error: ScalerError) -> str:
     return error.why if isinstance(error, SilentServerError) else error.message
 
 
-def _certificate_remedy(result: str | ScalerError) -> str:
-    return result.hint if isinstance(result, UntrustedServerError) else ""
+def _remedy(result: str | ScalerError) -> str:
+    """Return the next step if the certificate or the tunnel is at fault, so that the server may be running."""
+    return result.hint if isinstance(result, UntrustedServerError | TunnelError) else ""
 
 
 def master_snapshot(host: Host, result: str | ScalerError) -> MasterSnapshot:
@@ -155,7 +157,7 @@ def master_snapshot(host: Host, result: str | ScalerError) -> MasterSnapshot:
         address=host.address,
         ready=False if refused else None,
         why=_reason(result),
-        certificate_remedy=_certificate_remedy(result),
+        remedy=_remedy(result),
         no_answer=no_answer,
     )
 

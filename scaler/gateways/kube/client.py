@@ -525,7 +525,9 @@ class Kube:
                 raise
 
         def repeats(error: ScalerError) -> bool:
-            return isinstance(error, UnreachableError) and not isinstance(error, errors.TunnelForbiddenError)
+            if isinstance(error, errors.TunnelError):
+                return not error.is_final
+            return isinstance(error, UnreachableError)
 
         return retry(self._clock, attempt, when=repeats, attempts=self._attempts)
 

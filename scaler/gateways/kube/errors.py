@@ -126,6 +126,8 @@ class TunnelError(NoAnswerError):
     """The SSH tunnel is down. The server may be running, so no guard may count it as down."""
 
     summary = "the SSH tunnel to the API server does not work"
+    # Whether a repeated request would get the same error.
+    is_final = False
 
     def __init__(self, why: str, hint: str = "") -> None:
         super().__init__(why)
@@ -134,6 +136,8 @@ class TunnelError(NoAnswerError):
 
 class TunnelForbiddenError(TunnelError):
     """Each sshd that could forward a connection to the server forbids that."""
+
+    is_final = True
 
 
 _BY_STATUS: dict[int, type[KubeError]] = {

@@ -10,11 +10,12 @@ import paramiko
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import login
 from scaler.gateways.ssh.errors import (
-    ForwardingProhibitedError,
+    HostKeyError,
     JumpHostError,
     LoginError,
     SudoError,
     TargetUnreachableError,
+    forwarding_prohibited,
 )
 from scaler.gateways.ssh.hops import SSH_PORT, Hop, hop_of, with_real_login
 from scaler.gateways.ssh.login import (
@@ -183,15 +184,18 @@ class SshConnections:
     def _jump_source(self, jump: Hop) -> Iterator[_Source]:
         """Yield a jump host, and mark its errors as those of a jump host."""
         trust_arguments = jump.name if jump.port == SSH_PORT else f"{jump.name} --port {jump.port}"
-        names = login.HopNames(jump.name, f"its jump host ({jump})", trust_arguments)
+        names = login.HopNames(f"its jump host {jump.name}", f"its jump host ({jump})", trust_arguments)
 
         def connect() -> paramiko.SSHClient:
             return log_in(jump, self._known_hosts, names, link=self._link_to(jump), seconds=_login_seconds(jump))
 
         try:
             yield _Source(names.where, self._jumps, jump, connect)
-        except LoginError as e:
-            raise LoginError(e.message, hint=_JUMP_KEY) from e
+        except (LoginError, HostKeyError) as e:
+            e.is_jump_fault = True
+            if isinstance(e, LoginError):
+                e.hint = _JUMP_KEY
+            raise
         except UnreachableError as e:
             if type(e) is UnreachableError:
                 raise JumpHostError(e.message, hint=e.hint) from e
@@ -219,7 +223,9 @@ class _Source(NamedTuple):
                 with suppress(EOFError):
                     return transport.forward(address, port, seconds)
             except ForwardRefusedError as e:
-                raise (self._prohibited(target) if e.is_prohibited else self._unreachable(target, str(e))) from e
+                if e.is_prohibited:
+                    raise forwarding_prohibited(self.where, [target]) from e
+                raise self._unreachable(target, str(e)) from e
             except TimeoutError as e:
                 if transport.answers(login.CONNECT_TIMEOUT / 2):
                     raise self._unreachable(target, describe_error(e, seconds)) from e
@@ -234,14 +240,6 @@ class _Source(NamedTuple):
         return TargetUnreachableError(
             f"{self.where} does not reach {target}: {why}",
             hint="check the address, the port and the firewalls between them",
-        )
-
-    def _prohibited(self, target: str) -> ForwardingProhibitedError:
-        return ForwardingProhibitedError(
-            f"{self.where} forbids TCP forwarding to {target}",
-            hint=f"in its sshd_config, set 'AllowTcpForwarding local' and 'DisableForwarding no', add {target} to any "
-            "PermitOpen, and reload sshd; in authorized_keys, remove no-port-forwarding, add port-forwarding after "
-            "restrict, and extend any permitopen",
         )
 
 

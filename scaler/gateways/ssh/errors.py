@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from scaler.errors import UnreachableError
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError, UnreachableError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
 
 
 class HostKeyError(UnreachableError):
@@ -32,10 +37,52 @@ class SudoError(UnreachableError):
 class JumpHostError(UnreachableError):
     """The way to the host is at fault, so the host itself may be running."""
 
+    is_jump_fault = True
+
 
 class ForwardingProhibitedError(JumpHostError):
     """sshd accepts the login, but its configuration forbids the forwarded connection. A retry does not help."""
 
+    machine = ""
+    targets: Sequence[str] = ()
+
 
 class TargetUnreachableError(UnreachableError):
     """SSH works and may forward, but the target refuses the connection or does not answer."""
+
+
+def forwarding_prohibited(machine: str, targets: Sequence[str]) -> ForwardingProhibitedError:
+    """Return the error of a ``machine`` that refuses one HOST:PORT, or the SSH ports of several hosts."""
+    refused = f"the hosts' SSH ports, such as {targets[0]}" if len(targets) > 1 else targets[0]
+    needed = "each host's SSH port" if len(targets) > 1 else targets[0]
+    error = ForwardingProhibitedError(
+        f"{machine} forbids TCP forwarding to {refused}",
+        hint=f"in its sshd_config, set 'AllowTcpForwarding local' and 'DisableForwarding no', add {needed} to any "
+        "PermitOpen, and reload sshd; in authorized_keys, remove no-port-forwarding, add port-forwarding after "
+        "restrict, and extend any permitopen",
+    )
+    error.machine = machine
+    error.targets = targets
+    return error
+
+
+def jump_fault(error: BaseException | None) -> UnreachableError | None:
+    """Return the error of the jump host or ProxyCommand that has caused ``error``, if there is one."""
+    if not isinstance(error, UnreachableError):
+        return None
+    return jump_fault(error.__cause__) or (error if error.is_jump_fault else None)
+
+
+def distinct_causes(errors: Iterable[ScalerError]) -> list[ScalerError]:
+    """Return ``errors`` with the fault of a jump host only once, however many hosts are behind it."""
+    causes: dict[str, ScalerError] = {}
+    refused_targets: dict[str, set[str]] = {}
+    for error in errors:
+        cause = jump_fault(error) or error
+        if isinstance(cause, ForwardingProhibitedError):
+            targets = refused_targets.setdefault(cause.machine, set())
+            targets.update(cause.targets)
+            causes[cause.machine] = forwarding_prohibited(cause.machine, sorted(targets))
+        else:
+            causes[cause.message] = cause
+    return list(causes.values())

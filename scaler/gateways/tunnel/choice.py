@@ -70,6 +70,7 @@ class TunnelChoice:
 
     def forget(self) -> None:
         """Choose the way to each server again."""
+        self.tunnel.forget_slow_failures()
         self._direct = set()
         self._tunnelled = set()
         self._has_timed_out_directly = False
@@ -119,8 +120,8 @@ class TunnelChoice:
         if has_succeeded(tunnelled) and isinstance(error_of(direct[0]), ConnectionError | ssl.SSLEOFError):
             # The server may have started in between.
             probes.wait_briefly(probes.start_direct([server]))
-        elif tunnel_error and self._is_outside() and not isinstance(tunnel_error, TunnelError):
-            # The site does not reach the server. It may still be one that only this machine reaches.
+        elif tunnel_error and self._is_outside():
+            # SSH does not reach the server. It may still be one that only this machine reaches.
             probes.wait_briefly(direct)
         elif isinstance(tunnel_error, SilentServerError):
             probes.race.wait(lambda: is_direct() or all(attempt.done() for attempt in direct))
@@ -170,7 +171,9 @@ class TunnelChoice:
             return self.tunnel.hosts.is_proxied() or not speaks_tls
         except TunnelError as e:
             if self._depends_on_tunnel(e, direct_errors):
-                raise type(e)(f"{direct_error.why}; {e.why}", e.hint) from e
+                outage = type(e)(f"{e.why.rstrip('.')}; without SSH: {direct_error.why}", e.hint)
+                outage.is_final = e.is_final
+                raise outage from e
             if not speaks_tls:
                 failure = type(direct_error)(f"{direct_error.why}; no SSH tunnel either: {e.why}")
                 failure.hint += f"; if only SSH leads there, {e.hint}"

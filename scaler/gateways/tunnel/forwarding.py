@@ -13,6 +13,7 @@ from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import SystemClock, retry
 from scaler.gateways.kube.errors import TunnelError, TunnelForbiddenError
 from scaler.gateways.ssh import LoginError, ParamikoSsh, is_away
+from scaler.gateways.ssh.errors import jump_fault
 from scaler.gateways.timeouts import Exact, scaled
 from scaler.gateways.tunnel.origins import Origin, SiteHosts, is_own_address
 from scaler.gateways.tunnel.search import Search, join_messages
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
 
 # A refused login is not repeated for this long: many of them get this machine banned.
 _REFUSAL_SECONDS = 30.0
+# A login that fails faster than this is cheap to repeat, and sshd may only have been busy (MaxStartups).
+_SLOW_SECONDS = 2.0
 _ANSWER_SECONDS = 4.0
 # So many hosts are queried for a name before the masters.
 _RESOLVERS = 2
@@ -64,6 +67,8 @@ class Tunnel:
         # The origins whose last login has failed.
         self._not_logged_in: set[str] = set()
         self._refusals: dict[str, tuple[float, ScalerError]] = {}
+        # Until the tunnel has worked, a silent jump host or ProxyCommand is waited for only once.
+        self._slow_failures: dict[str, tuple[float, ScalerError]] = {}
 
     @property
     def has_worked(self) -> bool:
@@ -84,7 +89,10 @@ class Tunnel:
         errors = []
         # Masters come last: some installers give the endpoint's name each master's own address there.
         for host in (*self.hosts.others[:_RESOLVERS], *self.hosts.masters):
+            jump = Origin(host, is_jump=True)
             try:
+                if jump.name:
+                    self._log_in(jump)
                 lines = self._ssh.run(host, ["getent", "ahosts", "--", name], timeout=20).out.splitlines()
             except UnreachableError as e:
                 errors.append(e)
@@ -92,6 +100,10 @@ class Tunnel:
             answers = {line.partition(" ")[0] for line in lines}
             return sorted(answer for answer in answers if is_address(answer) and not is_own_address(answer))
         raise TunnelError(f"no host resolves {name}: {join_messages(errors)}")
+
+    def forget_slow_failures(self) -> None:
+        """Try silent jump hosts and ProxyCommands again at the next connection."""
+        self._slow_failures = {}
 
     def close(self) -> None:
         """Close all connections."""
@@ -120,18 +132,31 @@ class Tunnel:
             return self._ssh.forward(origin.host, address, port, from_jump=origin.is_jump, seconds=seconds)
 
         search = Search(self._log_in, forward, proven)
+        tried = []
         for origin in sorted(self.hosts.origins_for(address), key=rank):
             if search.needs(origin):
+                tried.append(origin)
                 search.start(origin, wait_for_login=origin.name not in self._not_logged_in)
-        forwarded = Forwarded(*search.finish(self._last_origin))
+        try:
+            forwarded = Forwarded(*search.finish(self._last_origin))
+        except TunnelError as e:
+            e.is_final |= not self.has_worked and all(map(self._recent_failure, tried))
+            raise
         self._origin_of[address, port] = self._last_origin = forwarded.origin
         self._down_since = math.inf
         return forwarded
 
+    def _recent_failure(self, origin: Origin) -> ScalerError | None:
+        """Return the error of a login that is not to be repeated yet."""
+        failures = [self._refusals.get(origin.name)]
+        if not self.has_worked:
+            failures.append(self._slow_failures.get(origin.name))
+        return next((error for until, error in filter(None, failures) if time.monotonic() < until), None)
+
     def _log_in(self, origin: Origin) -> None:
-        refusal = self._refusals.get(origin.name)
-        if refusal and time.monotonic() < refusal[0]:
-            raise refusal[1]
+        if failure := self._recent_failure(origin):
+            raise failure
+        began = time.monotonic()
         try:
             if not self._closed.is_set():
                 self._ssh.connect(origin.host, to_jump=origin.is_jump)
@@ -139,8 +164,13 @@ class Tunnel:
             self._not_logged_in.add(origin.name)
             # A host that boots refuses logins for a moment.
             may_be_booting = origin.host.name in self._ssh.answered and not origin.is_jump
+            is_slow = time.monotonic() - began >= scaled(_SLOW_SECONDS)
+            may_be_proxy = jump_fault(e) or (not origin.jump_name and self.hosts.is_proxied())
+            until = time.monotonic() + scaled(_REFUSAL_SECONDS)
             if not is_away(e) or (isinstance(e, LoginError) and not may_be_booting):
-                self._refusals[origin.name] = (time.monotonic() + scaled(_REFUSAL_SECONDS), e)
+                self._refusals[origin.name] = (until, e)
+            elif is_slow and may_be_proxy:
+                self._slow_failures[origin.name] = (until, e)
             raise
         self._not_logged_in.discard(origin.name)
         if self._closed.is_set():

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.errors import ScalerError
 from scaler.gateways.kube.errors import NoAnswerError, SilentServerError, TunnelError, TunnelForbiddenError
 from scaler.gateways.ssh import ForwardingProhibitedError, TargetUnreachableError
+from scaler.gateways.ssh.errors import distinct_causes
 from scaler.gateways.tunnel.race import HEAD_START_SECONDS, Race, error_of, has_succeeded
 
 if TYPE_CHECKING:
@@ -123,9 +124,19 @@ class Search:
             return any(attempt.is_connecting and not attempt.origin.is_jump for attempt in self._attempts)
         return not all(attempt.channel.done() for attempt in self._attempts)
 
+    def _attempts_to_report(self) -> list[_Attempt]:
+        """Leave out that a jump host forbids the API's port if it also forbids SSH, as the SSH ports are enough."""
+        on_hosts = [attempt for attempt in self._attempts if not attempt.origin.is_jump]
+        forbidding_ssh = {attempt.origin.jump_name for attempt in on_hosts if _is_prohibited(attempt.login)}
+        return [
+            attempt
+            for attempt in self._attempts
+            if not (attempt.origin.name in forbidding_ssh and _is_prohibited(attempt.channel))
+        ]
+
     def _failure(self, last_origin: str) -> SilentServerError:
         witnesses = self._witnesses()
-        errors = _errors_of(witnesses or self._attempts)
+        errors = distinct_causes(_errors_of(witnesses or self._attempts_to_report()))
         why = join_messages(errors)
         unreached = [error for error in errors if isinstance(error, TargetUnreachableError)]
         prohibited = [error for error in errors if isinstance(error, ForwardingProhibitedError)]
@@ -141,7 +152,8 @@ class Search:
                 failure.hint += f"; or let a master forward: {prohibited[-1].hint}"
             return failure
         if prohibited and len(prohibited) == len(errors):
-            return TunnelForbiddenError(why, f"let one of them forward: {prohibited[0].hint}")
+            hint = prohibited[0].hint
+            return TunnelForbiddenError(why, f"let one of them forward: {hint}" if len(prohibited) > 1 else hint)
         return TunnelError(why, next((error.hint for error in errors if error not in prohibited), ""))
 
 
@@ -155,13 +167,17 @@ def _errors_of(attempts: Sequence[_Attempt]) -> list[ScalerError]:
     return errors
 
 
+def _is_prohibited(step: Future[None] | Future[paramiko.Channel]) -> bool:
+    return isinstance(error_of(step), ForwardingProhibitedError)
+
+
 def _is_timeout(error: BaseException | None) -> bool:
     return error is not None and (isinstance(error, TimeoutError) or _is_timeout(error.__cause__))
 
 
 def join_messages(errors: Sequence[ScalerError]) -> str:
     """Return the distinct messages of ``errors`` in one line."""
-    return "; ".join(dict.fromkeys(error.message for error in errors))
+    return "; ".join(cause.message for cause in distinct_causes(errors))
 
 
 def _close(channel: Future[paramiko.Channel]) -> None:

@@ -101,6 +101,9 @@ class PrivateSite:
     def connect_directly(self, address: tuple[str, int], *more: Any, **named: Any) -> socket.socket:
         if address[1] != self.api.server_port or self.firewall == "open":
             return _CONNECT(address, *more, **named)
+        if self.firewall == "times out once":
+            self.firewall = "drops"
+            raise TimeoutError
         if self.firewall == "drops":
             # Longer than the test: nothing may wait for this timeout.
             self._ended.wait()
