@@ -22,7 +22,7 @@ EXEMPT = (
 )
 # The functions that scale their argument.
 GATEWAY = re.compile(
-    r"(?!subprocess)(.*\.)?(run|run_checked|run_program|read|\w*change|call|_run_on|exec_command|wait_while|retry_until_done|retry|within|partial|submit)"
+    r"(?!subprocess)(.*\.)?(run|feed|run_checked|run_program|read|\w*change|call|_run_on|exec_command|wait_while|retry_until_done|retry|within|partial|submit)"
 )
 CONSTANT = re.compile(r"(\w+\.)?[A-Z_]+|[1-9][\d.]*")
 OF_THE_USER = re.compile(r"\.(timeout|\w+_timeout|(wait|reconnect|stall|lease)_seconds)\b")

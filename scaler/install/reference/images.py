@@ -1,4 +1,4 @@
-"""Copy container images from a running node to this machine, for sites without a registry."""
+"""Copy container images between running nodes and this machine, for sites without a registry."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import shutil
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+from scaler.errors import StepError
 from scaler.gateways.kube import ForbiddenError, Kube, resources
 from scaler.gateways.local import unnamed_files
 from scaler.gateways.local.files import write_atomically
@@ -20,8 +21,9 @@ from scaler.model.imported_images import COMPONENT, among, full_name
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
+    from pathlib import Path
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.gateways.ssh import BlockSsh, Ssh
     from scaler.model.inventory import Host, Settings
     from scaler.model.worker_model import WorkerModel
 
@@ -46,6 +48,23 @@ def import_command(client: str) -> list[str]:
     if client.endswith("docker"):
         return [client, "load", "--input"]
     return [client, "--namespace", "k8s.io", "images", "import"]
+
+
+def has_image(ssh: Ssh, host: Host, client: str, image: str) -> bool:
+    """Return whether the runtime of ``host`` has ``image``."""
+    if client.endswith("docker"):
+        command = [client, "image", "inspect", "--format={{.Id}}", image]
+    else:
+        command = [client, "--namespace", "k8s.io", "images", "list", "--quiet", f'name=="{image}"']
+    return bool(ssh.run(host, command).out.strip())
+
+
+def import_image(ssh: BlockSsh, host: Host, client: str, archive: Path) -> None:
+    """Import a small ``archive`` from this machine into the runtime of ``host``; raises StepError."""
+    command = [client, "load"] if client.endswith("docker") else [*import_command(client), "-"]
+    result = ssh.feed(host, command, [archive.read_bytes()], timeout=300)
+    if result.status:
+        raise StepError(result.err.strip())
 
 
 def fetch_images(

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import ScalerError, StepError
+from scaler.errors import ScalerError
 from scaler.gateways.local.store import Binary
 from scaler.gateways.ssh import on_each
-from scaler.gateways.timeouts import scaled
 from scaler.install.installer import choose, image_client
-from scaler.install.reference.images import import_command
+from scaler.install.reference.images import has_image, import_image
 from scaler.model import imported_images
 
 if TYPE_CHECKING:
@@ -19,8 +18,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
-
-_IMPORT_SECONDS = 300
 
 
 def describe(plan: Plan, settings: Settings) -> list[str]:
@@ -54,16 +51,8 @@ def _imported(settings: Settings) -> ImportedImage | None:
 
 def _import(context: StepContext, host: Host, image: ImportedImage) -> None:
     client = image_client(context.plan, context.cluster.settings) or "ctr"
-    if client.endswith("docker"):
-        find = [client, "image", "inspect", "--format={{.Id}}", image.name]
-        load = [client, "load"]
-    else:
-        find = [client, "--namespace", "k8s.io", "images", "list", "--quiet", f'name=="{image.name}"']
-        load = [*import_command(client), "-"]
-    if context.ssh.run(host, find).out.strip():
+    if has_image(context.ssh, host, client, image.name):
         return
     arch = context.cluster.settings.for_host(host).kubernetes_arch
     archive = context.store.path(Binary(imported_images.COMPONENT, image.digest, arch, image.file_name))
-    result = context.ssh.feed(host, load, [archive.read_bytes()], timeout=scaled(_IMPORT_SECONDS))
-    if result.status:
-        raise StepError(result.err.strip())
+    import_image(context.ssh, host, client, archive)
