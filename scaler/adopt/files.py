@@ -12,6 +12,7 @@ from scaler.gateways.inventory.sources import OWN_FILE
 from scaler.gateways.inventory.yaml_file import YamlEntry, YamlFile
 from scaler.gateways.local.files import replace
 from scaler.gateways.local.text import read_utf8
+from scaler.gateways.ssh.hops import SSH_PORT
 from scaler.model.names import ARCHITECTURES
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ def variables_file(variables: Iterable[Variable], refused: Mapping[str, str], lo
     usual = login.connection("")
     if usual.sets("user"):
         parts.append(_entry("ansible_user", login.user, "--user"))
-    if login.port != 22 or "port" in (usual.explicit or ()):  # noqa: PLR2004 - SSH's own
+    if login.port != SSH_PORT or "port" in (usual.explicit or ()):
         parts.append(_entry("ansible_port", login.port, "--port"))
     if login.key:
         parts.append(_entry("ansible_ssh_private_key_file", str(login.key), "--key"))

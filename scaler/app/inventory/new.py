@@ -18,7 +18,7 @@ from scaler.app.inventories import directory_of
 from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import connections, host_lists
-from scaler.gateways.local import safe_yaml
+from scaler.gateways.local import releases, safe_yaml
 from scaler.gateways.local.files import new_directory, write_atomically
 from scaler.gateways.local.places import roots
 from scaler.gateways.local.ssh_arguments import way_of_options
@@ -108,14 +108,16 @@ def of_existing_cluster(
 def next_steps(draft: Draft, given: Mapping[str, Mapping[str, str]], name: str) -> Iterator[str]:
     """Yield the commands of the first day, in their order."""
     option = f"--cluster {shlex.quote(name)}"
+    # Without internet access, the check says how to bring the binaries and their digests.
+    digests = f"inventory check {option}" if releases.offline() else f"inventory digests {option}"
     if draft.kubeconfig:
         yield from (
             f"trust --known-hosts ~/.ssh/known_hosts {option}",
-            f"inventory digests {option}",
+            digests,
             f"status {option}",
         )
         return
-    yield from (f"trust {option}", f"inventory digests {option}", f"init {option}")
+    yield from (f"trust {option}", digests, f"init {option}")
     if members := [name for name in list(given.get("etcd", ()))[1:] if name not in given["masters"]]:
         yield f"add-etcd {' '.join(members)} {option}"
     if masters := list(given["masters"])[1:]:

@@ -17,7 +17,7 @@ from scaler.model import kernel_packages, proxy, systems
 from scaler.model.base import Value
 from scaler.model.facts import SystemFacts
 from scaler.model.state import NO_CLUSTER
-from scaler.model.summaries import host_list
+from scaler.model.summaries import host_list, without_name
 from scaler.preflight import cni_plugins, components, kernel, probe
 
 if TYPE_CHECKING:
@@ -130,7 +130,7 @@ class _Roles:
         not_asked = ""
         packages: set[str] = set()
         if isinstance(result, ScalerError):
-            not_asked = result.with_hint.removeprefix(f"{self._host.name}: ")
+            not_asked = without_name(self._host.name, result.with_hint)
             packages.add("python3")
         else:
             facts = result

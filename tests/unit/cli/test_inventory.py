@@ -136,6 +136,13 @@ NEW = (
 )
 
 
+@pytest.mark.usefixtures("here")
+def test_without_internet_access_the_next_steps_lead_to_the_offline_archive() -> None:
+    steps = json.loads(invoke_cli(*NEW, "--output", "json").stdout)["data"]["next"]
+    assert steps[1] == "scaler inventory check --cluster prod"
+    assert "scaler offline export" in invoke_cli("check", "--cluster", "prod").stdout
+
+
 @pytest.mark.ansible
 def test_a_new_inventory_passes_its_check_and_explains_every_variable(
     here: Path, monkeypatch: pytest.MonkeyPatch
