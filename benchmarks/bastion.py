@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from benchmarks.bed import wait_until_idle
+from benchmarks.quiet import wait_until_idle
 from benchmarks.samples import BASTION, DIRECT, WORK
 from tests.lab.bastion import bastion_on
 

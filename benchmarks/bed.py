@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import io
-import os
 import re
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -29,8 +27,6 @@ if TYPE_CHECKING:
     from scaler.lab.machine import LabMachine
 
 _NAMESPACE_SECONDS = 60.0
-_IDLE_SECONDS = 15.0
-_IDLE = 0.6
 
 
 class Bed:
@@ -128,20 +124,3 @@ def _reinstall(host: LabMachine) -> None:
         host.reset()
     host.power_on()
     host.exec(["systemctl", "is-system-running", "--wait"], check=False)
-
-
-def wait_until_idle() -> None:
-    """Wait until what prepared a measurement has ended; on a machine that stays busy, the load average shows it."""
-
-    def ticks() -> tuple[int, int]:
-        columns = [int(word) for word in Path("/proc/stat").read_text(encoding="utf-8").split()[1:9]]
-        return columns[3], sum(columns)
-
-    def is_idle() -> bool:
-        idle, total = ticks()
-        time.sleep(0.5)
-        idle_now, total_now = ticks()
-        return idle_now - idle >= _IDLE * (total_now - total)
-
-    os.sync()
-    within(_IDLE_SECONDS, is_idle)

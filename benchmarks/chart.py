@@ -10,16 +10,17 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
 _WIDTH, _MARGIN, _LINE = 720, 16, 22
-_LEFT, _LONGEST = 170, 470
+_LEFT, _LONGEST = 170, 380
 _MAIN, _OTHER = "#1f6feb", "#aab2bd"
 
 
 class Bar(NamedTuple):
-    """One bar; the ``main`` one of a group is coloured."""
+    """One bar; the ``main`` one of a group is coloured. ``text`` stands behind it, by default its seconds."""
 
     label: str
     seconds: float
     main: bool
+    text: str = ""
 
 
 class Bars(NamedTuple):
@@ -42,7 +43,7 @@ def draw(parts: Mapping[str, list[Bars]]) -> str:
         f"<metadata>{escape(json.dumps(parts), quote=False)}</metadata>",
         f'<rect width="{_WIDTH}" height="{height}" fill="#fff"/>',
         *shapes,
-        f'<text x="{_MARGIN}" y="{y + 4}" fill="#59636e">Medians. Each group has its own scale.</text>',
+        f'<text x="{_MARGIN}" y="{y + 4}" fill="#59636e">Medians and ranges. Each group has its own scale.</text>',
         "</svg>",
     ]
     return "\n".join(lines) + "\n"
@@ -63,4 +64,5 @@ def _draw_group(group: Bars, top: int) -> Iterator[str]:
         y, width = top + number * _LINE, max(1, round(_LONGEST * bar.seconds / longest))
         yield f'<text x="{_LEFT - 8}" y="{y + 13}" text-anchor="end">{escape(bar.label)}</text>'
         yield f'<rect x="{_LEFT}" y="{y}" width="{width}" height="17" fill="{_MAIN if bar.main else _OTHER}"/>'
-        yield f'<text x="{_LEFT + width + 6}" y="{y + 13}">{bar.seconds:.1f} s</text>'
+        text = bar.text or f"{bar.seconds:.1f} s"
+        yield f'<text x="{_LEFT + width + 6}" y="{y + 13}">{escape(text)}</text>'

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from benchmarks import filler_script
-from benchmarks.bed import wait_until_idle
 from benchmarks.program import Scaler
+from benchmarks.quiet import wait_until_idle
 from scaler.errors import LabError
 from scaler.lab import lab
 from scaler.lab.layout import Lab

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from benchmarks.bed import wait_until_idle
 from benchmarks.contenders import with_scaler
 from benchmarks.crowd import LABEL, Crowd, fence
+from benchmarks.quiet import wait_until_idle
 from scaler.gateways.kube import resources
 
 if TYPE_CHECKING:

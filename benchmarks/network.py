@@ -7,10 +7,11 @@ from contextlib import nullcontext
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from benchmarks import journals, masters
-from benchmarks.bed import Bed, wait_until_idle
+from benchmarks import journals
+from benchmarks.bed import Bed
 from benchmarks.link import slow_link
 from benchmarks.program import Scaler
+from benchmarks.quiet import wait_until_idle
 from benchmarks.samples import DIRECT, SLOW, WORK
 from scaler.gateways.ansible.payload import compress
 from scaler.gateways.local.store import Store
@@ -28,7 +29,7 @@ _HOME = WORK / "adopted"
 
 
 def measure(recorder: Recorder, rounds: int) -> None:
-    """Measure workers beside a running one, then the first workers and status, then masters."""
+    """Measure workers beside a running one, then the first workers and status."""
     try:
         bed = Bed(LAB, MANY, create=True)
         recorder.results.kubernetes = bed.cluster.settings.kubernetes_version
@@ -37,9 +38,6 @@ def measure(recorder: Recorder, rounds: int) -> None:
     finally:
         lab.down(ADOPTED)
         lab.down(LAB)
-    scaler = Scaler(masters.LAB)
-    for variant in masters.clusters(recorder, rounds, (SLOW, DIRECT)):
-        recorder.add("add-master", variant, _timed(scaler, variant, "add-master", "m2", "m3", "--yes"))
 
 
 def _first_workers(recorder: Recorder, rounds: int, bed: Bed) -> None:
@@ -53,9 +51,10 @@ def _first_workers(recorder: Recorder, rounds: int, bed: Bed) -> None:
     store = Store(bed.cluster.settings)
     files = {store.digest(each): store.path(each) for each in worker_binaries(bed.cluster.settings)}
     one_worker = sum(path.stat().st_size for path in compress(files, host_has_zstd=True))
-    sample = add(MANY, SLOW)
-    sample.figures["one_worker"] = one_worker
-    recorder.add(f"{MANY} workers", SLOW, sample)
+    for variant in recorder.turns(rounds, [SLOW]):
+        sample = add(MANY, variant)
+        sample.figures["one_worker"] = one_worker
+        recorder.add(f"{MANY} workers", variant, sample)
     for variant in recorder.turns(rounds, (DIRECT, SLOW)):
         recorder.add("4 workers", variant, add(4, variant))
         if variant == SLOW:
@@ -85,7 +84,7 @@ def _beside_a_worker(recorder: Recorder, rounds: int, bed: Bed) -> None:
             # As for the first worker after the adoption.
             shutil.rmtree(_HOME / "cache" / "copied", ignore_errors=True)
             recorder.add(case, variant, _timed(adopted, variant, "add-node", new, "--name", "n2", "--yes"))
-            recorder.add("remove-node", DIRECT, adopted.change("remove-node", "n2").sample)
+            adopted.change("remove-node", "n2")
     lab.down(ADOPTED)
     for variant in recorder.turns(rounds, (DIRECT, SLOW)):
         recorder.add("4 more workers", variant, add(4, variant))

@@ -5,15 +5,16 @@ from __future__ import annotations
 from statistics import median
 from typing import TYPE_CHECKING, NamedTuple
 
-from benchmarks import chart
+from benchmarks import chart, journals
 from benchmarks.chart import Bar, Bars
 from benchmarks.samples import BASTION, DIRECT, FLOOR, SCALER, SLOW
+from scaler.errors import LabError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
-    from benchmarks.samples import Results
+    from benchmarks.samples import Results, Rounds
 
 _MISSING = "not measured"
 # The writer reports no shorter gap.
@@ -31,11 +32,13 @@ class Report(NamedTuple):
 def markdown(results: Results) -> str:
     """Return the conditions of the run, and its tables."""
     report = _REPORTS[results.part](results)
-    loads = [sample.load for case in results.samples.values() for samples in case.values() for sample in samples]
+    loads = []
+    for _, _, samples in results.series():
+        loads += [sample.load for sample in samples]
     conditions = [
         *([f"Kubernetes {results.kubernetes}"] if results.kubernetes else ()),
         results.machine,
-        _counted(results.rounds, "round"),
+        _counted(results.count_rounds(), "round"),
         f"load average {min(loads):.1f} to {max(loads):.1f}",
     ]
     return "\n".join([f"{'; '.join(conditions)}.\n", *map(_table, (report.rows, *report.more_tables))])
@@ -48,11 +51,13 @@ def _table(rows: Sequence[Sequence[str]]) -> str:
 
 def publish(page: Path, results: Results) -> None:
     """Replace the figures of this part in ``page`` and in the chart beside it; those of other parts stay."""
+    if reason := results.why_not_publishable():
+        raise LabError(f"part {results.part} is not published: {reason}")
     text = _replace(page.read_text(encoding="utf-8"), results.part, markdown(results))
-    if bars := _REPORTS[results.part](results).bars:
+    if bars := [group for group in _REPORTS[results.part](results).bars if group.bars]:
         image = page.with_suffix(".svg")
         shown = chart.read(image.read_text(encoding="utf-8")) if image.exists() else {}
-        shown[results.part] = list(bars)
+        shown[results.part] = bars
         image.write_text(chart.draw({part: shown[part] for part in _REPORTS if part in shown}), encoding="utf-8")
         text = _replace(text, "chart", f"![The medians of the tables below, as bars]({image.name})\n")
     page.write_text(text, encoding="utf-8")
@@ -64,174 +69,182 @@ def _replace(page: str, name: str, text: str) -> str:
 
 
 def _workers(results: Results) -> Report:
-    def column(count: str) -> dict[str, str]:
-        ssh, scaler, plain, again = (results.median(case, count) for case in ("ssh", "scaler", "plain", "again"))
-        before_join, sent = (results.median("scaler", count, figure) for figure in ("before_join", "bytes"))
-        imported, join = (results.median("scaler", count, figure) for figure in ("import", "join"))
-        return {
-            "": _counted(int(count), "worker"),
+    columns = []
+    bars = []
+    for count in _sizes(results):
+        ssh = results.figure("ssh", count)
+        scaler = results.figure("scaler", count)
+        plain = results.figure("plain", count)
+        before_join = results.figure("scaler", count, "before_join")
+        workers = _counted(int(count), "worker")
+        column = {
+            "": workers,
             "raw ssh": _seconds(ssh),
             "`add-node`": _seconds(scaler),
             "`add-node` without the join": _seconds(before_join),
-            "in `add-node`: containerd imports the images": _seconds(imported),
-            "in `add-node`: the join": _seconds(join),
-            "`add-node` again, nothing to change": _seconds(again),
+            "in `add-node`: containerd imports the images": _seconds(results.figure("scaler", count, "import")),
+            "in `add-node`: the join": _seconds(results.figure("scaler", count, "join")),
+            "`add-node` again, nothing to change": _seconds(results.figure("again", count)),
             "plain playbook": _seconds(plain),
-            "plain playbook without the join": _seconds(results.median("plain", count, "before_join")),
-            "sent by raw ssh": _megabytes(results.median("ssh", count, "bytes")),
-            "sent by `add-node`": _megabytes(sent),
+            "plain playbook without the join": _seconds(results.figure("plain", count, "before_join")),
+            "sent by raw ssh": _megabytes(results.figure("ssh", count, "bytes")),
+            "sent by `add-node`": _megabytes(results.figure("scaler", count, "bytes")),
             "**`add-node` ÷ plain playbook**": _ratio(scaler, plain),
             "**`add-node` without the join ÷ raw ssh**": _ratio(before_join, ssh),
         }
-
-    counts = _sizes(results)
-    columns = [column(count) for count in counts]
-    labels = {"plain": "plain playbook", "scaler": "scaler", "ssh": "raw ssh, files only"}
-    return Report(
-        [[title, *(each[title] for each in columns)] for title in columns[0]],
-        _groups(
-            (f"Add {_counted(int(n), 'worker')}", [(labels[c], results.median(c, n), c == "scaler") for c in labels])
-            for n in counts
-        ),
-    )
+        columns.append(column)
+        times = {"plain playbook": plain, SCALER: scaler, "raw ssh, files only": ssh}
+        bars.append(_bars(f"Add {workers}", times, main=SCALER))
+    rows = []
+    for title in columns[0]:
+        cells = [column[title] for column in columns]
+        rows.append([title, *cells])
+    return Report(rows, bars)
 
 
 def _large(results: Results) -> Report:
     counts = _sizes(results)
-    few, many = counts[0], counts[-1]
+    few = counts[0]
+    many = counts[-1]
+    sizes = [f"{few} Nodes", f"{many} Nodes"]
 
     def times(title: str, case: str) -> list[str]:
-        small, large = results.median(case, few), results.median(case, many)
-        return [title, _seconds(small), _seconds(large), _ratio(large, small)]
+        return _compare(title, _seconds, results.figure(case, few), results.figure(case, many))
+
+    def of_all_runs(count: str, name: str) -> list[float]:
+        values = []
+        for case in results.samples:
+            values += results.values(case, count, name)
+        return values
 
     def complete(count: str) -> str:
-        runs = [value for case in results.samples for value in results.values(case, count, "complete")]
+        runs = of_all_runs(count, "complete")
         return f"{sum(runs):.0f} of {len(runs)}"
 
     def packets(count: str) -> str:
-        return _total([value for case in results.samples for value in results.values(case, count, "packets")])
+        return f"{sum(of_all_runs(count, 'packets')):,.0f}"
 
-    return Report(
-        [
-            ["", f"{few} Nodes", f"{many} Nodes", "ratio"],
-            times("`add-node`", "add-node"),
-            times("`status`", "status"),
-            times("`status`, first after an edit of the inventory", "first status"),
-            ["runs of `status` that were complete", complete(few), complete(many), ""],
-            ["packets from scaler to the other hosts", packets(few), packets(many), ""],
-        ],
-        _groups(
-            (f"{case} in a large cluster", [(f"{n} Nodes", results.median(case, n), n == many) for n in counts])
-            for case in ("add-node", "status")
-        ),
-    )
+    rows = [
+        ["", *sizes, "ratio"],
+        times("`add-node`", "add-node"),
+        times("`status`", "status"),
+        times("`status`, first after an edit of the inventory", "first status"),
+        ["runs of `status` that were complete", complete(few), complete(many), ""],
+        ["packets from scaler to the other hosts, in all runs", packets(few), packets(many), ""],
+    ]
+    steps = [["steps of `add-node`", *sizes, "difference"]]
+    for step in _step_names(results, "add-node"):
+        small = _step_seconds(results, "add-node", few, step)
+        large = _step_seconds(results, "add-node", many, step)
+        difference = {number: large[number] - small[number] for number in large.keys() & small.keys()}
+        steps.append([f"`{step}`", *map(_seconds, (small, large, difference))])
+    bars = []
+    for case in ("add-node", "status"):
+        by_size = {f"{count} Nodes": results.figure(case, count) for count in counts}
+        bars.append(_bars(f"{case} in a large cluster", by_size, main=sizes[-1]))
+    return Report(rows, bars, [steps])
 
 
 def _masters(results: Results) -> Report:
-    variants = (FLOOR, SCALER)
-
-    def times(title: str, case: str, figure: str = "") -> list[str]:
-        floor, scaler = (results.median(case, variant, figure) for variant in variants)
-        return [title, _seconds(floor), _seconds(scaler), _ratio(scaler, floor)]
+    def both(case: str, name: str = "") -> dict[str, Rounds]:
+        return {variant: results.figure(case, variant, name) for variant in (FLOOR, SCALER)}
 
     def writes(case: str) -> list[list[str]]:
-        cells: list[tuple[str, str, Callable[[list[float]], str]]] = [
-            ("writes", "written", _total),
-            ("lost", "lost", _total),
-            ("not answered within 1 s", "failures", _total),
-            ("failed first tries", "retried", _total),
-            ("longest gap", "gap", _longest_gap),
+        cells = [
+            ("writes", "written", _count),
+            ("lost", "lost", _count),
+            ("not answered within 1 s", "failures", _count),
+            ("failed first tries", "retried", _count),
+            ("longest gap", "gap", _gap),
         ]
-        return [
-            [title, *(show(results.values(case, variant, figure)) for variant in variants), ""]
-            for title, figure, show in cells
-        ]
+        return [[title, *map(show, both(case, name).values()), ""] for title, name, show in cells]
 
-    charted = {
-        "From one master to three": ("add-master", ""),
-        "Time with two voting members of etcd": ("add-master", "two_members"),
-        "Remove a master": ("remove-master", ""),
-    }
-    return Report(
-        [
-            ["", *variants, "ratio"],
-            times("**`add-master m2 m3`**", "add-master"),
-            times("time with two voting members", "add-master", "two_members"),
-            *writes("add-master"),
-            times("**`remove-master m1`**", "remove-master"),
-            *writes("remove-master"),
-        ],
-        _groups(
-            (title, [(v, results.median(case, v, figure), v == SCALER) for v in variants])
-            for title, (case, figure) in charted.items()
-        ),
-    )
+    added = both("add-master")
+    two_members = both("add-master", "two_members")
+    removed = both("remove-master")
+    rows = [
+        ["", FLOOR, SCALER, "ratio"],
+        _compare("**`add-master m2 m3`**", _seconds, *added.values()),
+        _compare("time with two voting members", _seconds, *two_members.values()),
+        *writes("add-master"),
+        _compare("**`remove-master m1`**", _seconds, *removed.values()),
+        *writes("remove-master"),
+    ]
+    slow_link = [
+        ["", "no limit, as above", "slow link", "ratio"],
+        _compare("`add-master m2 m3`", _seconds, added[SCALER], results.figure("add-master", SLOW)),
+    ]
+    bars = [
+        _bars("From one master to three", added, main=SCALER),
+        _bars("Time with two voting members of etcd", two_members, main=SCALER),
+        _bars("Remove a master", removed, main=SCALER),
+    ]
+    return Report(rows, bars, [slow_link])
 
 
 def _network(results: Results) -> Report:
-    def times(title: str, case: str, variant: str, base_case: str, base_variant: str) -> list[str]:
-        value, base = results.median(case, variant), results.median(base_case, base_variant)
-        return [title, _seconds(value), _seconds(base), _ratio(value, base)]
+    def by_link(title: str, case: str) -> list[str]:
+        return _compare(title, _seconds, results.figure(case, DIRECT), results.figure(case, SLOW))
 
-    sent, one = (results.median("8 workers", SLOW, figure) for figure in ("sent", "one_worker"))
-    return Report(
-        [
-            ["A ÷ B", "A", "B", "ratio"],
-            ["bytes sent for 8 workers ÷ the files of one", _megabytes(sent), _megabytes(one), _ratio(sent, one)],
-            times("4 workers beside one: slow link ÷ no limit", "4 more workers", SLOW, "4 more workers", DIRECT),
-            times("the first 4 workers: slow link ÷ no limit", "4 workers", SLOW, "4 workers", DIRECT),
-            times("`status`: slow link ÷ no limit", "status", SLOW, "status", DIRECT),
-            times("`add-master m2 m3`: slow link ÷ no limit", "add-master", SLOW, "add-master", DIRECT),
-            times("a second worker, no limit: adopted ÷ own cluster", "adopted", DIRECT, "own", DIRECT),
-            times("a second worker, slow link: adopted ÷ own cluster", "adopted", SLOW, "own", SLOW),
-        ],
-        more_tables=[_steps(results, "4 workers")],
-    )
+    def by_cluster(title: str, variant: str) -> list[str]:
+        return _compare(title, _seconds, results.figure("own", variant), results.figure("adopted", variant))
 
+    def traffic(step: str, name: str) -> Rounds:
+        return results.by_round("4 workers", SLOW, lambda sample: sample.traffic.get(step, {}).get(name, 0))
 
-def _steps(results: Results, case: str) -> list[list[str]]:
-    """Return the time and the traffic of each step."""
-    slow, direct = (results.variants(case).get(variant, []) for variant in (SLOW, DIRECT))
-
-    def row(step: str) -> list[str]:
-        times = [median(each.steps[step] for each in samples) if samples else None for samples in (direct, slow)]
-        sent, received, trips = (
-            median(s.traffic[step][name] for s in slow) for name in ("sent", "received", "round_trips")
-        )
-        return [f"`{step}`", *map(_seconds, times), _megabytes(sent), _megabytes(received), f"{trips:.0f}"]
-
-    header = [f"steps for the first {case}", "no limit", "slow link", "sent", "received", "round trips"]
-    return [header, *map(row, slow[0].traffic if slow else ())]
+    times = [
+        ["", "no limit", "slow link", "ratio"],
+        by_link("add the first 4 workers", "4 workers"),
+        by_link("add 4 workers beside a running one", "4 more workers"),
+        by_link("`status`", "status"),
+    ]
+    one_worker = results.figure("8 workers", SLOW, "one_worker")
+    sent = [
+        ["", "files of one worker", "sent over the link", "ratio"],
+        _compare("add the first 8 workers", _megabytes, one_worker, results.figure("8 workers", SLOW, "sent")),
+    ]
+    clusters = [
+        ["add a second worker", "cluster built by scaler", "adopted cluster", "ratio"],
+        by_cluster("no limit", DIRECT),
+        by_cluster("slow link", SLOW),
+    ]
+    steps = [["steps for the first 4 workers", "no limit", "slow link", "sent", "received", "round trips"]]
+    for step in _step_names(results, "4 workers"):
+        seconds = [_seconds(_step_seconds(results, "4 workers", variant, step)) for variant in (DIRECT, SLOW)]
+        megabytes = [_megabytes(traffic(step, direction)) for direction in ("sent", "received")]
+        steps.append([f"`{step}`", *seconds, *megabytes, _count(traffic(step, "round_trips"))])
+    return Report(times, more_tables=[sent, clusters, steps])
 
 
 def _bastion(results: Results) -> Report:
     rows = [["", "direct", "through a bastion", "ratio"]]
     for command in results.samples:
-        direct = results.median(command, DIRECT)
-        tunnelled = results.median(command, BASTION)
-        rows.append([f"`{command}`", _seconds(direct), _seconds(tunnelled), _ratio(tunnelled, direct)])
+        direct = results.figure(command, DIRECT)
+        rows.append(_compare(f"`{command}`", _seconds, direct, results.figure(command, BASTION)))
     return Report(rows)
 
 
 def _database(results: Results) -> Report:
     sizes = _sizes(results)
-    smallest, largest = sizes[0], sizes[-1]
-    small = results.median("snapshot", smallest, "database")
-    large = results.median("snapshot", largest, "database")
-    times = [["", "small", "large", "ratio"], ["database", _megabytes(small), _megabytes(large), _ratio(large, small)]]
-    memory = [["peak memory", "small", "large"]]
+
+    def row(title: str, show: Callable[[Rounds], str], command: str, name: str = "") -> list[str]:
+        figures = [results.figure(command, size, name) for size in sizes]
+        return _compare(title, show, *figures) if len(sizes) > 1 else [title, show(*figures)]
+
+    header = [f"with {size} MB of data" for size in sizes]
+    if len(sizes) > 1:
+        header.append("ratio")
+    times = [["", *header], row("database", _megabytes, "snapshot", "database")]
+    memory = [["peak memory", *header]]
     for command in results.samples:
-        small, large = results.median(command, smallest), results.median(command, largest)
-        times.append([f"`{command}`", _seconds(small), _seconds(large), _ratio(large, small)])
-        peaks = [max(results.values(command, size, "memory"), default=None) for size in (smallest, largest)]
-        memory.append([f"`{command}`", *map(_megabytes, peaks)])
+        times.append(row(f"`{command}`", _seconds, command))
+        memory.append(row(f"`{command}`", _megabytes, command, "memory"))
     return Report(times, more_tables=[memory])
 
 
 def _start(results: Results) -> Report:
-    python, scaler = results.median("python", ""), results.median("help", "")
-    times = [_MISSING if each is None else f"{each * 1000:.0f} ms" for each in (python, scaler)]
-    return Report([["", "`python -c pass`", "`scaler --help`", "ratio"], ["start", *times, _ratio(scaler, python)]])
+    row = _compare("start", _milliseconds, results.figure("python", ""), results.figure("help", ""))
+    return Report([["", "`python -c pass`", "`scaler --help`", "ratio"], row])
 
 
 _REPORTS = {
@@ -245,40 +258,75 @@ _REPORTS = {
 }
 
 
-def _groups(groups: Iterable[tuple[str, list[tuple[str, float | None, bool]]]]) -> list[Bars]:
-    """Return the groups of bars without what was not measured."""
-    measured = (
-        Bars(title, [Bar(label, seconds, main) for label, seconds, main in bars if seconds is not None])
-        for title, bars in groups
-    )
-    return [group for group in measured if group.bars]
+def _bars(title: str, times: Mapping[str, Rounds], *, main: str) -> Bars:
+    """Return a bar for each of ``times`` that was measured."""
+    bars = []
+    for label, rounds in times.items():
+        if rounds:
+            bars.append(Bar(label, median(rounds.values()), label == main, _seconds(rounds)))
+    return Bars(title, bars)
+
+
+def _step_names(results: Results, case: str) -> list[str]:
+    """Return the steps that any sample of ``case`` has, in the order of the run."""
+    steps: dict[str, float] = {}
+    for samples in results.variants(case).values():
+        for sample in samples:
+            steps |= sample.steps
+    return sorted(steps, key=lambda step: step != journals.PLANNING)
+
+
+def _step_seconds(results: Results, case: str, variant: str, step: str) -> Rounds:
+    return results.by_round(case, variant, lambda sample: sample.steps.get(step, 0))
 
 
 def _sizes(results: Results) -> list[str]:
-    return sorted({variant for case in results.samples.values() for variant in case}, key=int)
+    return sorted({variant for _, variant, _ in results.series()}, key=int)
 
 
 def _counted(count: int, noun: str) -> str:
     return f"{count} {noun}{'s' * (count != 1)}"
 
 
-def _seconds(value: float | None) -> str:
-    return _MISSING if value is None else f"{value:.1f} s"
+def _compare(title: str, show: Callable[[Rounds], str], base: Rounds, other: Rounds) -> list[str]:
+    """Return a row with both figures, and the ratio of the second to the first."""
+    return [title, show(base), show(other), _ratio(other, base)]
 
 
-def _megabytes(value: float | None) -> str:
-    return _MISSING if value is None else f"{value / 1e6:.1f} MB"
+def _ratio(rounds: Rounds, base: Rounds) -> str:
+    """Divide within each round, so that the ratio has a range of its own."""
+    ratios = {number: value / base[number] for number, value in rounds.items() if base.get(number)}
+    return _median_and_range(ratios, "**{}**", digits=2) if ratios else ""
 
 
-def _ratio(value: float | None, base: float | None) -> str:
-    return f"**{value / base:.2f}**" if value is not None and base else ""
+def _seconds(rounds: Rounds) -> str:
+    return _median_and_range(rounds, "{} s", digits=1)
 
 
-def _total(values: list[float]) -> str:
-    return f"{sum(values):,.0f}" if values else _MISSING
+def _milliseconds(rounds: Rounds) -> str:
+    return _median_and_range(rounds, "{} ms", digits=0, unit=1e-3)
 
 
-def _longest_gap(values: list[float]) -> str:
-    if not values:
+def _megabytes(rounds: Rounds) -> str:
+    return _median_and_range(rounds, "{} MB", digits=1, unit=1e6)
+
+
+def _count(rounds: Rounds) -> str:
+    return _median_and_range(rounds, "{}", digits=0)
+
+
+def _gap(rounds: Rounds) -> str:
+    gaps = {number: max(gap, _SHORTEST_GAP) for number, gap in rounds.items()}
+    return _median_and_range(gaps, "{} s", digits=2)
+
+
+def _median_and_range(rounds: Rounds, template: str, *, digits: int, unit: float = 1) -> str:
+    """Return the median in ``template``, followed by the lowest and the highest value."""
+    if not rounds:
         return _MISSING
-    return f"{max(values):.2f} s" if max(values) else f"at most {_SHORTEST_GAP} s"
+
+    def show(value: float) -> str:
+        return f"{value / unit:z,.{digits}f}"
+
+    values = rounds.values()
+    return f"{template.format(show(median(values)))} ({show(min(values))} to {show(max(values))})"

@@ -6,8 +6,8 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from benchmarks.bed import wait_until_idle
 from benchmarks.contenders import collect, floor, plain, with_scaler
+from benchmarks.quiet import wait_until_idle
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -16,10 +16,15 @@ if TYPE_CHECKING:
     from benchmarks.samples import Recorder
 
 
-def measure(recorder: Recorder, rounds: int, bed: Bed, counts: Sequence[int]) -> None:
-    """Add each of ``counts`` workers at once, in each way."""
+def measure(recorder: Recorder, rounds: int, bed: Bed, counts: Sequence[int], plain_counts: Sequence[int]) -> None:
+    """Add each of ``counts`` workers at once, in each way; the plain playbook adds only ``plain_counts``."""
     recorder.results.kubernetes = bed.cluster.settings.kubernetes_version
-    cases = [(case, count) for count in counts for case in ("ssh", "scaler", "plain")]
+    cases = []
+    # A machine that is too small for the most workers fails early.
+    for count in sorted(counts, reverse=True):
+        cases += [("ssh", count), ("scaler", count)]
+        if count in plain_counts:
+            cases.append(("plain", count))
     with tempfile.TemporaryDirectory(prefix="scaler-bench-") as directory:
         assets = collect(bed, Path(directory))
         for case, count in recorder.turns(rounds, cases):
@@ -32,4 +37,5 @@ def measure(recorder: Recorder, rounds: int, bed: Bed, counts: Sequence[int]) ->
                 recorder.add(case, count, plain(bed, hosts, assets.proxy))
             else:
                 recorder.add(case, count, with_scaler(bed, hosts))
+                wait_until_idle()
                 recorder.add("again", count, with_scaler(bed, hosts))
