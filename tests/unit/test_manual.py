@@ -1,14 +1,17 @@
-"""The manual is short, has no history, and belongs to this version."""
+"""The manual begins each how-to with an example, has no history, and belongs to this version."""
 
 from __future__ import annotations
 
 import re
 from pathlib import Path
 
+import pytest
+
 from scaler import __version__
 
 ROOT = Path(__file__).parents[2]
 PAGES = [ROOT / "CHANGELOG.md", *sorted((ROOT / "docs").rglob("*.md"))]
+HOW_TOS = sorted((ROOT / "docs" / "how-to").glob("*.md"))
 # Not a part of a longer name, such as the ID of a run.
 HASH = re.compile(r"(?<![\w=-])(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,8}(?![\w-])")
 
@@ -30,3 +33,19 @@ def test_each_link_of_the_pages_outside_the_manual_has_its_file() -> None:
     targets = [page.parent / path for page in pages for path in link.findall(page.read_text("utf-8"))]
     assert targets
     assert [target for target in targets if not target.exists()] == []
+
+
+@pytest.mark.parametrize("page", HOW_TOS, ids=lambda page: page.name)
+def test_a_how_to_begins_with_a_command_and_its_output(page: Path) -> None:
+    introduction, _, rest = page.read_text("utf-8").partition("```")
+    assert "\n#" not in introduction, "put the example before the first section"
+    sentence_ends = re.findall(r"[.?!]\s+(?=\S)|\S\s*\Z", introduction)
+    assert len(sentence_ends) <= 2, "write at most two sentences before the example"
+
+    example = rest.partition("```")[0].replace("\\\n", "")
+    # The first line is the rest of the fence, which may name a language.
+    lines = [line.strip() for line in example.splitlines()[1:]]
+    assert lines, "add an example"
+    assert lines[0].startswith("$ "), "begin the example with a command"
+    output = [line for line in lines if line not in {"", "…"} and not line.startswith(("$ ", "#"))]
+    assert output, "show the output of the command"
