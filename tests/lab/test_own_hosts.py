@@ -69,7 +69,8 @@ def test_the_page_ends_with_three_masters_behind_one_endpoint_a_worker_and_dns(h
 
     page = PAGE.read_text(encoding="utf-8")
     page = re.sub("|".join(HOSTS), lambda found: str(hosts.hosts[HOSTS[found[0]]].address), page)
-    new, *others = "".join(re.findall(r"^```\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)).splitlines()
+    blocks = "".join(re.findall(r"(?ms)^```\n(.*?)^```$", page))
+    new, *others = re.findall(r"(?m)^(?:\$ )?(scaler .*)", blocks)
     variables = {k: v for k, v in yaml.safe_load(hosts.variables.read_text()).items() if OF_THE_LAB.fullmatch(k)}
     words = [f"--set={k}={v if isinstance(v, str) else json.dumps(v)}" for k, v in variables.items()]
     shell(f"{new} {shlex.join(words)}")
