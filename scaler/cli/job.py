@@ -25,12 +25,12 @@ Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the job in jo
 OneOrAll = Annotated[
     str, typer.Argument(metavar="[NAME]", help="Name of the job; all by default.", autocompletion=names.jobs)
 ]
-Own = Annotated[bool, typer.Option("--user", help="Use your user's systemd, not the machine's.")]
+Own = Annotated[bool, typer.Option("--user", help="Use your own systemd, as systemctl --user does; takes no name.")]
 Directory = Annotated[
     Path | None, typer.Option(help="The directory of the units, for images and packages; systemd is not called.")
 ]
 MovedFrom = Annotated[
-    Path | None, typer.Option(metavar="DIR", help="The former directory of this inventory, whose units are its own.")
+    Path | None, typer.Option(metavar="DIR", help="Also manage the units from this former directory of the inventory.")
 ]
 _CRONJOB = "With --print cronjob"
 Image = Annotated[
@@ -193,7 +193,7 @@ def notify(*, name: OneOrAll = "", flags: ClusterFlags) -> None:
 def next_times(
     *,
     name: OneOrAll = "",
-    count: Annotated[int, typer.Option(min=1, max=100, help="Number of times of each job.")] = 3,
+    count: Annotated[int, typer.Option(min=1, max=100, help="Number of runs to show for each job.")] = 3,
     flags: ClusterFlags,
 ) -> None:
     """Show when jobs run next; without a name, also draw the coming week.
@@ -252,7 +252,7 @@ def install(
     user: Own = False,
     run_as: Annotated[
         str,
-        typer.Option("--as", metavar="USER", help="User that runs the jobs, by default you."),
+        typer.Option("--as", metavar="USER", help="The user that runs the jobs, by default you."),
     ] = "",
     directory: Directory = None,
     moved_from: MovedFrom = None,

@@ -29,8 +29,18 @@ _SYNONYMS = {
 # The sections of scaler --help, in their order.
 SECTIONS = {
     "Workers": ("add-node", "remove-node", "replace-node", "scale", "prefetch", "pool"),
-    "Maintain": ("apply", "upgrade", "reboot", "repair", "defrag", "restore"),
-    "Control plane": ("add-master", "remove-master", "replace-master", "add-etcd", "remove-etcd", "snapshot", "certs"),
+    "Maintain": ("apply", "upgrade", "reboot", "repair"),
+    "Control plane": (
+        "add-master",
+        "remove-master",
+        "replace-master",
+        "add-etcd",
+        "remove-etcd",
+        "snapshot",
+        "restore",
+        "defrag",
+        "certs",
+    ),
     "API endpoint": ("set-endpoint", "add-loadbalancer", "remove-loadbalancer"),
     "Inspect": ("status", "verify", "lint", "runs", "unlock", "kubectl"),
     "Automate": ("job", "autoscaler"),
@@ -151,8 +161,9 @@ def _placeholder(param: TyperArgument | TyperOption) -> str:
     """Return the word that stands for the value: HOST, N, text|json."""
     value = param.type_descriptor
     if param.metavar:
-        # [HOST]... becomes HOST.
-        return re.sub(r"^\[(\w+)\]$", r"\1", param.metavar.removesuffix("..."))
+        # [HOST]... becomes HOST, but a list like HOST,... keeps its dots.
+        without_dots = re.sub(r"(?<!,)\.\.\.$", "", param.metavar)
+        return re.sub(r"^\[(\w+)\]$", r"\1", without_dots)
     if isinstance(param, TyperArgument):
         return param.name.upper()
     if value.is_choice:

@@ -174,7 +174,7 @@ def remove_node(
         typer.Option(
             "--keep-binaries",
             "--to-standby",
-            help="Self-managed cluster: keep binaries and images on the hosts, for a quick join from standby.",
+            help="Self-managed cluster: keep binaries and images for a quick join. Hosts go to standby either way.",
         ),
     ] = False,
     autoscaler: Autoscaler = None,
@@ -182,8 +182,8 @@ def remove_node(
 ) -> None:
     """Remove workers from a cluster.
 
-    Drain them, delete their Nodes, and reset the hosts. On a managed cluster, terminate their instances and reduce
-    the pool's size.
+    Drain them, delete their Nodes, reset the hosts, and move them to standby. On a managed cluster, terminate their
+    instances and reduce the pool's size.
 
     Exit code 0: all are removed. 2: some are. 4: a check failed, nothing was changed.
     """
@@ -231,9 +231,11 @@ def scale(
     pool: Annotated[
         str, typer.Option(help="The pool: its name, or on a managed cluster its ID.", autocompletion=names.pools)
     ] = "",
-    to: Annotated[str, typer.Option(metavar="SIZE", help="Nodes of the whole pool: 10, or +3, or -2.")] = "",
+    to: Annotated[
+        str, typer.Option(metavar="SIZE", help="The size of --pool, like 10, or a change, like +3 or -2.")
+    ] = "",
     workers: Annotated[
-        str, typer.Option(metavar="SIZE", help="Self-managed cluster: number of all workers: 10, or +3, or -2.")
+        str, typer.Option(metavar="SIZE", help="Self-managed cluster: like --to, but for all workers, without --pool.")
     ] = "",
     at_least: Annotated[
         int | None, typer.Option(min=0, help="Add nodes if the pool has fewer; without --pool, count all workers.")

@@ -1,15 +1,12 @@
-"""The blocks about changes and steps, from their catalogs and recipes."""
+"""The blocks about changes and steps, from their catalogs."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
-from itertools import groupby
 
 from scaler import steps
-from scaler.plan.catalog.changes import ABANDON, HOST_CHANGES, POOL_CHANGES, ROLLBACK, ChangeEntry
+from scaler.plan.catalog.changes import HOST_CHANGES, POOL_CHANGES, ChangeEntry
 from scaler.plan.catalog.steps import STEPS
-from scaler.plan.plan import AnyPlan
-from scripts.reference import examples
-from scripts.reference.markdown import code, table
+from scaler.steps.context import NoUndo
+from scripts.reference.markdown import code, from_text, table
 
 _ROLLBACKS = {"undo": "undoes its steps", "plan": "runs a plan of its own", None: "no"}
 
@@ -18,9 +15,7 @@ def blocks() -> dict[str, str]:
     """Return the blocks of steps.md, and the rights of CronJobs."""
     return {
         "changes": _changes(),
-        "self-managed order": "\n".join(_orders(HOST_CHANGES, examples.host_plans())),
-        "managed order": "\n".join(_orders(POOL_CHANGES, examples.pool_plans())),
-        "points of no return": code(name for name in STEPS if steps.find(name).commits),
+        "steps": table(("step", "title", "phase", "rollback"), map(_step_row, sorted(STEPS))),
         "rights": _rights(),
     }
 
@@ -34,18 +29,14 @@ def _changes() -> str:
     return table(head, ((code(names), *cells) for cells, names in alike.items()))
 
 
-def _orders(changes: Mapping[str, ChangeEntry], plans: Mapping[str, AnyPlan]) -> Iterator[str]:
-    """Yield the lines of a list with the example plans; a change without an example gets its declared steps."""
-    listed: dict[tuple[str, ...], str] = {}
-    for command, plan in plans.items():
-        yield f"* `{command}`"
-        for number, (hosts, specs) in enumerate(groupby(plan.steps, lambda spec: spec.hosts), 1):
-            names = [spec.step for spec in specs]
-            # A replacement consists of other changes.
-            yield f"  {number}. {', '.join(hosts)}: {listed.get(tuple(dict.fromkeys(names))) or code(names)}"
-        listed[tuple(dict.fromkeys(spec.step for spec in plan.steps))] = f"as in `{command}`"
-    for name in sorted(changes.keys() - {ROLLBACK, ABANDON, *(plan.change for plan in plans.values())}):
-        yield f"* `{name}`, as needed: {code(_declared_steps(changes[name]))}"
+def _step_row(name: str) -> tuple[str, ...]:
+    step = steps.find(name)
+    rollback = []
+    if not isinstance(step, NoUndo):
+        rollback.append("undo")
+    if step.commits:
+        rollback.append("**point of no return**")
+    return code([name]), from_text(step.title), STEPS[name].phase, ", ".join(rollback)
 
 
 def _rights() -> str:

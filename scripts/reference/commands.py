@@ -19,10 +19,7 @@ _SHARED_BY = 4
 # These groups of options have a table of their own.
 _GROUPS = {"drain": inspect.signature(options.DrainFlags), "host": inspect.signature(options.NewHostFlags)}
 # Sections of scaler --help without a page of their own.
-_PAGES = {
-    "Maintain": "commands-workers.md#scaler-reboot",
-    "API endpoint": "commands-control-plane.md#scaler-set-endpoint",
-}
+_PAGES = {"API endpoint": "commands-control-plane.md#scaler-set-endpoint"}
 
 
 class Parameter(NamedTuple):
@@ -64,24 +61,25 @@ def blocks() -> dict[str, str]:
     return {
         "commands": table(("group", "commands"), ((_link(title), code(names)) for title, names in SECTIONS.items())),
         **{title: _table(parameters) for title, parameters in shared.items()},
-        **{name: _describe(name, users, shared) for name in COMMANDS},
+        **{name: _describe(name, shared) for name in COMMANDS},
     }
 
 
-def _describe(name: str, users: dict[Parameter, list[str]], shared: dict[str, list[Parameter]]) -> str:
-    """Return a command's usage and table; an option that is explained elsewhere is only named."""
-    own, elsewhere = [], defaultdict[str, list[str]](list)
+def _describe(name: str, shared: dict[str, list[Parameter]]) -> str:
+    """Return a command's usage and table, and links to the shared options that it takes."""
+    own = []
+    shared_flags = defaultdict[str, list[str]](list)
     for parameter in _parameters(COMMANDS[name]):
-        first = users[parameter][0]
-        if title := next((title for title in shared if parameter in shared[title]), ""):
-            if not parameter.required:  # the usage has the required ones
-                elsewhere[title.capitalize()].append(parameter.flag)
-        elif parameter.flag and first != name:
-            elsewhere[f"As for `{first.removeprefix('scaler ')}`"].append(parameter.flag)
-        else:
+        title = next((title for title in shared if parameter in shared[title]), "")
+        if not title:
             own.append(parameter)
-    named = "\n".join(f"{title}: {code(flags)}." for title, flags in sorted(elsewhere.items()))
-    return f"```\n{_usage(name)}\n```\n" + "\n\n".join(filter(None, (_table(own), named)))
+        elif not parameter.required:  # The usage has the required ones.
+            shared_flags[title].append(parameter.flag)
+    paragraphs = [f"```\n{_usage(name)}\n```", _table(own)]
+    for title, flags in sorted(shared_flags.items()):
+        anchor = title.replace(" ", "-")
+        paragraphs.append(f"[{title.capitalize()}](commands.md#{anchor}): {code(flags)}.")
+    return "\n\n".join(filter(None, paragraphs))
 
 
 def _usage(name: str) -> str:

@@ -80,9 +80,9 @@ def test_an_edited_block_is_restored(tmp_path: Path) -> None:
     ("page", "old", "new", "fix"),
     [
         ("steps.md", "<!-- changes begin -->", "", "add <!-- changes begin"),
-        ("commands-workers.md", "<!-- scaler reboot end -->", "", "add <!-- scaler reboot begin"),
-        ("commands-workers.md", "<!-- scaler reboot", "<!-- scaler restart", "delete .* scaler restart begin"),
-        ("commands-workers.md", "<!-- scaler reboot", "<!-- scaler repair", "delete .* scaler repair begin"),
+        ("commands-maintain.md", "<!-- scaler reboot end -->", "", "add <!-- scaler reboot begin"),
+        ("commands-maintain.md", "<!-- scaler reboot", "<!-- scaler restart", "delete .* scaler restart begin"),
+        ("commands-maintain.md", "<!-- scaler reboot", "<!-- scaler repair", "delete .* scaler repair begin"),
     ],
 )
 def test_a_missing_or_surplus_block_is_named(tmp_path: Path, page: str, old: str, new: str, fix: str) -> None:
@@ -94,7 +94,7 @@ def test_a_missing_or_surplus_block_is_named(tmp_path: Path, page: str, old: str
 def test_every_command_has_its_heading_and_exit_codes(command: str) -> None:
     section = _sections("commands-*.md")[f"`{command}`"]
     assert f"<!-- {command} begin -->" in section
-    assert "\nExit codes: " in section
+    assert re.search(r"^Exit codes:\s+\S", section, re.MULTILINE)
 
 
 def test_no_command_is_explained_that_does_not_exist() -> None:
@@ -109,28 +109,39 @@ def test_every_verb_of_the_lab_is_explained() -> None:
     assert len(verbs) == argument.help.count(",") + 1
 
 
-def test_every_step_has_its_heading_title_and_phase() -> None:
-    sections = _sections("steps.md")
-    assert {heading.strip("`") for heading in sections if heading.startswith("`")} == set(STEPS)
+def _step_rows() -> dict[str, str]:
+    """The row of each step in the table of all steps, after its name."""
+    return dict(re.findall(r"^\| `(\w+)` (.*)", _sections("steps.md")["All steps"], re.MULTILINE))
+
+
+def test_every_step_has_its_row_title_and_phase() -> None:
+    rows = _step_rows()
+    assert set(rows) == set(STEPS)
     for name, step in STEPS.items():
-        assert sections[f"`{name}`"].lstrip().startswith(f"**{from_text(steps.find(name).title)}** ({step.phase}).")
+        assert rows[name].startswith(f"| {from_text(steps.find(name).title)} | {step.phase} |")
+
+
+def test_no_step_is_explained_that_does_not_exist() -> None:
+    text = (REFERENCE / "steps.md").read_text(encoding="utf-8")
+    headings = re.findall(r"^### `(\w+)`", text, re.MULTILINE)
+    rows = re.findall(r"^\| `(\w+_\w+)`", text, re.MULTILINE)
+    assert {*headings, *rows} == set(STEPS)
 
 
 def test_a_new_change_outdates_the_page(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(HOST_CHANGES, "fence", HOST_CHANGES["repair"]._replace(steps={"hosts_fenced"}))
-    assert "* `fence`, as needed: `hosts_fenced`\n" in outdated()[REFERENCE / "steps.md"]
+    assert "| `repair`, `fence` | self-managed | no |" in outdated()[REFERENCE / "steps.md"]
 
 
 def test_a_step_that_can_be_rolled_back_says_so() -> None:
-    sections = _sections("steps.md")
-    nothing = {name for name in STEPS if "\nUndo: " not in sections[f"`{name}`"]}
+    nothing = {name for name, row in _step_rows().items() if "| undo" not in row}
     assert nothing == {name for name in STEPS if isinstance(steps.find(name), NoUndo)}
 
 
 @pytest.mark.parametrize("name", sorted(PREFLIGHT))
 def test_every_preflight_check_has_its_heading_and_remedy(name: str) -> None:
     section = _sections("*-checks.md")[f"`{name}`"]
-    assert re.findall(r"^(Checks|Refuses|Remedy): ", section, re.MULTILINE) == ["Checks", "Refuses", "Remedy"]
+    assert re.findall(r"^(Checks|Refuses|Remedy):\s", section, re.MULTILINE) == ["Checks", "Refuses", "Remedy"]
 
 
 @pytest.mark.parametrize("name", sorted(VERIFICATION))

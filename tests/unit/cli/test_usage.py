@@ -92,3 +92,12 @@ def test_a_number_out_of_range_is_refused_in_words() -> None:
         2,
         "Error: Invalid value for '--count': must be a whole number, at least 1.",
     )
+
+
+def test_the_commands_for_etcd_data_are_listed_under_the_control_plane() -> None:
+    section = help_of("").partition("Control plane:")[2].partition("\n\n")[0]
+    assert {"snapshot", "restore", "defrag"} <= set(re.findall(r"^  (\S+)", section, re.MULTILINE))
+
+
+def test_an_option_that_takes_a_list_shows_that() -> None:
+    assert "--dead-hosts HOST,... " in help_of("restore")

@@ -29,10 +29,10 @@ from scaler.plan.catalog.steps import STEPS, Right, Tag
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes import together
-from scripts.reference import examples
 from tests.declared_plans import undeclared_parts
 from tests.fakes import context
 from tests.unit.examples import cluster
+from tests.unit.plan import example_plans
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -71,7 +71,7 @@ def test_the_catalog_has_each_change_that_a_recipe_names() -> None:
 
 
 def test_each_resumable_change_has_an_example_plan_that_is_declared() -> None:
-    plans = [*examples.host_plans().values(), *examples.pool_plans().values()]
+    plans = [*example_plans.host_plans().values(), *example_plans.pool_plans().values()]
     assert [part for plan in plans for part in undeclared_parts(plan)] == []
     assert {plan.kind.replan for plan in plans} == {change.replan for change in CHANGES} - {None}
 
