@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 ANNOTATION = "scaler.dev/settings"
 PREFIX = "v1:"
 # Raise a number when a release renders other files from the same inventory; a test notices that.
-TEMPLATE_REVISIONS: dict[role_files.BundleName, int] = {"worker": 2, "master": 1}
+TEMPLATE_REVISIONS: dict[role_files.BundleName, int] = {"worker": 3, "master": 1}
 _WITHOUT_DEFAULT = ("cluster_dns", "pod_cidr", "service_cidr", *node_features.FILES)
 NOT_RECORDED = frozenset(
     {

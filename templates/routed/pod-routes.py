@@ -15,6 +15,7 @@ import http.client
 import ipaddress
 import json
 import os
+import queue
 import re
 import shutil
 import ssl
@@ -39,6 +40,8 @@ PAGE = 500
 TABLE, CHAIN = "pod_routes", "POD-ROUTES-MASQUERADE"
 MULTICAST = ["224.0.0.0/4", "ff00::/8"]
 CHECK_SECONDS = 2
+# After a change of the routes, further changes are collected for this long.
+PAUSE_SECONDS = 0.2
 # The gateway for each pod CIDR, as last known; the lock is for changes of it and of the kernel's routes.
 KNOWN_ROUTES = {}
 ROUTES_LOCK = threading.RLock()
@@ -95,7 +98,9 @@ def route_of(node):
 
 def gateways(nodes, own=None):
     """Return the address for each pod CIDR of ``nodes``, except those of the node ``own``."""
-    return dict(pair for name, route in nodes.items() if route and name != own for pair in (route[:2], route[3:]) if pair)
+    return dict(
+        pair for name, route in nodes.items() if route and name != own for pair in (route[:2], route[3:]) if pair
+    )
 
 
 def first(kind, texts):
@@ -356,6 +361,44 @@ def apply(nodes, arguments):
         tell(neighbours(nodes, arguments.node, arguments), arguments.birdc)
 
 
+def in_batches(lines):
+    """Read ``lines`` in the background, and yield lists of all that have arrived; an error is raised after them."""
+    arrived = queue.Queue()
+    errors = []
+
+    def read():
+        try:
+            for line in lines:
+                arrived.put(line)
+        except Exception as e:
+            errors.append(e)
+        arrived.put(None)
+
+    threading.Thread(target=read, daemon=True).start()
+    has_ended = False
+    while not has_ended:
+        batch = [arrived.get()]
+        batch += [arrived.get() for _ in range(arrived.qsize())]
+        has_ended = batch[-1] is None
+        yield batch[:-1] if has_ended else batch
+    if errors:
+        raise errors[0]
+
+
+def read_events(lines, version):
+    """Return the routes of the Nodes in a watch's ``lines``, and the next resourceVersion; None if that has expired."""
+    routes = {}
+    for line in lines:
+        event = json.loads(line)
+        if event["type"] == "ERROR":
+            return routes, None
+        metadata = event["object"]["metadata"]
+        version = metadata["resourceVersion"]
+        if event["type"] != "BOOKMARK":
+            routes[metadata["name"]] = None if event["type"] == "DELETED" else route_of(event["object"])
+    return routes, version
+
+
 def follow(arguments):
     """List the Nodes once, then watch them until the server no longer has the changes since the last event."""
     nodes, version = list_nodes(connect(arguments.kubeconfig))
@@ -363,18 +406,16 @@ def follow(arguments):
         # Once for each watch: a static route goes when BIRD has replaced it.
         apply(nodes, arguments)
         api = connect(arguments.kubeconfig)
-        for line in get(api, watch=1, allowWatchBookmarks="true", timeoutSeconds=60, resourceVersion=version):
-            event = json.loads(line)
-            if event["type"] == "ERROR":
-                return
-            metadata = event["object"]["metadata"]
-            version = metadata["resourceVersion"]
-            if event["type"] == "BOOKMARK":
-                continue
-            route = None if event["type"] == "DELETED" else route_of(event["object"])
-            if route != nodes.get(metadata["name"]):
-                nodes[metadata["name"]] = route
+        watch = get(api, watch=1, allowWatchBookmarks="true", timeoutSeconds=60, resourceVersion=version)
+        # apply() compares all routes. If it ran for each event, a node of a large cluster could fall minutes behind.
+        for lines in in_batches(watch):
+            routes, version = read_events(lines, version)
+            if any(route != nodes.get(name) for name, route in routes.items()):
+                nodes.update(routes)
                 apply(nodes, arguments)
+                time.sleep(PAUSE_SECONDS)
+            if version is None:
+                return
 
 
 def main():

@@ -6,13 +6,17 @@ import argparse
 import base64
 import io
 import json
+import threading
 from contextlib import closing, suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from scaler import assets
 from tests.servers.certificates import CASES, Presenter
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 SOURCE = (assets.TEMPLATES / "routed" / "pod-routes.py").read_text(encoding="utf-8")
 LABEL = "node-restriction.kubernetes.io/route-reflector"
@@ -25,6 +29,7 @@ def script() -> dict[str, Any]:
     assert source.endswith("\nmain()")
     found: dict[str, Any] = {"__name__": "pod_routes"}
     exec(compile(source.removesuffix("main()"), "pod-routes", "exec"), found)  # noqa: S102 - our own file
+    found["PAUSE_SECONDS"] = 0
     return found
 
 
@@ -157,6 +162,38 @@ def test_nodes_are_listed_only_once(script: dict[str, Any], monkeypatch: pytest.
     monkeypatch.setitem(script, "settle", lambda wanted: routed.append([each[-1] for each in wanted.values()]))
     script["follow"](argparse.Namespace(kubeconfig="", node="n1", routing="static"))
     assert (routed, responses) == ([["2"], ["2", "3"], ["2", "3"], ["3"]], {})
+
+
+def test_changes_that_arrive_together_are_applied_together_even_if_the_watch_breaks(
+    script: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    all_sent = threading.Event()
+    applied_counts = []
+
+    def watch(*_: object, **__: object) -> Iterator[str]:
+        for number in range(200):
+            node = {
+                "metadata": {"name": f"n{number}", "resourceVersion": str(number)},
+                "spec": {"podCIDR": f"10.244.{number}.0/24"},
+                "status": {"addresses": [{"type": "InternalIP", "address": f"10.0.0.{number}"}]},
+            }
+            yield json.dumps({"type": "ADDED", "object": node})
+        all_sent.set()
+        raise ConnectionResetError
+
+    def apply_slowly(known: dict[str, object], _: object) -> None:
+        if known:
+            assert all_sent.wait(10), "the watch is not read while routes are written"
+            applied_counts.append(len(known))
+
+    monkeypatch.setitem(script, "connect", str)
+    monkeypatch.setitem(script, "list_nodes", lambda _: ({}, "0"))
+    monkeypatch.setitem(script, "get", watch)
+    monkeypatch.setitem(script, "apply", apply_slowly)
+    with pytest.raises(ConnectionResetError):
+        script["follow"](argparse.Namespace(kubeconfig=""))
+    assert applied_counts[-1] == 200
+    assert len(applied_counts) <= 2
 
 
 def test_a_node_without_an_address_is_no_neighbour(script: dict[str, Any]) -> None:

@@ -63,7 +63,7 @@ def test_the_digest_depends_on_no_password_machine_or_release(tmp_path: Path, wo
         "containerd_proxy": f"ops:{word}@proxy:3128",
         "etcd_files": {"/etc/etcd/crl": tmp_path / word},
     }
-    assert digest(tmp_path, master=True, variables=variables, **settings) == "v1:6bd944a5f13de08e"
+    assert digest(tmp_path, master=True, variables=variables, **settings) == "v1:f43a87bced1c04d3"
 
 
 def test_each_variable_of_a_nodes_templates_is_recorded_or_left_out_on_purpose() -> None:
@@ -78,7 +78,7 @@ def test_each_variable_of_a_nodes_templates_is_recorded_or_left_out_on_purpose()
 
 
 @pytest.mark.parametrize(
-    ("bundle", "revision", "checksum"), [("worker", 2, "4c5cf6b7ac05"), ("master", 1, "e3ce99a2656e")]
+    ("bundle", "revision", "checksum"), [("worker", 3, "53f3b784b34d"), ("master", 1, "e3ce99a2656e")]
 )
 def test_the_revision_follows_the_templates(
     tmp_path: Path, bundle: role_files.BundleName, revision: int, checksum: str
