@@ -26,7 +26,7 @@ from scaler.gateways.local.process import run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.network import SUBNETS, machine_networks
-from scaler.lab.tools import wait_until
+from scaler.lab.tools import within
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -40,6 +40,9 @@ _PREFIX = "other-"
 LABEL = "scaler.dev/benchmark"
 _MARK = "scaler benchmark: other hosts"
 _CONTROLLERS, _ROUTES = "kube-controller-manager.service", "pod-routes.service"
+# The number with which pod-routes marks its routes.
+_ROUTE_PROTOCOL = "197"
+_SETTLE_SECONDS = 300
 _DROP_IN = f"/run/systemd/system/{_CONTROLLERS}.d"
 _IMAGES = [
     {
@@ -86,33 +89,47 @@ class Crowd:
                 _set_routes(host, present=count > 0)
         there = {node["metadata"]["name"] for node in self._kube.get(resources.NODES, labels=LABEL, metadata_only=True)}
         if there != set(wanted) or not count:
-            with self._without_watchers():
+            with self._without_watchers(count):
                 self._set_grace_period(long=count > 0)
                 _for_each(lambda name: self._kube.delete(resources.NODES, [name]), there - set(wanted))
                 _for_each(lambda name: self._create(name, wanted[name], count), set(wanted) - there)
         self._write_inventory(wanted)
 
     @contextmanager
-    def _without_watchers(self) -> Iterator[None]:
-        """Stop the programs that would react to each Node, for minutes; afterwards wait until they work again."""
+    def _without_watchers(self, count: int) -> Iterator[None]:
+        """Stop the programs that would react to each Node; afterwards wait until they know all ``count``."""
         running = (host for host in self._hosts.values() if host.running)
         routers = [host for host in running if host.exec(["systemctl", "is-active", _ROUTES], check=False).status == 0]
         units = [(self._master, _CONTROLLERS), *((host, _ROUTES) for host in routers)]
         try:
             for host, unit in units:
                 host.exec(["systemctl", "stop", unit])
-            # The next process need not wait for the Lease to expire, and shows that it works by creating the account.
+            # The next process need not wait for the Lease to expire.
             self._kube.delete(resources.LEASES, ["kube-controller-manager"], namespace="kube-system")
-            self._kube.delete(resources.SERVICE_ACCOUNTS, ["default"], namespace="kube-node-lease")
+            old_events = self._registration_events()
             yield
         finally:
             for host, unit in units:
                 host.exec(["systemctl", "start", unit])
-        wait_until(
-            lambda: bool(self._kube.find(resources.SERVICE_ACCOUNTS, "default", namespace="kube-node-lease")),
-            "kube-controller-manager works",
-            timeout=180,
-        )
+        self._wait_for_controllers(old_events)
+        has_static_routes = self._settings.cni_routing == "static"
+        if has_static_routes:
+            _wait_until(lambda: all(_count_routes(host) >= count for host in routers), "the nodes have their routes")
+
+    def _wait_for_controllers(self, old_events: set[str]) -> None:
+        """Wait until kube-controller-manager has reported the Nodes; at 20 events a second, that takes a minute."""
+        counts = [0]
+
+        def has_finished() -> bool:
+            counts.append(len(self._registration_events() - old_events))
+            # It drops the events that do not fit into its queue, so their final number is unknown.
+            return counts[-1] == counts[-2] > 0
+
+        _wait_until(has_finished, "kube-controller-manager has registered the Nodes")
+
+    def _registration_events(self) -> set[str]:
+        events = self._kube.get(resources.EVENTS, fields="reason=RegisteredNode", metadata_only=True)
+        return {event["metadata"]["name"] for event in events}
 
     def _set_grace_period(self, *, long: bool) -> None:
         """Keep Nodes Ready without heartbeats: those of thousands would take a processor from what is measured."""
@@ -144,6 +161,15 @@ class Crowd:
         if hosts:
             hosts.fa.set_block_style()
         yaml.dump(tree, self._hosts_file)
+
+
+def _wait_until(condition: Callable[[], bool], what: str) -> None:
+    if not within(_SETTLE_SECONDS, condition, every=3):
+        raise LabError(f"timed out waiting until {what}")
+
+
+def _count_routes(host: LabMachine) -> int:
+    return len(host.exec(["ip", "route", "show", "proto", _ROUTE_PROTOCOL]).out.splitlines())
 
 
 def _set_routes(host: LabMachine, *, present: bool) -> None:

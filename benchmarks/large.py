@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from benchmarks.contenders import with_scaler
@@ -28,13 +29,15 @@ def measure(recorder: Recorder, rounds: int, bed: Bed, many: int, *, restore: bo
     inventory = bed.cluster.hosts_file.read_bytes()
     real = len(bed.kube.get(resources.NODES, labels=f"!{LABEL}", metadata_only=True))
     try:
-        for count in recorder.turns(rounds, (FEW, many)):
+        # The sizes do not alternate, since it takes minutes to create or to delete the Nodes.
+        for count in chain(recorder.turns(rounds, [FEW]), recorder.turns(rounds, [many])):
             bed.reset([new])
             bed.cluster.hosts_file.write_bytes(inventory)
             crowd.resize(count - real)
             wait_until_idle()
             for case, sample in zip(_STATUS, _status(bed, count), strict=True):
                 recorder.add(case, count, sample)
+            wait_until_idle()
             with fence() as packets:
                 sample = with_scaler(bed, [new])
                 sample.figures["packets"] = packets()
