@@ -145,6 +145,23 @@ def _large(results: Results) -> Report:
     return Report(rows, bars, [steps])
 
 
+def _rolling(results: Results) -> Report:
+    counts = _sizes(results)
+    few = counts[0]
+    many = counts[-1]
+    figures = [
+        ("processor time", "", _seconds),
+        ("bytes", "bytes", _megabytes),
+        ("bytes for the shared journal", "journal_bytes", _megabytes),
+    ]
+    rows = [["", f"{few} workers", f"{many} workers", "ratio"]]
+    for command in results.samples:
+        for title, name, show in figures:
+            small = results.figure(command, few, name)
+            rows.append(_compare(f"`{command}`: {title}", show, small, results.figure(command, many, name)))
+    return Report(rows)
+
+
 def _masters(results: Results) -> Report:
     def both(case: str, name: str = "") -> dict[str, Rounds]:
         return {variant: results.figure(case, variant, name) for variant in (FLOOR, SCALER)}
@@ -250,6 +267,7 @@ def _start(results: Results) -> Report:
 _REPORTS = {
     "workers": _workers,
     "large": _large,
+    "rolling": _rolling,
     "masters": _masters,
     "network": _network,
     "bastion": _bastion,

@@ -162,6 +162,14 @@ def test_a_part_replaces_only_its_own_figures(page: Path) -> None:
     assert seconds == [[7], [30, 120], [6, 30], [90]]
 
 
+def test_rolling_changes_have_their_place_on_the_page(page: Path) -> None:
+    measured = results("rolling", {"reboot": {"500": thrice(22, bytes=9e7), "50": thrice(2, bytes=1e7)}})
+    report.publish(page, measured)
+    assert report.markdown(measured) in page.read_text()
+    assert ["reboot: processor time", "2.0 s", "22.0 s", "11.00"] in medians(measured)
+    assert ["reboot: bytes", "10.0 MB", "90.0 MB", "9.00"] in medians(measured)
+
+
 def test_bars_are_as_long_as_their_seconds() -> None:
     bars = chart.Bars("a < b & c", [chart.Bar("slow", 100, main=False), chart.Bar("fast", 20, main=True)])
     svg = chart.draw({"workers": [bars]})
