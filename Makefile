@@ -32,7 +32,7 @@ PACKAGES := git mmdebstrap systemd-container iproute2 iptables ipset nftables e2
 OLD := dpkg-dev golang-github-modern-go-reflect2-dev
 
 # NO_LAB is why this machine cannot run a lab. That is known before anything is installed.
-ONLY_WITH_LAB := long versions soak bench $(if $(CI),test)
+ONLY_WITH_LAB := long conformance versions soak bench $(if $(CI),test)
 HOW := For real hosts, run this as root on Debian 12 or newer, for example in a virtual machine.
 ifneq ($(filter demo test $(ONLY_WITH_LAB),$(MAKECMDGOALS)),)
   export NO_LAB := $(or $(NO_LAB),$(shell $(PYTHON) -B -m scripts.machine $(MAKECMDGOALS) || echo failed))
@@ -47,7 +47,7 @@ ifneq ($(filter demo test $(ONLY_WITH_LAB),$(MAKECMDGOALS)),)
   endif
 endif
 
-.PHONY: demo test check lint style types roles durations bench long parts versions soak newest controllers lock format reference docs clean packages
+.PHONY: demo test check lint style types roles durations bench long parts conformance versions soak newest controllers lock format reference docs clean packages
 .DELETE_ON_ERROR:
 
 help:
@@ -118,6 +118,11 @@ long: $(BIN)/.installed packages
 parts: $(BIN)/.installed
 	@$(BIN)/python -m scripts.long $(LONG) --jobs=0 || [ $$? = 1 ]
 
+## make conformance  Kubernetes' own tests on a lab cluster; GROUP="apps network" FOCUS=DNS SINCE=COMMIT KEEP=1 (takes root)
+conformance: $(BIN)/.installed packages
+	$(BIN)/python -m scripts.conformance $(GROUP) --focus="$${FOCUS:-}" $(SINCE:%=--since=%) $(JOBS:%=--jobs=%) \
+	    $(if $(filter-out 0,$(AGAIN)),--again) $(if $(filter-out 0,$(KEEP)),--keep)
+
 ## make versions  the main flows on Kubernetes 1.20, 1.30, 1.34 and the newest, or on RELEASES="1.33 1.35.2" (takes root)
 versions: PACKAGES += $(OLD)
 versions: export RELEASES ?= 1.20 1.30 1.34 newest
@@ -128,7 +133,7 @@ versions: $(BIN)/.installed packages
 soak: $(BIN)/.installed packages
 	$(BIN)/python -u -m tests.lab.soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
 
-## make bench   measure and write docs/benchmarks.md; PART="start workers large masters network bastion" ROUNDS=3 (takes root)
+## make bench   measure and write docs/benchmarks.md; PART="workers large" ROUNDS=3 (takes root)
 bench: PACKAGES += vde-wirefilter vdeplug
 bench: $(BIN)/.installed packages
 	$(BIN)/python -m benchmarks $(PART) $(if $(ROUNDS),--rounds $(ROUNDS))

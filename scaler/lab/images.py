@@ -17,11 +17,12 @@ from scaler.lab.apt import RELEASE
 from scaler.lab.base import bootstrap
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
 BUSYBOX_TAG = "scaler.local/lab/busybox:1"
 PAUSE_TAG = "scaler.local/lab/pause:1"
 COREDNS_TAG = "scaler.local/lab/coredns:1"
+PATH = "PATH=/bin:/sbin"
 # Programs that network daemons call, and a shell for their scripts.
 _TOOLS = (
     *("dash", "coreutils", "debianutils", "grep", "sed", "runit", "procps", "kmod"),
@@ -85,12 +86,20 @@ def docker_archive(
 
     A pod's own arguments replace the command. With ``entrypoint`` they are appended to it.
     """
+    runtime_config = {"Entrypoint" if entrypoint else "Cmd": list(command), "Env": [PATH, *environment]}
+    return configured_archive(tag, layer, runtime_config, architecture)
+
+
+def configured_archive(
+    tag: str, layer: Sequence[TarEntry], runtime_config: Mapping[str, object], architecture: str
+) -> bytes:
+    """Return an image like ``docker_archive``, with any settings of the image specification, like Cmd and Env."""
     rootfs = build_tar(layer)
     layer_digest = hashlib.sha256(rootfs).hexdigest()
     config = json.dumps(
         {
             "architecture": architecture,
-            "config": {"Entrypoint" if entrypoint else "Cmd": list(command), "Env": ["PATH=/bin:/sbin", *environment]},
+            "config": runtime_config,
             "created": "1970-01-01T00:00:00Z",
             "history": [{"created": "1970-01-01T00:00:00Z", "created_by": "scaler lab"}],
             "os": "linux",

@@ -14,11 +14,9 @@ from pathlib import Path
 from queue import SimpleQueue
 from tempfile import NamedTemporaryFile
 
-from scaler.gateways.local.places import cache_dir
 from scripts.long import parts, results, selection, table
 from scripts.long.selection import LongTest
 
-_UNCOMMITTED = "modified"
 _PYTEST = (sys.executable, "-m", "pytest", "--rootdir=.", "-m", "long or sampled", "-p", "scripts.long.plugin")
 
 
@@ -35,7 +33,7 @@ def main() -> int:
     options = parser.parse_args()
     try:
         selected = parts.select(parts.find(Path("tests")), options.part)
-        directories = _directories(options.since)
+        directories = results.directories_since(options.since, "long")
         every = _collect(selected)
     except LookupError as error:
         parser.error(str(error))
@@ -65,29 +63,6 @@ def _collect(selected: list[parts.Part]) -> list[LongTest]:
 
 def _by_part(selected: list[parts.Part], tests: list[LongTest]) -> dict[str, list[LongTest]]:
     return {part.name: own for part in selected if (own := [test for test in tests if test.file in part.files])}
-
-
-def _directories(since: str) -> list[Path]:
-    """Return the directories with the results that count; the first one gets the new results."""
-    first = _git("rev-parse", "--verify", "--end-of-options", f"{since}^{{commit}}")
-    if _git("merge-base", first, "HEAD") != first:
-        raise LookupError(f"{since} is not an ancestor of this commit")
-    commits = [*_git("rev-list", "--ancestry-path", f"{first}..HEAD").split(), first]
-    directories = [cache_dir() / "long" / commit for commit in commits]
-    if not _git("status", "--porcelain"):
-        return [directories[0], *filter(Path.is_dir, directories[1:])]
-    _print("The checkout has uncommitted changes: results are not remembered.")
-    scratch = Path("cache", "long", _UNCOMMITTED).absolute()
-    for stale in scratch.glob("*.json"):
-        stale.unlink()
-    return [scratch]
-
-
-def _git(*argv: str) -> str:
-    done = subprocess.run(["git", *argv], capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise LookupError(f"git {' '.join(argv)} failed: {done.stderr.strip()}")
-    return done.stdout.strip()
 
 
 def _run_all(waiting: dict[str, list[LongTest]], directories: list[Path], jobs: int) -> None:

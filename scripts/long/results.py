@@ -1,16 +1,20 @@
-"""The result of each long test, in a directory for each commit."""
+"""The result of each long test or conformance test, in a directory for each commit."""
 
 from __future__ import annotations
 
 import hashlib
 import json
+import subprocess
+from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.gateways.local.files import write_atomically
+from scaler.gateways.local.places import cache_dir
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
-    from pathlib import Path
+
+_UNCOMMITTED = "modified"
 
 
 class Result(NamedTuple):
@@ -44,6 +48,29 @@ def latest(directories: Iterable[Path], nodeid: str) -> Result:
             content = json.loads(path.read_text(encoding="utf-8"))
             return Result(content["outcome"], content["seconds"], directory.name)
     return Result()
+
+
+def directories_since(since: str, suite: str) -> list[Path]:
+    """Return the directories with the results that count; the first one gets the new results."""
+    first = _git("rev-parse", "--verify", "--end-of-options", f"{since}^{{commit}}")
+    if _git("merge-base", first, "HEAD") != first:
+        raise LookupError(f"{since} is not an ancestor of this commit")
+    commits = [*_git("rev-list", "--ancestry-path", f"{first}..HEAD").split(), first]
+    directories = [cache_dir() / suite / commit for commit in commits]
+    if not _git("status", "--porcelain"):
+        return [directories[0], *filter(Path.is_dir, directories[1:])]
+    print("The checkout has uncommitted changes: results are not remembered.", flush=True)  # noqa: T201
+    scratch = Path("cache", suite, _UNCOMMITTED).absolute()
+    for stale in scratch.glob("*.json"):
+        stale.unlink()
+    return [scratch]
+
+
+def _git(*argv: str) -> str:
+    done = subprocess.run(["git", *argv], capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise LookupError(f"git {' '.join(argv)} failed: {done.stderr.strip()}")
+    return done.stdout.strip()
 
 
 def _path(directory: Path, nodeid: str) -> Path:

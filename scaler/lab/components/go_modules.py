@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shutil
+from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
@@ -15,7 +16,7 @@ from scaler.lab.images import PARTS
 from scaler.lab.streaming import count_packages
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from scaler.lab.components import LabComponent, Module
 
@@ -36,20 +37,32 @@ def source_of(module: Module, version: str, cache: Path) -> dict[str, str]:
     return go.find("1.0", cache).download(module.path, f"v{module.version or version}")
 
 
-def _build(module: Module, version: str, cache: Path, into: Path, progress: Callable[[str], None]) -> None:
+@contextmanager
+def workspace(module: Module, version: str, cache: Path) -> Iterator[tuple[go.Go, Path]]:
+    """Yield a toolchain, and a temporary directory in which it can build the packages of ``module``."""
     source = source_of(module, version, cache)
     needed = re.search(r"^go (\S+)", Path(source["GoMod"]).read_text(encoding="utf-8"), re.MULTILINE)
     tool = go.find(needed[1] if needed else "1.0", cache)
     with TemporaryDirectory(dir=cache) as temporary:
         where = Path(temporary)
         _require(module, version, source, tool, where)
+        yield tool, where
+
+
+def build_flags(module: Module, version: str) -> list[str]:
+    """Return the flags for a build in the module's workspace."""
+    return ["-mod=mod", "-tags", module.tags, "-ldflags", linker_flags(module, version)]
+
+
+def _build(module: Module, version: str, cache: Path, into: Path, progress: Callable[[str], None]) -> None:
+    with workspace(module, version, cache) as (tool, where):
         if module.main:
             shutil.copyfile(PARTS / module.main, where / "main.go")
         packages = ["."] if module.main else [f"{module.path}/{each}".rstrip("/") for each in module.programs.values()]
         total = len(tool.call("list", "-mod=mod", "-deps", *packages, cwd=where).splitlines())
         on_line = count_packages(lambda number, _: progress(f"{module.path}: {number} of {total} packages compiled"))
         progress(f"{module.path}: compiling {version}")
-        flags = ["-mod=mod", "-tags", module.tags, "-ldflags", linker_flags(module, version)]
+        flags = build_flags(module, version)
         # If there are several packages, Go itself names each program after its package.
         out = f"{into}/" if len(packages) > 1 else str(into / next(iter(module.programs)))
         tool.build([*flags, "-o", out, *packages], on_line, cwd=where, cgo=module.cgo)
