@@ -25,6 +25,7 @@ from scaler.gateways.kube import (
     TooManyRequestsError,
     UnknownResourceError,
     client,
+    journals,
     pods,
     resources,
 )
@@ -76,6 +77,25 @@ class Contract:
         assert kube.why_not_ready() == ""
         assert kube.version().startswith("1.")
         assert any(line.startswith("go_goroutines ") for line in kube.metrics().splitlines())
+
+    def test_stores_a_journal_in_parts_and_joins_them(
+        self, kube: Kube, namespace: str, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(journals, "NAMESPACE", namespace)
+        content = secrets.token_bytes(2 * journals.PART_BYTES + 1)
+        upload = journals.Upload(
+            "r", content, journals.JournalSummary(order=SystemClock().now(), events=1000), grows=True
+        )
+        first = journals.write(kube, upload, None)
+        journals.write(kube, upload, first)
+        # As after a lost response, the parts exist and the version is out of date.
+        stored = journals.write(kube, upload, first)
+        parts = kube.get(resources.SECRETS, namespace=namespace, labels=f"{journals.PART_LABEL} in (r,other)")
+        assert [part["metadata"]["ownerReferences"][0]["uid"] for part in parts] == [first.uid] * 2
+        assert journals.list_stored(kube) == {"r": stored}
+        assert journals.read_content(kube, journals.read(kube, "r") or {}, len(content)) == content
+        journals.write(kube, upload._replace(grows=False), stored)
+        assert kube.get(resources.SECRETS, namespace=namespace, labels=journals.PART_LABEL) == []
 
     def test_lists_in_pages_with_selectors(self, kube: Kube, namespace: str, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(client, "PAGE_SIZE", 2)

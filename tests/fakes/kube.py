@@ -52,6 +52,8 @@ class FakeKube(Kube):
     ``pod_has_ipv6``          whether pods on a node get a second address; ``dual_stack`` whether Services can
     ``pod_statuses``          the status of pods that do not start, by name
     ``pod_fits``              whether the scheduler may place a test pod on a node
+    ``place_pod``             which of the uncordoned nodes gets the replacement of a pod
+    ``pods_keep_status``      whether a pod that has started is left alone, which is much faster for many pods
     ``kubelet_fails``         why the API servers get no answer from a node's kubelet
     ``requests``, ``evicted``   the requests, and the pods that it evicted, in order
     ========================  =====================================================================================
@@ -85,6 +87,8 @@ class FakeKube(Kube):
         self.dual_stack = False
         self.pod_fits: Callable[[str], bool] = lambda _: True
         self.pod_ends: Callable[[str], bool] = lambda _: True
+        self.place_pod: Callable[[list[str]], str] = lambda names: next(iter(names), "")
+        self.pods_keep_status = False
         self.kubelet_fails: Callable[[str], str] = lambda _: ""
         self.policy: Callable[[JsonObject], str] = lambda _: ""
         self.authorizes: Callable[[JsonObject], bool] = lambda _: True
@@ -202,7 +206,7 @@ class FakeKube(Kube):
             self._start_pods()
         if verb == "list":
             items = [x for (k, s, _), x in self.objects.items() if k == kind and namespace in {"", s}]
-            items = [each for each in items if kube_server.matches(each, http.url.params)]
+            items = kube_server.select(items, http.url.params)
             if "watch" in http.url.params:
                 return httpx.Response(
                     200, text="".join(f"{json.dumps({'type': 'ADDED', 'object': x})}\n" for x in items)
@@ -278,7 +282,14 @@ class FakeKube(Kube):
             del self.objects[kind, meta.get("namespace", ""), meta["name"]]
         for key in [key for key in self.objects if kind == "Namespace" and key[1] == meta["name"]]:
             del self.objects[key]
+        if kind == "Secret":
+            self._collect_garbage(meta["uid"])
         return {"kind": "Status", "status": "Success", "metadata": {}}
+
+    def _collect_garbage(self, owner_uid: str) -> None:
+        for key, item in list(self.objects.items()):
+            if any(owner.get("uid") == owner_uid for owner in item["metadata"].get("ownerReferences", ())):
+                del self.objects[key]
 
     def _answer_kubelet(self, stored: JsonObject, subresource: str, query: httpx.QueryParams) -> httpx.Response:
         name = stored["metadata"]["name"]
@@ -371,7 +382,7 @@ class FakeKube(Kube):
             uncordoned = [pod["spec"]["nodeName"]]  # it tolerates the cordon, and the scheduler prefers the empty node
         name = meta["name"] if owner["kind"] == "StatefulSet" else f"{meta['name']}x"
         kept = {k: v for k, v in meta.items() if k in {"namespace", "labels", "annotations", "ownerReferences"}}
-        spec = {**pod["spec"], "nodeName": next(iter(uncordoned), "")}
+        spec = {**pod["spec"], "nodeName": self.place_pod(uncordoned)}
         self._store({"kind": "Pod", "metadata": {**kept, "name": name}, "spec": spec, "status": {}})
 
     def _existing(self, kind: str, name: str, space: str = "") -> JsonObject:
@@ -396,6 +407,8 @@ class FakeKube(Kube):
         return base64.b64encode(signed).decode()
 
     def _allocate(self) -> None:
+        if not self.cidrs:
+            return
         for item in self.of("Node").values():
             age = self.clock.now().isoformat() >= self._plus(item["metadata"]["creationTimestamp"])
             if not item.setdefault("spec", {}).get("podCIDR") and self.cidrs and age:
@@ -414,6 +427,8 @@ class FakeKube(Kube):
 
     def _start_pods(self) -> None:
         for number, pod in enumerate(self._all("Pod")):
+            if self.pods_keep_status and "podIP" in pod.get("status", ()):
+                continue
             if pod.get("status", {}).get("phase") in {"Succeeded", "Failed"}:
                 continue
             if status := self.pod_statuses.get(pod["metadata"]["name"]):

@@ -104,28 +104,36 @@ def discovery(path: str, served: Iterable[Resource], eviction: str) -> JsonObjec
     return {"resources": [*entries, {"name": "pods/eviction", "version": eviction}]}
 
 
-def matches(item: JsonObject, query: httpx.QueryParams) -> bool:
-    """Return whether an object matches the label selector and the field selector of a query."""
-
-    def field(path: str) -> Any:
-        value: Any = item
-        for key in path.split("."):
-            value = (value or {}).get(key)
-        return value or ""
-
-    labels = item["metadata"].get("labels", {})
-    return _selects(query.get("labelSelector", ""), labels.get) and _selects(query.get("fieldSelector", ""), field)
+def select(items: list[JsonObject], query: httpx.QueryParams) -> list[JsonObject]:
+    """Return the objects that match the label selector and the field selector of a query."""
+    for key, accepts in _terms(query.get("labelSelector", "")):
+        items = [item for item in items if accepts(item["metadata"].get("labels", {}).get(key))]
+    for path, accepts in _terms(query.get("fieldSelector", "")):
+        items = [item for item in items if accepts(_field(item, path))]
+    return items
 
 
-def _selects(selector: str, lookup: Callable[[str], Any]) -> bool:
-    def holds(term: str) -> bool:
-        if found := re.fullmatch(r"(\S+) (in|notin) \((.*)\)", term):
-            return (lookup(found[1]) in found[3].replace(" ", "").split(",")) == (found[2] == "in")
-        if found := re.fullmatch(r"([^!=]+)(!=|==?)(.*)", term):
-            return bool(lookup(found[1]) == found[3]) != (found[2] == "!=")
-        return (lookup(term.removeprefix("!")) is None) == term.startswith("!")
+def _field(item: JsonObject, path: str) -> Any:
+    value: Any = item
+    for key in path.split("."):
+        value = (value or {}).get(key)
+    return value or ""
 
-    return all(map(holds, re.findall(r"(?:[^,(]|\(.*?\))+", selector)))
+
+def _terms(selector: str) -> list[tuple[str, Callable[[Any], bool]]]:
+    return [_parse_term(term) for term in re.findall(r"(?:[^,(]|\(.*?\))+", selector)]
+
+
+def _parse_term(term: str) -> tuple[str, Callable[[Any], bool]]:
+    """Return the key of a selector's term, and the test for its value."""
+    if found := re.fullmatch(r"(\S+) (in|notin) \((.*)\)", term):
+        values = found[3].replace(" ", "").split(",")
+    elif found := re.fullmatch(r"([^!=]+)(!=|==?)(.*)", term):
+        values = [found[3]]
+    else:
+        return term.removeprefix("!"), lambda value: (value is None) == term.startswith("!")
+    is_negated = found[2] in {"notin", "!="}
+    return found[1], lambda value: (value in values) != is_negated
 
 
 def page(items: list[JsonObject], http: httpx.Request) -> JsonObject:

@@ -8,7 +8,7 @@ import pytest
 
 from scaler.app.session import read_cluster
 from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.kube import CommandError, Kube, KubeError, NoAnswerError, pods
+from scaler.gateways.kube import CommandError, Kube, KubeError, NoAnswerError, journals, pods, resources
 from tests.contract.kube_cases import Contract, create_pod
 
 if TYPE_CHECKING:
@@ -27,6 +27,21 @@ class TestLab(Contract):
     def node(self, kube: Kube) -> str:
         del kube
         return "m1"
+
+    def test_the_parts_of_a_journal_are_deleted_with_it(
+        self, kube: Kube, namespace: str, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(journals, "NAMESPACE", namespace)
+        summary = journals.JournalSummary(order=SystemClock().now(), events=1000)
+        upload = journals.Upload("r", bytes(journals.PART_BYTES), summary, grows=True)
+        journals.write(kube, upload, journals.write(kube, upload, None))
+
+        def has_parts() -> bool:
+            return bool(kube.get(resources.SECRETS, namespace=namespace, labels=journals.PART_LABEL))
+
+        assert has_parts()
+        journals.delete(kube, "r")
+        assert not wait_while(SystemClock(), has_parts, timeout=120, every=0.3)
 
     def test_logs_exec_and_port_forward_reach_a_pod(self, kube: Kube, cluster: Cluster, namespace: str) -> None:
         image = read_cluster(cluster.where.name).settings.verify_image

@@ -89,7 +89,9 @@ def _update_copies(kube: Kube, clock: Clock, cluster: str, stored: Mapping[str, 
 
     for journal in list(_journals_to_copy(stored, local_runs, entries, newest)):
         has_current_copy = journal.run in copied_runs and entries[journal.run].version == journal.version
-        if not has_current_copy:
+        # An older release on this machine records a journal in parts as invalid.
+        may_be_readable_now = bool(entries[journal.run].problem and journal.summary.parts)
+        if not has_current_copy or may_be_readable_now:
             entries[journal.run] = _copy(kube, cluster, journal, entries[journal.run])
 
     deleted_from_cluster = copied_runs - stored.keys()
@@ -219,7 +221,7 @@ def _copy(kube: Kube, cluster: str, stored: StoredJournal, entry: IndexEntry) ->
     if secret is None:
         return entry
     try:
-        lines = content.validated(stored.run, journals.unpack(secret, MAX_BYTES))
+        lines = content.validated(stored.run, journals.read_content(kube, secret, MAX_BYTES))
         problem = ""
     except ValueError as e:
         lines = b""

@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 from contextlib import suppress
 from datetime import timedelta
+from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.engine import history, prune
@@ -21,7 +22,7 @@ from scaler.gateways.clock import retry
 from scaler.gateways.kube import ForbiddenError, InvalidError, journals
 from scaler.gateways.kube.journals import InventoryChange, InventoryOrigin, JournalSummary, StoredJournal
 from scaler.gateways.timeouts import scaled
-from scaler.plan.catalog.steps import Tag, has_tag
+from scaler.plan.catalog.steps import has_tag
 from scaler.plan.endpoint_change import EndpointChange, summarize_move
 from scaler.steps.base import StepContext
 
@@ -33,15 +34,12 @@ if TYPE_CHECKING:
     from scaler.engine.history import Run
     from scaler.engine.journal import Journal
     from scaler.engine.shared.download import SharedJournals
-    from scaler.gateways.kube import Kube
     from scaler.steps.context import RunContext
 
 _REQUEST_TIMEOUT_SECONDS = 3
 # After a failure, only the events before a change are worth the timeout of a request for this long.
 _PAUSE_AFTER_FAILURE_SECONDS = 30
 _FINAL_UPLOAD_ATTEMPTS = 3
-_LARGE_JOURNAL_BYTES = 1 << 18
-_LARGE_ROLLBACK_PAUSE_SECONDS = 5
 # All annotations of an object may have 256 kB.
 _MAX_NAMED_HOSTS = 500
 # The other events are followed by one of these at once.
@@ -58,6 +56,9 @@ class _RedactedJournal:
         self.events: list[Event] = []
         self.content = bytearray()
         self.origin: InventoryOrigin | None = None
+        self._added_hosts: list[str] = []
+        self._removed_hosts: list[str] = []
+        self._done_steps: set[str] = set()
 
     def update(self, events: Sequence[Event]) -> None:
         """Append the new events; ``events`` is the whole journal so far."""
@@ -65,9 +66,19 @@ class _RedactedJournal:
         for event in new_events:
             self.content += self._filter.line(event)
             self.events.append(event)
+            if event.kind == "step-done":
+                self._record_done_step(event)
 
-    def write(self, kube: Kube, sort_time: datetime, version: str, *, needed: bool) -> StoredJournal:
-        """Store the journal and its summary in the cluster, in place of the Secret with the resource ``version``.
+    def _record_done_step(self, event: Event) -> None:
+        """Keep what the summary needs of ``event``, so that an upload does not search all events."""
+        self._done_steps.add(event.step)
+        if has_tag(event.step, "adds-to-inventory"):
+            self._added_hosts += event.hosts
+        if has_tag(event.step, "removes-from-inventory"):
+            self._removed_hosts += event.hosts
+
+    def to_upload(self, sort_time: datetime, *, needed: bool, grows: bool) -> journals.Upload:
+        """Return the journal with its summary.
 
         ``sort_time`` places the run among the other runs. ``needed`` protects the journal from deletion.
         """
@@ -85,8 +96,7 @@ class _RedactedJournal:
             origin=self.origin,
             applied_settings=self._has_applied_settings(),
         )
-        journal = StoredJournal(self.events[0].run, version, needed, summary)
-        return journals.write(kube, journal, bytes(self.content))
+        return journals.Upload(self.events[0].run, self.content, summary, needed=needed, grows=grows)
 
     def _has_applied_settings(self) -> bool:
         """Return whether the run has given running hosts the inventory's settings, without a failure."""
@@ -95,26 +105,14 @@ class _RedactedJournal:
         has_succeeded = last_event.kind == "run-ended" and last_event.data.get("status") == "done"
         return has_succeeded and "settings_change" in plan and not plan.get("rolls_back")
 
-    def _hosts_that_completed(self, tag: Tag) -> list[str]:
-        """Return the names of the hosts on which a step with ``tag`` is done."""
-        names: list[str] = []
-        for event in self.events:
-            if event.kind == "step-done" and has_tag(event.step, tag):
-                names += event.hosts
-        return names
-
     def _finished_endpoint_move(self) -> EndpointChange | None:
         """Return the run's move to another API endpoint, once its last step is done; None for other runs."""
         plan = self.events[0].data
-        move = summarize_move(plan)
-        if move is None:
-            return None
-        done_steps = {event.step for event in self.events if event.kind == "step-done"}
         # This also covers a plan without steps, which has no last step.
-        if not done_steps:
+        if not self._done_steps:
             return None
         last_step = plan["steps"][-1]["step"]
-        return move if last_step in done_steps else None
+        return summarize_move(plan) if last_step in self._done_steps else None
 
     def _inventory_changes(self) -> Iterator[InventoryChange]:
         """Yield the removals and additions of hosts that the run has written into its inventory so far.
@@ -124,10 +122,10 @@ class _RedactedJournal:
         # The first event holds the plan; "leaves" and "makes" name the inventory groups that hosts leave and join.
         plan = self.events[0].data
         dead_hosts = set(plan.get("dead", ()))
-        removed = self._hosts_that_completed("removes-from-inventory")
+        removed = self._removed_hosts
         removed_alive = tuple(name for name in removed if name not in dead_hosts)
         removed_dead = tuple(name for name in removed if name in dead_hosts)
-        added = tuple(self._hosts_that_completed("adds-to-inventory"))
+        added = tuple(self._added_hosts)
         if removed:
             old_group = plan["leaves"]
             if removed_alive:
@@ -164,8 +162,7 @@ class Uploader:
         if isinstance(context, StepContext):
             self._redacted_journal.origin = read_origin(context.cluster)
             self._first_hosts_digest = context.cluster.hosts_digest
-        # The journal is stored in a Secret, which has no version until the first upload.
-        self._secret_resource_version = ""
+        self._last_upload: StoredJournal | None = None
         # The time by which all machines sort this run among the others; ``_start`` sets the final value.
         self._sort_time = context.clock.now()
         self._upload_error: ScalerError | None = None
@@ -216,7 +213,7 @@ class Uploader:
                 self._context.fence()
 
     def _is_due(self, event: Event) -> bool:
-        """Return whether to upload at ``event``; uploads are rarer after a failure, and in a large rollback."""
+        """Return whether to upload at ``event``; uploads are rarer after a failure."""
         seconds_since_attempt = self._clock.monotonic() - self._last_attempt_at
         # An urgent event records a fact, or announces a change; the other events can wait for the next upload.
         is_urgent = event.kind in _URGENT_EVENT_KINDS
@@ -226,10 +223,6 @@ class Uploader:
             if not retries_at_once:
                 # ``scaled`` multiplies by the setting timeout_factor.
                 return seconds_since_attempt >= scaled(_PAUSE_AFTER_FAILURE_SECONDS)
-        # etcd keeps each upload for minutes, and a rollback of many hosts has thousands of quick steps.
-        is_large_rollback = event.kind == "undo-intent" and len(self._redacted_journal.content) > _LARGE_JOURNAL_BYTES
-        if is_large_rollback:
-            return seconds_since_attempt >= _LARGE_ROLLBACK_PAUSE_SECONDS
         return is_urgent
 
     def _upload(self, *, needed: bool = True, attempts: int = 1) -> bool:
@@ -242,19 +235,16 @@ class Uploader:
             return False
         self._redacted_journal.update(self._journal.recorded)
         self._update_origin()
-
-        def write() -> StoredJournal:
-            return self._redacted_journal.write(
-                self._kube, self._sort_time, self._secret_resource_version, needed=needed
-            )
-
+        has_ended = self._journal.recorded[-1].kind == "run-ended"
+        upload = self._redacted_journal.to_upload(self._sort_time, needed=needed, grows=not has_ended)
+        write = partial(journals.write, self._kube, upload, self._last_upload)
         try:
             stored = retry(self._clock, write, when=lambda e: not isinstance(e, _PERMANENT_ERRORS), attempts=attempts)
         except ScalerError as e:
             self._upload_error = e
         else:
             self._upload_error = None
-            self._secret_resource_version = stored.version
+            self._last_upload = stored
             self._cluster_journals[stored.run] = stored
         self._last_attempt_at = self._clock.monotonic()
         return self._upload_error is None
@@ -308,19 +298,26 @@ class Uploader:
                 self._upload_if_behind(run)
 
     def _upload_if_behind(self, run: Run) -> None:
-        """Upload the journal of an earlier ``run`` of this machine, if the cluster lacks some of its events."""
+        """Upload the journal of an earlier ``run`` of this machine, if the cluster lacks some of its events.
+
+        The parts of a killed run are joined too, which replaces a lost part and lets older releases read the journal.
+        """
         if run.is_copy or run.running or run.problem or run.is_finished_by_later_run:
             return
         stored = self._cluster_journals.get(run.name)
-        if stored and stored.summary.events >= run.count:
+        if stored and stored.summary.events > run.count:
+            return
+        if stored and stored.summary.events == run.count and not stored.summary.parts:
             return
         redacted_journal = _RedactedJournal()
         redacted_journal.update(run.events)
         if stored and stored.summary.origin:
             # The run may have written the hosts file after its last upload.
             redacted_journal.origin = stored.summary.origin.model_copy(update={"is_as_committed": False})
-        version = stored.version if stored else ""
-        self._cluster_journals[run.name] = redacted_journal.write(self._kube, run.sort_time, version, needed=True)
+        upload = redacted_journal.to_upload(run.sort_time, needed=True, grows=False)
+        # No part is reused: another release may have redacted the events differently.
+        previous = stored.without_parts() if stored else None
+        self._cluster_journals[run.name] = journals.write(self._kube, upload, previous)
 
     def _end(self, end_event: Event) -> None:
         """Upload the journal with its ``end_event``, then delete the old journals that no run needs."""
@@ -343,7 +340,7 @@ class Uploader:
 
     def _delete_outdated_upload(self, run: str) -> None:
         """Delete the earlier upload of ``run`` if the API refuses to update it: it shows the run as unfinished."""
-        was_uploaded_before = bool(self._secret_resource_version)
+        was_uploaded_before = self._last_upload is not None
         update_was_refused = isinstance(self._upload_error, _PERMANENT_ERRORS)
         if was_uploaded_before and update_was_refused:
             journals.delete(self._kube, run)

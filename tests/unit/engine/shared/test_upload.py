@@ -16,7 +16,7 @@ from scaler.engine.shared import download, upload
 from scaler.engine.shared.content import Filter
 from scaler.errors import LockedError
 from scaler.gateways.kube import journals
-from scaler.gateways.kube.journals import JournalSummary, StoredJournal
+from scaler.gateways.kube.journals import JournalSummary
 from scaler.steps import find as find_step
 from tests.fakes import context
 from tests.fakes.clock import BEGIN, FakeClock
@@ -258,9 +258,10 @@ def test_a_run_in_which_200_hosts_fail_with_different_long_messages_fits() -> No
         for kind in ("host-failed", "host-left"):
             message = " ".join(base64.b32encode(noise.randbytes(10)).decode() for _ in range(300))
             events.append(Event(kind=kind, hosts=(name,), message=message, **common))
-    kube, stored = FakeKube(FakeClock()), StoredJournal("r", "", needed=True, summary=JournalSummary(order=BEGIN))
-    journals.write(kube, stored, b"".join(map(Filter().line, events)))
-    assert journals.unpack(kube.of("Secret")["scaler-run-r"], 16 << 20).count(b"\n") == len(events)
+    kube = FakeKube(FakeClock())
+    content = b"".join(map(Filter().line, events))
+    journals.write(kube, journals.Upload("r", content, JournalSummary(order=BEGIN)), previous=None)
+    assert journals.read_content(kube, kube.of("Secret")["scaler-run-r"], 16 << 20).count(b"\n") == len(events)
 
 
 def test_a_journal_above_the_limit_does_not_stop_its_run(

@@ -1,0 +1,174 @@
+"""The journal of a long run is stored in parts, and can be read after any write."""
+
+from __future__ import annotations
+
+import random
+from contextlib import suppress
+from itertools import count
+from typing import TYPE_CHECKING
+
+import pytest
+
+from scaler.engine import history
+from scaler.errors import ScalerError
+from scaler.gateways.kube import NoAnswerError, journals
+from scaler.gateways.kube.journals import JournalSummary, StoredJournal, Upload
+from tests.fakes.clock import BEGIN, FakeClock
+from tests.fakes.controllers import Controllers, before
+from tests.fakes.kube import FakeKube
+from tests.messages import naming
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    import httpx2 as httpx
+
+CONTENT = random.Random(1).randbytes(2000)  # noqa: S311 - no secret
+SIZES = (100, 400, 500, 1600, 1700, len(CONTENT))
+
+
+@pytest.fixture(autouse=True)
+def _small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(journals, "PART_BYTES", 500)
+    monkeypatch.setattr(journals, "MIN_SPLIT_EVENTS", 0)
+
+
+@pytest.fixture
+def kube() -> FakeKube:
+    return FakeKube(FakeClock())
+
+
+@pytest.fixture
+def machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Controllers:
+    return Controllers.of_workers(tmp_path, monkeypatch, "n1", "n2")
+
+
+@pytest.fixture
+def killed(machines: Controllers) -> str:
+    run = machines.kill(before("kubelet_joined"), "add-node", "n1")
+    assert part_names(machines.kube)
+    machines.take_over("second")
+    return run
+
+
+def write(kube: FakeKube, *sizes: int, previous: StoredJournal | None = None) -> StoredJournal | None:
+    for size in sizes:
+        summary = JournalSummary(order=BEGIN, events=size)
+        previous = journals.write(kube, Upload("r", CONTENT[:size], summary, grows=size < len(CONTENT)), previous)
+    return previous
+
+
+def read(kube: FakeKube) -> bytes:
+    return journals.read_content(kube, kube.of("Secret")["scaler-run-r"], 1 << 20)
+
+
+def part_names(kube: FakeKube) -> list[str]:
+    secrets = kube.of("Secret")
+    return [name for name in secrets if journals.PART_LABEL in secrets[name]["metadata"].get("labels", {})]
+
+
+@pytest.mark.parametrize("takes_effect", [False, True])
+@pytest.mark.parametrize("failing", range(13))
+def test_the_journal_is_whole_after_each_write_whichever_fails(
+    kube: FakeKube, monkeypatch: pytest.MonkeyPatch, failing: int, *, takes_effect: bool
+) -> None:
+    writes = count()
+
+    def handle(server: str, request: httpx.Request) -> httpx.Response:
+        if request.method == "GET":
+            return kube.handle(server, request)
+        fails = next(writes) == failing
+        if fails and not takes_effect:
+            raise NoAnswerError("the request was lost")
+        response = kube.handle(server, request)
+        assert read(kube) == CONTENT[: journals.list_stored(kube)["r"].summary.events]
+        if fails:
+            raise NoAnswerError("the response was lost")
+        return response
+
+    monkeypatch.setattr(kube.connection, "_handle", handle)
+    previous = None
+    for size in (*SIZES, len(CONTENT)):
+        with suppress(ScalerError):
+            previous = write(kube, size, previous=previous)
+    assert next(writes) > failing
+    assert (read(kube), part_names(kube)) == (CONTENT, [])
+
+
+def test_the_parts_that_a_restore_of_etcd_has_lost_are_written_again(kube: FakeKube) -> None:
+    previous = write(kube, 100, 600)
+    snapshot = {key: dict(item) for key, item in kube.objects.items()}
+    previous = write(kube, 1600, previous=previous)
+    kube.objects = snapshot
+    write(kube, 1700, previous=previous)
+    assert read(kube) == CONTENT[:1700]
+
+
+def test_a_deleted_secret_leaves_no_part_and_is_written_again(kube: FakeKube) -> None:
+    previous = write(kube, 100, 1100)
+    journals.delete(kube, "r")
+    assert kube.of("Secret") == {}
+    write(kube, 1200, 1700, previous=previous)
+    assert read(kube) == CONTENT[:1700]
+
+
+def test_a_run_with_few_events_keeps_the_released_format(kube: FakeKube, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(journals, "MIN_SPLIT_EVENTS", 1701)
+    write(kube, 100, 1700)
+    assert (read(kube), part_names(kube)) == (CONTENT[:1700], [])
+
+
+def test_a_quota_of_secrets_keeps_the_journal_in_one(kube: FakeKube) -> None:
+    previous = write(kube, 100, 600)
+    kube.policy = lambda _: "exceeded quota"
+    write(kube, 1100, 1700, previous=previous)
+    assert read(kube) == CONTENT[:1700]
+
+
+def test_a_journal_that_outgrows_one_secret_stays_in_parts(kube: FakeKube, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(journals, "MAX_PACKED_BYTES", 1000)
+    write(kube, *SIZES)
+    assert (read(kube), len(part_names(kube))) == (CONTENT, 4)
+
+
+def test_a_run_may_end_while_another_machine_reads_it(kube: FakeKube) -> None:
+    previous = write(kube, 100, 1700)
+    secret = dict(kube.of("Secret")["scaler-run-r"])
+    write(kube, len(CONTENT), previous=previous)
+    assert journals.read_content(kube, secret, 1 << 20) == CONTENT
+
+
+@pytest.mark.parametrize("limit", [1000, 1600])
+def test_the_limit_is_for_all_parts_together(kube: FakeKube, limit: int) -> None:
+    write(kube, 100, 1700)
+    with pytest.raises(ValueError, match="larger"):
+        journals.read_content(kube, kube.of("Secret")["scaler-run-r"], limit)
+
+
+def test_another_machine_resumes_and_leaves_its_journal_in_the_released_format(
+    machines: Controllers, killed: str
+) -> None:
+    data = machines.scaler("runs", "resume", killed, "--yes")["data"]
+    assert (data["added"], machines.runs("--unfinished")) == (["n1"], [])
+    assert machines.secret(data["run"])["metadata"]["labels"][journals.LABEL] == "v1"
+    assert len(machines.events(data["run"])) == history.runs("prod")[-1].count
+    assert not any(data["run"] in name for name in part_names(machines.kube))
+
+
+def test_a_release_without_parts_keeps_the_run_until_it_is_upgraded(machines: Controllers, killed: str) -> None:
+    with pytest.MonkeyPatch.context() as older:
+        older.setattr(journals, "_SPLIT_FORMAT", "")
+        machines.scaler("add-node", "n2", "--yes")
+        assert [(run["run"], run["status"]) for run in machines.runs("--unfinished")] == [(killed, "unreadable")]
+    assert machines.scaler("runs", "resume", "--yes")["data"]["added"] == ["n1"]
+
+
+def test_a_lost_part_is_reported_and_the_machine_of_the_run_replaces_it(machines: Controllers, killed: str) -> None:
+    del machines.kube.objects["Secret", "kube-system", part_names(machines.kube)[0]]
+    machines.use("third")
+    assert [run["problem"] for run in machines.runs("--unfinished")] == [naming(f"scaler-run-{killed}", "parts")]
+    machines.use("first")
+    machines.scaler("add-node", "n2", "--yes")
+    machines.use("third", pull=True)
+    assert machines.scaler("runs", "resume", "--yes")["data"]["added"] == ["n1"]
+    assert part_names(machines.kube) == []
