@@ -677,11 +677,13 @@ def earlier_runs(plan: AnyPlan, earlier: Iterable[Run]) -> EarlierRuns:
     """
     plan_hosts = {host.name for host in plan.hosts}
     continued_runs = {}
-    planned_steps = {}
+    planned_steps = defaultdict(list)
+    for spec in plan.steps:
+        for host in spec.hosts:
+            planned_steps[host].append(spec.step)
     for host, incomplete_runs in open_runs_by_host(earlier).items():
         if host not in plan_hosts:
             continue
-        planned_steps[host] = [spec.step for spec in plan.steps if host in spec.hosts]
         if runs_with_same_goal := _with_same_goal(plan, host, incomplete_runs):
             continued_runs[host] = runs_with_same_goal
     return EarlierRuns(continued_runs, planned_steps)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import date
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pydantic import Field
@@ -244,7 +245,21 @@ class AnyPlan(AliasedValue):
 
     def named(self, name: str) -> Subject:
         """Return the host, pool or machine called ``name``."""
-        return next(host for host in self.hosts if host.name == name)
+        return self.hosts[self._positions()[name]]
+
+    def _positions(self) -> dict[str, int]:
+        """Return the position of each host in ``hosts``, by its name."""
+        # model_copy also copies the cache.
+        if self._index[0] is not self.hosts:
+            self.__dict__.pop("_index", None)
+        return self._index[1]
+
+    @cached_property
+    def _index(self) -> tuple[tuple[Subject, ...], dict[str, int]]:
+        positions: dict[str, int] = {}
+        for position, host in enumerate(self.hosts):
+            positions.setdefault(host.name, position)
+        return self.hosts, positions
 
     def to_json(self) -> dict[str, Any]:
         """Return the plan as JSON values."""
@@ -357,7 +372,7 @@ class Plan(AnyPlan):
 
     def host(self, name: str) -> Host:
         """Return the host called ``name``."""
-        return next(host for host in self.hosts if host.name == name)
+        return self.hosts[self._positions()[name]]
 
     def intent_for(self, name: str) -> tuple[str, ...]:
         """Return the plan's goal for the host ``name``; a host with another address is another host.
@@ -373,7 +388,7 @@ class Plan(AnyPlan):
 
     def keeps_in_place(self, name: str) -> bool:
         """Return whether the plan neither adds nor removes the host called ``name``."""
-        return not self.removes_from and not self.adds_to and any(host.name == name for host in self.hosts)
+        return not self.removes_from and not self.adds_to and name in self._positions()
 
     def declared_steps(self, name: str) -> Collection[str]:
         """Return the steps that the catalog allows on the host called ``name``; none if its group is the wrong one."""

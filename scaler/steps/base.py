@@ -63,6 +63,9 @@ class StepContext(RunContext):
     preflight: Callable[[Sequence[Host]], Sequence[Finding]] | None = None
     # By host: the preflight checks that asked for a preparation.
     rechecks: dict[str, Callable[[], Sequence[Finding]]] = field(default_factory=dict)
+    # The engine asks for the roster twice in each step, so the workers are counted once for each inventory.
+    _roster: Roster | None = field(default=None, init=False)
+    _roster_of: Cluster | None = field(default=None, init=False)
 
     @property
     def api_version(self) -> str:
@@ -86,10 +89,13 @@ class StepContext(RunContext):
 
     def roster(self) -> Roster:
         """Return the names of the inventory's masters and etcd hosts, and the number of its workers."""
-        masters = tuple(host.name for host in self.cluster.masters)
-        etcd = tuple(host.name for host in self.cluster.etcd)
-        workers_without_masters = self.cluster.working()
-        return Roster(masters=masters, etcd=etcd, workers=len(workers_without_masters))
+        if self._roster is None or self._roster_of is not self.cluster:
+            masters = tuple(host.name for host in self.cluster.masters)
+            etcd = tuple(host.name for host in self.cluster.etcd)
+            workers_without_masters = self.cluster.working()
+            self._roster = Roster(masters=masters, etcd=etcd, workers=len(workers_without_masters))
+            self._roster_of = self.cluster
+        return self._roster
 
     def finish(self) -> None:
         """Finish the run, and tell the operator how to update each load balancer that was down during it."""
@@ -128,8 +134,8 @@ class StepContext(RunContext):
 
     def is_master(self, host: Host) -> bool:
         """Return whether ``host`` is a master, or becomes one by this plan."""
-        is_in_plan = any(host.name == planned_host.name for planned_host in self.plan.hosts)
-        becomes_master = is_in_plan and self.plan.adds_to == "masters"
+        new_masters = self.plan.hosts if self.plan.adds_to == "masters" else ()
+        becomes_master = any(host.name == master.name for master in new_masters)
         return becomes_master or any(host.name == master.name for master in self.cluster.masters)
 
 

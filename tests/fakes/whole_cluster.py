@@ -25,7 +25,14 @@ class WholeCluster(CertifiedCluster):
     """Has two load balancers, and w1 to w3 of the pool ``web`` with a pod each; w4, w5, and m6 or e6 are on standby."""
 
     def __init__(
-        self, directory: Path, *, masters: int = 3, etcd: int = 0, standby: tuple[str, ...] = (), **settings: Any
+        self,
+        directory: Path,
+        *,
+        masters: int = 3,
+        etcd: int = 0,
+        workers: int = 3,
+        standby: tuple[str, ...] = (),
+        **settings: Any,
     ) -> None:
         standby = standby or ("w4", "w5", "e6" if etcd else "m6")
         # The inventory's variables of the roles, for the group ``all`` or for one host.
@@ -35,7 +42,7 @@ class WholeCluster(CertifiedCluster):
             *standby,
             masters=masters,
             etcd=etcd,
-            workers=3,
+            workers=workers,
             vip=True,
             pools={"web": {}},
             api_endpoint="10.0.0.100:6443",

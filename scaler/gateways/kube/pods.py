@@ -77,9 +77,9 @@ def find_pod(kube: Kube, namespace: str, name: str) -> Pod | None:
     return Pod.model_validate(found) if found else None
 
 
-def in_namespace(kube: Kube, namespace: str) -> list[Pod]:
-    """Return every pod of ``namespace``."""
-    return [Pod.model_validate(each) for each in kube.get(resources.PODS, namespace=namespace)]
+def in_namespace(kube: Kube, namespace: str, labels: str = "") -> list[Pod]:
+    """Return the pods of ``namespace`` that match the selector ``labels``."""
+    return [Pod.model_validate(item) for item in kube.get(resources.PODS, namespace=namespace, labels=labels)]
 
 
 def controller(kube: Kube, namespace: str, owner: Owner) -> JsonObject | None:

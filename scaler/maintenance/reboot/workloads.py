@@ -19,7 +19,7 @@ from scaler.steps.drain import evicted, replacements
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.model.pods import Pod
@@ -107,15 +107,21 @@ def _forecasts(
         return {**read, **{name: own.pods[name] for name in names[:_SAMPLE]}}
 
     everything = cache(lambda: own.pods if len(names) == len(state.nodes) else pods.by_node(session.kube, state.nodes))
+    positions = {node.name: position for position, node in enumerate(own.nodes)}
+
+    def with_only(node_pods: Mapping[str, Sequence[Pod]]) -> Workload:
+        """Return the workload of these nodes alone; the others matter only if a pod does not fit."""
+        nodes = [own.by_name[name] for name in sorted(node_pods, key=positions.__getitem__)]
+        return replace(own, nodes=nodes, pods=node_pods)
 
     def predict(batch: Sequence[str]) -> Iterator[tuple[Sequence[str], Forecast]]:
         here = {name: [*own.pods[name], *moved.get(name, ())] for name in batch if name in drained}
-        result = forecast(replace(own, pods=here), here, drain)
+        result = forecast(with_only(here), here, drain)
         for others in (sample, everything):
-            result = result if result.fits else forecast(replace(own, pods={**others(), **here}), here, drain)
+            result = result if result.fits else forecast(with_only({**others(), **here}), here, drain)
         parts = drain_batches.for_reboot(batch, result.pods)
         if len(parts) == 1:
-            for pod in _moved_for_good(replace(own, pods=here), result.pods):
+            for pod in _moved_for_good(with_only(here), result.pods):
                 moved.setdefault(pod.spec.node, []).append(pod)
             yield batch, result
             return

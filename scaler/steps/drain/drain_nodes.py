@@ -160,7 +160,7 @@ class _Drain:
         self._incomplete: list[Controller] = []
         self._not_ready: set[str] = set()
         self._jobs: list[BatchJob] = []
-        self._volumes: list[PersistentVolume] = []
+        self._volumes: list[PersistentVolume] | None = None
         self._local: set[str] = set()
         # The UIDs of all pods that were seen here, and of those that replace an evicted one.
         self._seen: set[str] = set()
@@ -286,7 +286,7 @@ class _Drain:
         new_uids = {pod.metadata.uid for pod in node_pods} - self._seen
         if new_uids:
             self._jobs = pods.jobs(self._kube, node_pods)
-            self._volumes = pods.persistent_volumes(self._kube)
+            self._volumes = None
             self._local = self._local_claims(node_pods)
         classified = classify_pods(node_pods, self._local, self._jobs)
         self._seen |= new_uids
@@ -305,12 +305,20 @@ class _Drain:
             raise StepError("; ".join(lines))
         return classified
 
+    def _volumes_of(self, claims: set[str]) -> list[PersistentVolume]:
+        """Return the volumes of ``claims``; the list of all volumes is read only if it is needed."""
+        if claims and self._volumes is None:
+            self._volumes = pods.persistent_volumes(self._kube)
+        return [volume for volume in self._volumes or () if volume.claim in claims]
+
     def _local_claims(self, node_pods: list[Pod]) -> set[str]:
         """Return the claims of ``node_pods`` whose data is lost with the nodes that the plan removes."""
+        if self._drain.nodes_return:
+            return set()
         claims = {claim for pod in node_pods for claim in pod.claims}
         plan = self._context.plan
-        volumes = [volume for volume in self._volumes if volume.claim in claims and volume.spec.nodes]
-        if not volumes or self._drain.nodes_return:
+        volumes = [volume for volume in self._volumes_of(claims) if volume.spec.nodes]
+        if not volumes:
             return set()
         workload = Workload(nodes(self._kube), {}, volumes)
         leaving = {host.name for host in plan.hosts if host.name not in plan.joins}
@@ -368,7 +376,7 @@ class _Drain:
         for pod in node_pods:
             if pod.metadata.uid not in leaving_uids and not pod.finished:
                 kept_claims.update(pod.claims)
-        kept_volumes = {volume.metadata.name for volume in self._volumes if volume.claim in kept_claims}
+        kept_volumes = {volume.metadata.name for volume in self._volumes_of(kept_claims)}
         return sorted(attached - kept_volumes)
 
     def _why(self) -> list[str]:

@@ -92,7 +92,7 @@ class EvictedWorkloads:
         if not names or self._plan.rolls_back:
             return {}
         annotated = [node for node in nodes(self._kube, sorted(names)) if ANNOTATION in node.metadata.annotations]
-        return {node.name: self._incomplete(recorded(node)) for node in annotated}
+        return {node.name: self._incomplete(node.name, recorded(node)) for node in annotated}
 
     def record(self, names: Sequence[str]) -> None:
         """Count the Ready pods of the workloads on the nodes; call this before any of them is drained."""
@@ -135,7 +135,7 @@ class EvictedWorkloads:
 
     def refresh(self) -> None:
         """Stop waiting for the workloads that are back: the next drains make them short again."""
-        self._awaited = {name: self._incomplete(workloads) for name, workloads in self._awaited.items()}
+        self._awaited = {name: self._incomplete(name, workloads) for name, workloads in self._awaited.items()}
 
     def blocking(self, name: str) -> str:
         """Return the pods of earlier drains that must be Ready before node ``name`` is drained; empty if none."""
@@ -146,8 +146,8 @@ class EvictedWorkloads:
             strict = [workload for workload in workloads if workload.owner.uid in shared_owners]
             unshared = [workload for workload in workloads if workload.owner.uid not in shared_owners]
             lenient = [workload for workload in unshared if not workload.may_be_down]
-            incomplete = self._incomplete(strict)
-            incomplete += self._incomplete(lenient, allow_pending=self._drain.allow_pending)
+            incomplete = self._incomplete(other, strict)
+            incomplete += self._incomplete(other, lenient, allow_pending=self._drain.allow_pending)
             if incomplete:
                 return f"down since the drain of {other}: {self._describe(other, incomplete)}; {forget_hint(other)}"
         return ""
@@ -166,7 +166,7 @@ class EvictedWorkloads:
 
     def missing(self, name: str) -> str:
         """Return the pods of node ``name`` that are not back, with the next step; if all are back, forget the node."""
-        if incomplete := self._incomplete(self._recorded.get(name, [])):
+        if incomplete := self._incomplete(name, self._recorded.get(name, [])):
             self._awaited[name] = incomplete
             return self._describe(name, incomplete)
         self._forget(name)
@@ -192,9 +192,11 @@ class EvictedWorkloads:
             return self._drain.nodes_return
         return True
 
-    def _incomplete(self, workloads: Sequence[Controller], *, allow_pending: bool = False) -> list[Controller]:
-        """Return the ``workloads`` that have fewer Ready pods than before their eviction."""
-        return replacements.incomplete(self._kube, workloads, allow_pending=allow_pending)
+    def _incomplete(
+        self, name: str, workloads: Sequence[Controller], *, allow_pending: bool = False
+    ) -> list[Controller]:
+        """Return the ``workloads`` of node ``name`` that have fewer Ready pods than before their eviction."""
+        return replacements.incomplete(self._kube, workloads, allow_pending=allow_pending, drained=name)
 
     def _describe(self, name: str, incomplete: Sequence[Controller]) -> str:
         """Return the pods that are down since the drain of node ``name``, with the next step for each workload."""

@@ -1,4 +1,9 @@
-"""Check that evicted pods run again: their controllers need as many Ready pods as before the drain."""
+"""Check that evicted pods run again: their controllers need as many Ready pods as before the drain.
+
+The checks run several times for each node, so they avoid lists that grow with the cluster. They list only the pods that
+the controllers select. A DaemonSet has a pod on each node: the one on the drained node is read, and the DaemonSet's
+status counts the others. A status alone proves nothing, since it can be older than the eviction or the reboot.
+"""
 
 from __future__ import annotations
 
@@ -7,14 +12,14 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import pods
-from scaler.gateways.parallel import run_each
+from scaler.gateways.parallel import Threads
 from scaler.model.pods import Owner  # noqa: TC001 - pydantic reads it
 from scaler.plan.pods import job_failure, wanted_replicas
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
-    from scaler.gateways.kube import Kube
+    from scaler.gateways.kube import JsonObject, Kube
     from scaler.model.pods import Pod
     from scaler.plan.pods import Leaving
 
@@ -45,18 +50,25 @@ def controllers(kube: Kube, leaving: Iterable[Pod], *, lost: bool = False) -> li
 
     The drain does not wait for replacements of pods that are not Ready. The pods of a ``lost`` node count as Ready.
     """
-    evicted: dict[tuple[str, str], list[Pod]] = {}
+    evicted: dict[tuple[str, Owner], list[Pod]] = {}
     for pod in leaving:
         if pod.owner and (pod.working or lost):
-            evicted.setdefault((pod.metadata.namespace, pod.owner.uid), []).append(pod)
-    by_namespace = _read_pods(kube, {namespace for namespace, _ in evicted})
+            evicted.setdefault((pod.metadata.namespace, pod.owner), []).append(pod)
+    uncounted = {}
+    for (namespace, owner), evicted_pods in evicted.items():
+        names = tuple(pod.metadata.name for pod in evicted_pods)
+        uncounted[Controller(namespace, owner, 0, names)] = evicted_pods
+    manifests = _read_manifests(kube, uncounted)
+    ready_daemons = _ready_daemons(manifests)
+    owned_pods = _read_pods(kube, manifests, without=ready_daemons)
     result = []
-    for (namespace, uid), evicted_pods in evicted.items():
-        if owner := evicted_pods[0].owner:
-            working = sum(pod.working for pod in _owned(by_namespace[namespace], uid))
-            on_lost_node = sum(not pod.working for pod in evicted_pods)
-            names = tuple(pod.metadata.name for pod in evicted_pods)
-            result.append(Controller(namespace, owner, working + on_lost_node, names))
+    for workload, evicted_pods in uncounted.items():
+        if workload in ready_daemons:
+            working = max(ready_daemons[workload], 1)
+        else:
+            working = sum(pod.working for pod in owned_pods[workload])
+        on_lost_node = sum(not pod.working for pod in evicted_pods)
+        result.append(workload._replace(working=working + on_lost_node))
     return result
 
 
@@ -67,17 +79,30 @@ def incomplete(
     *,
     allow_pending: bool = False,
     removed: str = "",
+    drained: str = "",
 ) -> list[Controller]:
     """Return the controllers that have fewer working pods than before, and fewer than they want now.
 
     With ``allow_pending``, a pod for which the scheduler finds no node counts as working. A pod on the node that is
-    ``removed`` does not.
+    ``removed`` does not. ``drained`` names the node that had the pods, if that is known.
     """
-    by_namespace = _read_pods(kube, {workload.namespace for workload in expected})
+
+    def count_working(candidates: Iterable[Pod]) -> int:
+        return sum(_works(pod, removed) or (allow_pending and pod.unschedulable) for pod in candidates)
+
+    manifests = _read_manifests(kube, expected)
+    ready_daemons = _ready_daemons(manifests)
+    node_pods = pods.on_node(kube, drained) if drained and ready_daemons else []
+    counts = {}
+    for workload, ready in ready_daemons.items():
+        # Without a pod on the node, only a count of all pods shows whether one is missing.
+        if own_pods := _owned(node_pods, workload.owner.uid):
+            counts[workload] = ready if count_working(own_pods) else 0
+    for workload, owned_pods in _read_pods(kube, manifests, without=counts).items():
+        counts[workload] = count_working(owned_pods)
     result = []
     for workload in expected:
-        owned_pods = _owned(by_namespace[workload.namespace], workload.owner.uid)
-        working_now = sum(_works(pod, removed) or (allow_pending and pod.unschedulable) for pod in owned_pods)
+        working_now = counts[workload]
         if working_now >= workload.working:
             continue
         controller = pods.controller(kube, workload.namespace, workload.owner)
@@ -91,7 +116,7 @@ def incomplete(
 
 def not_working(kube: Kube, controller: Controller, removed: str = "") -> list[Pod]:
     """Return the pods of ``controller`` that should run and do not, or that are on the node that is ``removed``."""
-    owned_pods = _owned(pods.in_namespace(kube, controller.namespace), controller.owner.uid)
+    owned_pods = _read_pods(kube, _read_manifests(kube, [controller]))[controller]
     return [pod for pod in owned_pods if not _works(pod, removed) and not pod.finished]
 
 
@@ -133,14 +158,52 @@ def _warning(kube: Kube, namespace: str, name: str) -> str:
     return ""
 
 
-def _read_pods(kube: Kube, namespaces: Iterable[str]) -> dict[str, list[Pod]]:
-    """Read the pods of ``namespaces`` in parallel; raises the first error."""
-    by_namespace = {}
-    for name, result in run_each(namespaces, lambda name: pods.in_namespace(kube, name), at_once=_AT_ONCE).items():
-        if isinstance(result, ScalerError):
-            raise result
-        by_namespace[name] = result
-    return by_namespace
+def _read_manifests(kube: Kube, workloads: Collection[Controller]) -> dict[Controller, JsonObject]:
+    """Return the object of each controller; an empty one if it cannot be read, or if its fields are not known."""
+
+    def read(workload: Controller) -> JsonObject:
+        if workload.owner.api_version not in {"apps/v1", "batch/v1"}:
+            return {}
+        return pods.controller(kube, workload.namespace, workload.owner) or {}
+
+    with Threads(_AT_ONCE) as pool:
+        return dict(zip(workloads, pool.map(read, workloads), strict=True))
+
+
+def _ready_daemons(manifests: Mapping[Controller, JsonObject]) -> dict[Controller, int]:
+    """Return the number of Ready pods of each DaemonSet that reports it."""
+    counts = {}
+    for workload, manifest in manifests.items():
+        if "numberReady" in manifest.get("status", {}):
+            counts[workload] = manifest["status"]["numberReady"]
+    return counts
+
+
+def _read_pods(
+    kube: Kube, manifests: Mapping[Controller, JsonObject], without: Collection[Controller] = ()
+) -> dict[Controller, list[Pod]]:
+    """Return the pods of each controller. One list serves a namespace, since the API server searches all its pods."""
+    workloads = [workload for workload in manifests if workload not in without]
+    namespaces = {workload.namespace for workload in workloads}
+
+    def read(namespace: str) -> list[Pod]:
+        owners = [manifests[workload] for workload in workloads if workload.namespace == namespace]
+        return pods.in_namespace(kube, namespace, _common_selector(owners))
+
+    with Threads(_AT_ONCE) as pool:
+        by_namespace = dict(zip(namespaces, pool.map(read, namespaces), strict=True))
+    return {workload: _owned(by_namespace[workload.namespace], workload.owner.uid) for workload in workloads}
+
+
+def _common_selector(manifests: Sequence[JsonObject]) -> str:
+    """Return a label selector that matches at least the pods of all these controllers; an empty one matches all."""
+    selectors = [manifest.get("spec", {}).get("selector", {}).get("matchLabels", {}) for manifest in manifests]
+    terms = []
+    for key in selectors[0]:
+        values = {selector.get(key, "") for selector in selectors}
+        if all(values):
+            terms.append(f"{key} in ({','.join(sorted(values))})")
+    return ",".join(terms)
 
 
 def _owned(candidates: Iterable[Pod], owner_uid: str) -> list[Pod]:
