@@ -45,7 +45,7 @@ from scaler.plan.plan import Plan
 from scaler.steps.base import StepContext
 from scaler.steps.cluster import hooks
 from scaler.steps.cluster import inventory as inventory_steps
-from scaler.steps.etcd.health import STABLE_AT
+from scaler.steps.etcd.health import STABLE_AT, STABLE_PERIOD, StablePeriod
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -70,6 +70,7 @@ class Session(Runner):
     clock: SystemClock
     scratch: Path
     stable_at: float = float("-inf")
+    stable_period: StablePeriod = field(default_factory=StablePeriod)
     # The names of the hosts that were checked for an earlier plan, or that are down or have yet to boot.
     exempt_from_checks: set[str] = field(default_factory=set)
     # The machine ID of each host that preflight has probed.
@@ -244,6 +245,7 @@ class Session(Runner):
         )
         # Pass on the time at which etcd was last found to be stable.
         context[STABLE_AT] = self.stable_at
+        context[STABLE_PERIOD] = self.stable_period
         return context
 
     def context_for_planning(

@@ -558,7 +558,7 @@ def test_a_run_that_is_killed_while_a_learner_catches_up_is_resumed_with_that_le
     with much(cluster), writing(cluster.where, f"kill-{secrets.token_hex(3)}", pace=SELDOM) as written:
         process = cluster.start("add-master", "m3", "--cluster", FRONTED, "--yes", "--output", "jsonl")
         read_until(process, "step-intent", "learner_added")
-        with slow(cluster.hosts["m3"], "20mbit"):
+        with slow(cluster.hosts["m3"], "15mbit"):
             read_until(process, "step-intent", "learner_caught_up")
             process.kill()
             process.wait()

@@ -77,6 +77,8 @@ def inspect(
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     # The lost members are about to be removed, so they may be unhealthy.
     leaving_peer_urls = [etcd_health.peer_url(host) for host in lost]
+    # Each plan watches etcd for the full time.
+    session.stable_period.end()
     with Threads(3) as pool:
         # The check of etcd accepts a learner only if an earlier run of scaler added it.
         members_added_by_scaler = session.member_ids_added_by_scaler()
@@ -86,6 +88,7 @@ def inspect(
             session.clock,
             members_added_by_scaler,
             leaving_urls=leaving_peer_urls or None,
+            period=None if lost else session.stable_period,
         )
         # The binaries to install must be in the store on this machine.
         needed_binaries = session.installer.masters.store_binaries(cluster.settings, hosts, becomes)

@@ -115,7 +115,7 @@ def _replace(context: StepContext, placement: DnsPlacement, pod: DnsPod) -> DnsP
 
     context.say(f"evicting {pod.name} from {pod.node}")
     context.kube.evict(dns_placement.NAMESPACE, pod.name, pod.uid)
-    if wait_while(context.clock, incomplete, timeout=START_SECONDS, every=0.5):
+    if wait_while(context.clock, incomplete, timeout=START_SECONDS, every=0.25):
         raise StepError(
             f"the replacement of pod {pod.name} is not Ready after {limit_text(START_SECONDS)}",
             hint=f"see why: {dns_placement.KUBECTL} describe pods --selector k8s-app=kube-dns",

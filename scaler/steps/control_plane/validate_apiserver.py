@@ -12,7 +12,7 @@ from scaler.drivers import lb
 from scaler.errors import ScalerError, StepError
 from scaler.facts import running
 from scaler.gateways.kube import resources
-from scaler.gateways.ssh import host_script, https
+from scaler.gateways.ssh import host_script, https, on_each
 from scaler.steps import send_ahead
 from scaler.steps.base import FixedDescription, failures_on, hosts_except
 from scaler.steps.control_plane import inherited
@@ -106,13 +106,18 @@ def _must_be_reachable(context: StepContext, host: Host, new_masters: Sequence[H
         client_hosts += [balancer.host for balancer in serving_balancers(context) if balancer.host]
     other_hosts_by_name = {client.name: client for client in client_hosts if client.name != host.name}
     request = https.Request(address=host.address, port=lb.API_SERVER_PORT, ca=ca_of(context))
-    for client_host in other_hosts_by_name.values():
+
+    def connect_from(client_host: Host) -> None:
         response = https.send(context.ssh, client_host, [request])[0]
         if error := context.installer.masters.readyz_error(response):
             raise StepError(
                 f"{client_host.name} does not reach the API server of {host.name}: {error}",
                 hint=f"check firewalls for {host.address}:{lb.API_SERVER_PORT}",
             )
+
+    for failure in on_each(other_hosts_by_name.values(), connect_from).values():
+        if failure:
+            raise failure
 
 
 def must_read_and_write(context: StepContext, host: Host) -> None:

@@ -11,6 +11,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.endpoints import join_host_port
+from scaler.model.etcd import EtcdState
 from scaler.model.run_state import RunState
 from scaler.plan import may_stop, quorum
 from scaler.steps.base import FixedDescription, NoUndo
@@ -20,18 +21,21 @@ if TYPE_CHECKING:
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.etcd import Etcd
-    from scaler.model.etcd import EtcdState, Member
+    from scaler.model.etcd import Member
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 
-# etcd itself refuses a change of members within 5 s (HealthInterval) of an unhealthy moment.
+# etcd itself refuses a change of members until they have been connected for 5 s (HealthInterval). A member's time as
+# a learner counts.
 HOLD_SECONDS = 6.0
 # After a change it is enough that all members agree; the next change waits for HOLD_SECONDS.
 AFTER_CHANGE_SECONDS = 2.0
 TIMEOUT_SECONDS = 30.0
 READ_INTERVAL_SECONDS = 1.0
 _SHORTEST_PAUSE = 0.1
+# A step continues the stable period of the step before it, unless etcd was not read for this long.
+MAX_GAP_SECONDS = 3.0
 # For this long after the check before the plan, one second of stability is enough.
 FRESH_SECONDS = 30.0
 MAX_FILL = 0.8
@@ -76,6 +80,52 @@ class UnstableError(GuardError):
     def __init__(self, message: str, *, reason: Reason, hint: str) -> None:
         super().__init__(message, hint=hint)
         self.reason = reason
+
+
+class StablePeriod:
+    """The time for which all voting members have been seen healthy, without an election."""
+
+    def __init__(self) -> None:
+        self._began_at = 0.0
+        self._read_at = 0.0
+        self._promoted_at = float("-inf")
+        self._term: int | None = None
+        self._learner_ids: set[int] = set()
+        # The members that have voted, or answered as learners, throughout the period.
+        self._member_ids: set[int] = set()
+
+    def seconds_until(self, length: float) -> float:
+        """Return how long the period still needs to reach ``length``; a promotion needs AFTER_CHANGE_SECONDS too."""
+        ends_at = max(self._began_at + length, self._promoted_at + AFTER_CHANGE_SECONDS)
+        return ends_at - self._read_at
+
+    def extend(self, state: EtcdState, now: float) -> None:
+        """Add a healthy ``state``; an election, or a voting member that was not watched, begins a new period."""
+        voting_ids = {member.id for member in state.voting_members}
+        present_ids = voting_ids | state.status.keys()
+        if _raft_term(state) == self._term and voting_ids <= self._member_ids:
+            self._member_ids &= present_ids
+        else:
+            self._began_at = now
+            self._term = _raft_term(state)
+            self._member_ids = present_ids
+        if voting_ids & self._learner_ids:
+            self._promoted_at = now
+        self._learner_ids = {member.id for member in state.learners}
+        self._read_at = now
+
+    def end(self) -> None:
+        """Let the next healthy state begin a new period."""
+        self._term = None
+
+    def end_after_gap(self, now: float) -> None:
+        """End the period if etcd has not been read for a while."""
+        if now - self._read_at > MAX_GAP_SECONDS:
+            self.end()
+
+
+# The period that the next addition continues: that of planning, or the time since the last learner caught up.
+STABLE_PERIOD = RunState[StablePeriod](lambda _: StablePeriod())
 
 
 def peer_url(host: Host) -> str:
@@ -230,30 +280,33 @@ def wait_until_stable(
     min_stable_seconds: float = HOLD_SECONDS,
     leaving_urls: Collection[str] | None = None,
     timeout: float = TIMEOUT_SECONDS,
+    period: StablePeriod | None = None,
 ) -> EtcdState:
     """Wait until etcd has been healthy, without an election, for ``min_stable_seconds``; return its last state.
 
     ``own_member_ids`` are the IDs of the members that scaler added.
     For a removal, ``leaving_urls`` are the peer URLs of the leaving members, which may be unhealthy.
+    The time of an earlier ``period`` counts if etcd has stayed stable since. etcd is read at least once.
 
     Raises UnstableError after ``timeout``, or at once if waiting cannot help. If a host refuses the login, that error
     is raised.
     """
+    period = period or StablePeriod()
+    period.end_after_gap(clock.monotonic())
     watch = _StabilityWatch(
-        etcd, clock, own_member_ids, min_stable_seconds=min_stable_seconds, leaving_urls=leaving_urls, timeout=timeout
+        etcd,
+        clock,
+        own_member_ids,
+        period,
+        min_stable_seconds=min_stable_seconds,
+        leaving_urls=leaving_urls,
+        timeout=timeout,
     )
     # watch.poll raises if etcd is unhealthy after ``timeout``. The longer limit here lets a stable period that
     # began just in time run to its end. every=0, because watch.poll sleeps between its reads.
     if refusal := wait_while(clock, watch.poll, timeout=timeout + min_stable_seconds, every=0):
         raise _unstable_error(refusal, leaving_urls, timeout)
-    return watch.stable_samples[-1].state
-
-
-class _Sample(NamedTuple):
-    """The state of etcd, and when it was read (monotonic, seconds)."""
-
-    state: EtcdState
-    read_at: float
+    return watch.state
 
 
 class _StabilityWatch:
@@ -264,6 +317,7 @@ class _StabilityWatch:
         etcd: Etcd,
         clock: Clock,
         own_member_ids: Collection[int],
+        period: StablePeriod,
         *,
         min_stable_seconds: float,
         leaving_urls: Collection[str] | None,
@@ -280,8 +334,9 @@ class _StabilityWatch:
         self._deadline = clock.monotonic() + scaled(timeout)
         # The pause before the next read of etcd.
         self._pause_seconds = 0.0
-        # The samples since the last refusal or election.
-        self.stable_samples: list[_Sample] = []
+        self._period = period
+        # The last healthy state.
+        self.state = EtcdState(members=())
 
     def poll(self) -> EtcdRefusal | None:
         """Read etcd after a pause; return why it is not stable yet, or None once it has been for long enough.
@@ -296,29 +351,19 @@ class _StabilityWatch:
         if isinstance(state_or_refusal, EtcdRefusal):
             if state_or_refusal.reason in _PERMANENT_REASONS or now >= self._deadline:
                 raise _unstable_error(state_or_refusal, self._leaving_urls, self._timeout)
-            self.stable_samples.clear()
+            self._period.end()
             self._pause_seconds = READ_INTERVAL_SECONDS
             return state_or_refusal
 
-        state = state_or_refusal
-        self._record(_Sample(state=state, read_at=now))
-        # stable_samples holds only the samples since the last refusal or election.
-        stable_seconds = now - self.stable_samples[0].read_at
-        remaining_seconds = self._needed_seconds(state) - stable_seconds
+        self.state = state_or_refusal
+        self._period.extend(self.state, now)
+        remaining_seconds = self._period.seconds_until(self._needed_seconds(self.state))
         if remaining_seconds <= 0:
             return None
         self._pause_seconds = _next_pause(remaining_seconds, read_seconds=now - read_started_at)
         # etcd is healthy, but not yet for long enough. The text is shown only if the wait times out in this state.
         # That happens when elections, each of which raises the raft term, keep restarting the stable period.
         return EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
-
-    def _record(self, sample: _Sample) -> None:
-        """Add a healthy ``sample``; drop the earlier samples if there was an election since the last one."""
-        if self.stable_samples:
-            previous_term = _raft_term(self.stable_samples[-1].state)
-            if _raft_term(sample.state) != previous_term:
-                self.stable_samples.clear()
-        self.stable_samples.append(sample)
 
     def _needed_seconds(self, state: EtcdState) -> float:
         """Return for how long etcd must be stable: shorter if the leaving members are removed already."""
@@ -333,9 +378,10 @@ class _StabilityWatch:
 def _next_pause(remaining_seconds: float, *, read_seconds: float) -> float:
     """Return the seconds to pause before the next read of etcd, which takes about ``read_seconds``.
 
-    The last pause is shorter than usual, so that the last read ends when ``remaining_seconds`` are over.
+    The last pause is shorter than usual, so that the last read ends just after ``remaining_seconds`` are over, even if
+    it is faster than expected.
     """
-    seconds_until_last_read = max(remaining_seconds - read_seconds, _SHORTEST_PAUSE)
+    seconds_until_last_read = max(remaining_seconds - read_seconds / 2, _SHORTEST_PAUSE)
     return min(READ_INTERVAL_SECONDS, seconds_until_last_read)
 
 
@@ -469,8 +515,10 @@ class WaitForEtcd(FixedDescription, NoUndo):
             context.own_members,
             min_stable_seconds=stable_seconds,
             leaving_urls=leaving_urls or None,
+            period=None if leaving_urls else context[STABLE_PERIOD],
         )
-        # Forget the check made during planning: the members change next, so a later wait needs the full time.
+        # Forget the checks so far: the members change next, so a later wait needs the full time.
+        context[STABLE_PERIOD].end()
         context[STABLE_AT] = float("-inf")
         return {}
 

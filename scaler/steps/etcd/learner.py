@@ -34,8 +34,10 @@ if TYPE_CHECKING:
 ADD_SECONDS = 20.0
 REMOVE_SECONDS = 30.0
 START_SECONDS = 30.0
-# How many seconds scaler waits for the unit; after that the start continues by itself.
-UNIT_WAIT_SECONDS = 5
+# How many seconds scaler waits for the unit; after that the start continues by itself. Even a small learner can need
+# 7 s: if the leader's snapshot already contains the learner's announcement, etcd waits for that request's timeout.
+# systemd reports the end of that wait at once, while a request to the learner may hang until its own timeout.
+UNIT_WAIT_SECONDS = 8
 
 # The peer URLs of the members that this run, or a run that it continues, may have added.
 _REQUESTED_PEER_URLS = RunState[set[str]](

@@ -82,6 +82,17 @@ def _read_stored_bytes(context: StepContext, host: Host) -> int:
     return stored.size_bytes
 
 
+def _track_stability(context: StepContext, state: EtcdState) -> None:
+    """Count a healthy ``state`` towards the time for which etcd must be stable before the next member is added."""
+    period = context[health.STABLE_PERIOD]
+    now = context.clock.monotonic()
+    period.end_after_gap(now)
+    if health.addition_refusal(health.with_quotas(context.etcd, state), context.own_members):
+        period.end()
+    else:
+        period.extend(state, now)
+
+
 class _CatchUpWatch:
     """Track how one learner catches up with the leader."""
 
@@ -103,6 +114,8 @@ class _CatchUpWatch:
 
     def poll(self) -> bool:
         """Take a sample, and return whether more are needed; raises StepError if the learner makes no progress."""
+        if not self._caught_up_streak:
+            self._context[health.STABLE_PERIOD].end()
         try:
             situation = self._record_sample(self._context.etcd.inspect())
         except StepError:
@@ -148,6 +161,8 @@ class _CatchUpWatch:
         self._track_applied_index(learner_status.applied)
         lag = leader_status.raft_index - learner_status.applied
         self._update_streak(lag, leader_index=leader_status.raft_index)
+        if self._caught_up_streak:
+            _track_stability(self._context, state)
         self._context.say(f"{self._host.name}: {max(lag, 0)} raft entries behind {leader.called}")
         return f"{lag} entries behind the leader"
 
@@ -211,6 +226,9 @@ class PromoteMember(FixedDescription, NoUndo):
         for host in hosts:
             # The learner must be set up like the running members before it gets a vote.
             inherited.must_equal_the_others(context, host, [ETCD])
+            if _is_second_of_several(context, host):
+                # The next addition has to wait anyway. Wait now, while a failure of this member stops no writes.
+                _wait_for_stable_period(context, health.HOLD_SECONDS - health.AFTER_CHANGE_SECONDS)
             url = health.peer_url(host)
             try_promotion = partial(_try_to_promote, context, url)
             if why := health.retry_until_done(context.clock, try_promotion, timeout=PROMOTE_SECONDS):
@@ -218,16 +236,32 @@ class PromoteMember(FixedDescription, NoUndo):
                     f"etcd does not promote the learner at {url}: {why}; waited {limit_text(PROMOTE_SECONDS)}"
                 )
             health.measure_two_voter_period(context)
-            state = health.wait_until_stable(
-                context.etcd, context.clock, context.own_members, min_stable_seconds=health.AFTER_CHANGE_SECONDS
-            )
+            state = _wait_for_stable_period(context, health.AFTER_CHANGE_SECONDS)
             health.report_quorum(context, state, {"voter": host.name})
         return {}
+
+
+def _is_second_of_several(context: StepContext, host: Host) -> bool:
+    """Return whether ``host`` gets the second voting member, and the plan adds another one after it."""
+    joining = context.plan.joining
+    return len(context.cluster.etcd) == 1 and len(joining) > 1 and host.name == joining[0].name
+
+
+def _wait_for_stable_period(context: StepContext, seconds: float) -> EtcdState:
+    """Wait until etcd has been stable for ``seconds`` since the learner caught up; return its state."""
+    return health.wait_until_stable(
+        context.etcd,
+        context.clock,
+        context.own_members,
+        min_stable_seconds=seconds,
+        period=context[health.STABLE_PERIOD],
+    )
 
 
 def _try_to_promote(context: StepContext, url: str) -> str:
     """Make one attempt to promote the learner at ``url``; return why it does not vote yet, or an empty string."""
     state = context.etcd.inspect()
+    _track_stability(context, state)
     member = state.at(url)
     if member is None:
         raise StepError(f"the learner at {url} is no longer in etcd's list")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.gateways.etcd import EtcdError
+from scaler.steps.etcd.health import AFTER_CHANGE_SECONDS, HOLD_SECONDS
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
 from tests.unit.cli.commands import invoke_cli, opened, run_json, unfinished
 from tests.unit.engine.faults import KilledError
@@ -65,6 +66,53 @@ def test_the_time_with_two_voting_members_is_reported(plane_of: Plane) -> None:
     seconds = run_json("add-master", "m2", "m3", "--yes")["data"]["measures"]["two_voters_seconds"]
     assert seconds == pytest.approx(changes[3] - changes[2], abs=1)
     assert "two voting members" in invoke_cli("remove-master", "m1", "m2", "--yes").stdout
+
+
+def record_changes(plane: FakeControlPlane) -> dict[str, float]:
+    """Return a dictionary that gets the time of each change of members, like "add 2" and "promote 2"."""
+    times: dict[str, float] = {}
+
+    def record() -> None:
+        verb = "add" if plane.etcd.learners else "promote"
+        times.setdefault(f"{verb} {len(plane.etcd.all)}", plane.fakes.clock.monotonic())
+
+    plane.etcd.changed.append(record)
+    return times
+
+
+def test_the_second_member_is_watched_as_a_learner_to_shorten_the_time_with_two_votes(plane_of: Plane) -> None:
+    times = record_changes(plane_of("m2", "m3"))
+    assert run_json("add-master", "m2", "m3", "--yes")["exit_code"] == 0
+    assert HOLD_SECONDS <= times["add 3"] - times["add 2"] < HOLD_SECONDS + 1
+    assert times["add 3"] - times["promote 2"] >= AFTER_CHANGE_SECONDS
+    assert times["promote 3"] - times["promote 2"] < 4
+
+
+def test_a_larger_cluster_waits_once_between_two_learners(plane_of: Plane) -> None:
+    times = record_changes(plane_of("m4", "m5", masters=3))
+    assert run_json("add-master", "m4", "m5", "--yes")["exit_code"] == 0
+    assert HOLD_SECONDS <= times["add 5"] - times["add 4"] < HOLD_SECONDS + 1
+
+
+def test_an_election_after_a_promotion_restarts_the_wait_for_the_next_learner(plane_of: Plane) -> None:
+    plane = plane_of("m2", "m3")
+    times = record_changes(plane)
+    plane.etcd.changed.append(lambda: setattr(plane.etcd, "term", 1 + len(plane.etcd.voters)))
+    assert run_json("add-master", "m2", "m3", "--yes")["exit_code"] == 0
+    assert times["add 3"] - times["promote 2"] >= HOLD_SECONDS
+
+
+def test_a_second_member_that_fails_seconds_after_its_start_gets_no_vote(plane_of: Plane) -> None:
+    plane = plane_of("m2", "m3")
+    times = record_changes(plane)
+
+    def crash() -> None:
+        if times and plane.fakes.clock.monotonic() >= times["add 2"] + 3:
+            plane.etcd.stop("10.0.0.2")
+
+    plane.etcd.looked.append(crash)
+    assert list(run_json("add-master", "m2", "m3", "--yes")["data"]["failed"]) == ["m2"]
+    assert (plane.etcd.voters, plane.etcd.learners, plane.etcd.quorate_ever_since) == (["m1"], [], True)
 
 
 @pytest.mark.parametrize("name", ["m2", "m3"])

@@ -85,6 +85,27 @@ def test_a_new_leader_restarts_the_six_seconds(etcd: FakeEtcd) -> None:
     assert clock.monotonic() == 3 + etcd_health.HOLD_SECONDS
 
 
+@pytest.mark.parametrize(
+    ("event", "seconds"), [("nothing", 0), ("promotion", 2), ("silent learner", 6), ("election", 6), ("gap", 6)]
+)
+def test_an_earlier_stable_period_counts_only_if_it_is_unbroken(etcd: FakeEtcd, event: str, seconds: int) -> None:
+    clock = FakeClock()
+    period = etcd_health.StablePeriod()
+    learner = FakeMember(9, "https://10.0.0.9:2380", "m9", learner=True, runs=event != "silent learner")
+    etcd.all.append(learner)
+    etcd_health.wait_until_stable(etcd, clock, [learner.id], period=period)
+    if event in {"promotion", "silent learner"}:
+        learner.runs = True
+        learner.learner = False
+    elif event == "election":
+        etcd.term += 1
+    elif event == "gap":
+        clock.sleep(etcd_health.MAX_GAP_SECONDS + 1)
+    began = clock.monotonic()
+    etcd_health.wait_until_stable(etcd, clock, [learner.id], period=period)
+    assert clock.monotonic() - began == seconds
+
+
 def test_repeated_elections_are_refused(etcd: FakeEtcd) -> None:
     def elected() -> None:
         etcd.term += 1
