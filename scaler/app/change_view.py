@@ -7,6 +7,7 @@ from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any
 
 from scaler.model.summaries import host_list, shown
+from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
@@ -41,6 +42,9 @@ class ChangeView:
         """Return the word for a host that needs no change, as in "n1 is absent already"."""
         if self.plan.removes_from:
             return "absent"
+        if isinstance(self.plan, PoolPlan) and self.plan.wants.pool:
+            size = self.plan.wants.size
+            return "set up as requested" if size is None else f"at size {size}"
         return self.plan.kind.result or "there"
 
     def result(self, cluster: Cluster, arrow: str) -> Iterable[str] | None:

@@ -39,6 +39,12 @@ def test_a_growth_is_rounded_up_to_equal_zones(cloud: CloudCluster) -> None:
     assert cloud.size() == 6
 
 
+@on("tke")
+def test_a_pool_within_its_range_is_shown_with_its_size(cloud: CloudCluster) -> None:
+    cloud.add_pool(4)
+    assert "web is at size 4 already" in cloud.text("scale", "--pool", "web", "--at-least", "2")
+
+
 def assert_follows_limits(cloud: CloudCluster) -> None:
     changes: list[tuple[dict[str, Any], tuple[int, int, int]]] = [
         ({"min": 6, "max": 12}, (6, 6, 12)),
