@@ -54,7 +54,7 @@ def test_another_machine_resumes_near_the_end(
         monkeypatch.setattr(journals, "PART_BYTES", 2048)
     cluster = LargeCluster(tmp_path, workers)
     machines = Controllers(tmp_path, monkeypatch, cluster.session)
-    tested = []
+    tested: list[str] = []
 
     def is_near_the_end(event: Event) -> bool:
         if before("join_verified")(event):
