@@ -7,7 +7,7 @@ import threading
 import time
 from collections import Counter
 from contextlib import contextmanager
-from functools import cache
+from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any
 
 from tests.fakes import kube_server
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh import SshResult
     from scaler.model.inventory import Host
+    from tests.fakes.control_plane import Machine
 
 # Each of them drains every node.
 COMMANDS = {"reboot": ("reboot", "--all"), "upgrade": ("upgrade", "--to", "1.27.4"), "apply": ("apply",)}
@@ -36,6 +37,9 @@ class LargeCluster(UpgradingCluster):
         super().__init__(directory, workers=workers, standby=("m6",))
         # The scheduler of the small clusters compares all pods with all nodes.
         self.kube.before_get.remove(self.scheduler._schedule)
+        # No node joins, so no request has to search for one.
+        self.kube.before_get.remove(self.kubelets._report)
+        self.kube.cidrs.clear()
         self.kube.place_pod = self._emptiest_worker
         self.kube.pods_keep_status = True
         for name in self.kube.of("Pod"):
@@ -74,6 +78,13 @@ class LargeCluster(UpgradingCluster):
         if command == "apply":
             self.role_variables["all"] = NEW_SETTINGS
         return COMMANDS[command]
+
+    @cached_property
+    def _machines_by_address(self) -> dict[str, Machine]:
+        return {machine.host.address: machine for machine in self.machines.values()}
+
+    def _at(self, address: str) -> Machine | None:
+        return self._machines_by_address.get(address)
 
     def _issue(self, host: Host, *, etcd_only: bool = False) -> dict[str, bytes]:
         """Issue no credentials of a master for each worker, which needs only the CA of them."""
