@@ -91,6 +91,12 @@ def _limit(host: Path) -> None:
     _write(host, {"cpu.max": f"{quota} {_PERIOD_US}", "cpu.cfs_period_us": _PERIOD_US, "cpu.cfs_quota_us": quota})
 
 
+def remove_cpu_limit(cgroup: str) -> None:
+    """Let a host use all processors. With cgroup v1, no container starts whose limit is above that of its host."""
+    for tree in hierarchies():
+        _write(tree.path / cgroup, {"cpu.max": "max", "cpu.cfs_quota_us": -1})
+
+
 def _write(directory: Path, settings: Mapping[str, object]) -> None:
     for name, value in settings.items():
         if (directory / name).exists():

@@ -44,7 +44,7 @@ def main() -> int:
             with FileLock(cache_dir() / "conformance" / "lock", blocking=False):
                 succeeded = _run(waiting, directories[0], options.jobs, keep=options.keep)
         except Timeout:
-            parser.error("another run is using the lab; JOBS=0 prints its results so far")
+            parser.error("another run is using the lab; wait until it has ended")
         except KeyboardInterrupt:
             succeeded = False
     latest = {test: results.latest(directories, test) for test in tests}
@@ -69,8 +69,16 @@ def _run(tests: list[str], directory: Path, jobs: int, *, keep: bool) -> bool:
             lab.down(cluster.LAB.name)
 
 
+def _interrupt_once(*_: object) -> None:
+    """Stop the run. A second signal, such as one that make passes on, must not lose the results or leave the lab."""
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: None)
+    raise KeyboardInterrupt
+
+
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, _interrupt_once)
     try:
         sys.exit(main())
     except ScalerError as failure:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import LabError
+from scaler.lab import cgroups
 from scaler.lab.lab import down, find_hosts
 from scaler.lab.layout import Lab
 from scaler.lab.tools import do
@@ -60,6 +61,9 @@ def build(registry: Path, progress: Callable[[str], None]) -> None:
     scaler("restore", f"--snapshot={saved['data']['snapshot']}", cluster, "--yes")
     scaler("kubeconfig", cluster, f"--file={SHARED}/kubeconfig")
     _serve(registry)
+    # Some pods of the suite have a limit of 1.25 processors, which is more than a host of a small machine has.
+    for worker in ("n1", "n2"):
+        cgroups.remove_cpu_limit(LAB.host_cgroup(worker))
 
 
 def _serve(registry: Path) -> None:

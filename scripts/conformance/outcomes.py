@@ -18,12 +18,6 @@ _COLUMNS = ("passed", "failed", "not run")
 _OUTCOMES = {"passed": "passed", "skipped": "not run", "pending": "not run", "interrupted": "not run"}
 
 
-def from_update(body: bytes) -> dict[str, Result]:
-    """Return the result, if any, in an update that the suite posts to its --progress-report-url."""
-    keyword, _, test = json.loads(body)["msg"].partition(" ")
-    return {test: Result(keyword.lower())} if keyword in {"PASSED", "FAILED"} else {}
-
-
 def from_report(content: bytes) -> dict[str, Result]:
     """Return the result of each test in ginkgo's final report, also of those that were not selected."""
     (suite,) = json.loads(content)

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import shutil
+import subprocess
 import time
-from contextlib import contextmanager
-from http import HTTPStatus
-from http.server import BaseHTTPRequestHandler
-from socketserver import TCPServer
-from threading import Thread
 from typing import TYPE_CHECKING
 
+from scaler.errors import LabError
 from scaler.lab.lab import find_hosts
 from scaler.lab.leaf import put
 from scripts.conformance import outcomes, programs, selection
@@ -19,10 +17,11 @@ from scripts.conformance.images import REPO_LIST
 from scripts.long import results
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Sequence
     from pathlib import Path
 
 _HOURS = 6
+_STOP_SECONDS = 180
 _UNIT = "conformance"
 _LOG = "suite.log"
 _REPORT = "suite.json"
@@ -36,36 +35,39 @@ def run(tests: Sequence[str], built: Path, directory: Path, jobs: int, progress:
     REUSABLE.unlink(missing_ok=True)
     (SHARED / _REPORT).unlink(missing_ok=True)
     (SHARED / _LOG).write_text("")
-    reported: set[str] = set()
-
-    def record(found: dict[str, results.Result]) -> None:
-        for test in found.keys() & tests:
-            results.save(directory, test, found[test])
-            if test not in reported:
-                reported.add(test)
-                progress(f"{len(reported)}/{len(tests)} {found[test].outcome}: {test}")
-
-    progress(f"\nRunning {len(tests)} tests, log in {SHARED / _LOG}")
-    try:
-        with _receiving(str(host.subnet[1]), lambda body: record(outcomes.from_update(body))) as url:
-            ginkgo = host.exec(_command(tests, jobs, url), timeout=(_HOURS + 1) * 3600, check=False)
-    finally:
-        log = shutil.copy(SHARED / _LOG, directory / time.strftime("suite-%Y%m%d-%H%M%S.log"))
-        progress(f"The log is saved as {log}")
-        host.exec(["systemctl", "stop", _UNIT], check=False)
-    # The suite sends no update for a test that panics or times out, and may exit before it has sent the last one.
-    if (SHARED / _REPORT).exists():
-        record(outcomes.from_report((SHARED / _REPORT).read_bytes()))
-        REUSABLE.touch()
-    else:
-        progress(f"ginkgo ended without a report: {ginkgo.err}")
+    progress(f"\nRunning {len(tests)} tests. Each dot is a test that has passed.")
+    with subprocess.Popen(["tail", "--follow", "--lines=+1", f"--pid={os.getpid()}", SHARED / _LOG]) as tail:
+        try:
+            ginkgo = host.exec(_command(tests, jobs), timeout=(_HOURS + 1) * 3600, check=False)
+        except KeyboardInterrupt:
+            progress("\nStopping the suite. Wait for it to save its results.")
+            raise
+        finally:
+            tail.terminate()
+            host.exec(["systemctl", "stop", _UNIT], timeout=2 * _STOP_SECONDS, check=False)
+            log = _save(tests, directory)
+            progress(f"\nThe log is saved as {log}")
+    if not (SHARED / _REPORT).exists():
+        raise LabError(f"ginkgo ended without a report: {ginkgo.err}", hint=f"read {log}")
+    REUSABLE.touch()
     return ginkgo.status == 0
 
 
-def _command(tests: Sequence[str], jobs: int, url: str) -> list[str]:
+def _save(tests: Sequence[str], directory: Path) -> Path:
+    """Save the results of ``tests`` and the log; return the path of the log."""
+    if (SHARED / _REPORT).exists():
+        found = outcomes.from_report((SHARED / _REPORT).read_bytes())
+        for test in found.keys() & tests:
+            results.save(directory, test, found[test])
+    return shutil.copyfile(SHARED / _LOG, directory / time.strftime("suite-%Y%m%d-%H%M%S.log"))
+
+
+def _command(tests: Sequence[str], jobs: int) -> list[str]:
     """Return the command for ginkgo, which runs the serial tests by itself after all others."""
     return [
         *("systemd-run", f"--unit={_UNIT}", "--wait", "--collect", "--uid=root"),
+        # After SIGINT, ginkgo still writes its report.
+        *("--property=KillSignal=SIGINT", f"--property=TimeoutStopSec={_STOP_SECONDS}"),
         f"--working-directory={SHARED_ON_HOSTS}",
         f"--property=StandardOutput=append:{SHARED_ON_HOSTS / _LOG}",
         f"--setenv=KUBE_TEST_REPO_LIST={SHARED_ON_HOSTS}/registry/{REPO_LIST}",
@@ -77,25 +79,4 @@ def _command(tests: Sequence[str], jobs: int, url: str) -> list[str]:
         *("./e2e.test", "--", "--provider=skeleton", "--disable-log-dump"),
         f"--kubeconfig={SHARED_ON_HOSTS}/kubeconfig",
         f"--kubectl-path={SHARED_ON_HOSTS}/kubectl",
-        f"--progress-report-url={url}",
     ]
-
-
-@contextmanager
-def _receiving(address: str, on_update: Callable[[bytes], None]) -> Iterator[str]:
-    """Yield a URL for the suite's updates. With them, even a run that is killed keeps its results."""
-
-    class Handler(BaseHTTPRequestHandler):
-        timeout = 10
-
-        def do_POST(self) -> None:
-            on_update(self.rfile.read(int(self.headers["Content-Length"])))
-            self.send_response_only(HTTPStatus.NO_CONTENT)
-            self.end_headers()
-
-    with TCPServer((address, 0), Handler) as server:
-        Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield f"http://{address}:{server.server_address[1]}"
-        finally:
-            server.shutdown()

@@ -47,19 +47,14 @@ def test_the_pattern_does_not_match_a_longer_name() -> None:
 
 
 @pytest.mark.parametrize(
-    ("message", "expected"),
+    ("state", "outcome"),
     [
-        (f"PASSED {DNS}", {DNS: Result("passed")}),
-        (f"FAILED {DNS}", {DNS: Result("failed")}),
-        ("Test Suite starting", {}),
+        ("passed", "passed"),
+        ("panicked", "failed"),
+        ("timedout", "failed"),
+        ("skipped", "not run"),
+        ("interrupted", "not run"),
     ],
-)
-def test_reads_an_update(message: str, expected: dict[str, Result]) -> None:
-    assert outcomes.from_update(json.dumps({"msg": message}).encode()) == expected
-
-
-@pytest.mark.parametrize(
-    ("state", "outcome"), [("passed", "passed"), ("panicked", "failed"), ("timedout", "failed"), ("skipped", "not run")]
 )
 def test_reads_the_final_report(state: str, outcome: str) -> None:
     setup = {"LeafNodeType": "BeforeSuite", "ContainerHierarchyTexts": None, "LeafNodeText": "", "State": "passed"}
