@@ -108,8 +108,12 @@ def _file(path: Path) -> TarEntry:
 def _busybox(scratch: Path) -> list[TarEntry]:
     with private_apt(programs.build_cache()) as apt:
         apt.unpack("busybox-static", scratch)
+        apt.unpack("bash-static", scratch)
     program = scratch / "bin" / "busybox"
-    return images.busybox_layer(program.read_bytes(), run([str(program), "--list"]).out.split())
+    applets = [name for name in run([str(program), "--list"]).out.split() if name != "sh"]
+    # The shell of Debian's busybox drops variables with names like "data-1", which tests expect from `sh -c env`.
+    shell = TarEntry("bin/sh", data=(scratch / "bin" / "bash-static").read_bytes())
+    return [*images.busybox_layer(program.read_bytes(), applets), shell]
 
 
 def _debian(busybox: list[TarEntry]) -> list[TarEntry]:
