@@ -76,7 +76,9 @@ def renew(
     *,
     hosts: Hosts = None,
     within: Annotated[str, typer.Option(metavar="DURATION", help="Renew what ends within this time.")] = "90d",
-    everything: Annotated[bool, typer.Option("--all", help="Renew certificates whenever they end.")] = False,
+    everything: Annotated[
+        bool, typer.Option("--all", help="Renew all certificates, also those that do not expire soon.")
+    ] = False,
     ca: Annotated[
         bool, typer.Option("--ca", help="Also sign CAs again, with the same key, that end within a year.")
     ] = False,

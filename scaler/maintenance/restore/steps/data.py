@@ -1,4 +1,4 @@
-"""Prove the restored data, stage it beside each member's own data, and swap the two."""
+"""Verify the restored data, stage it beside each member's own data, and swap the two."""
 
 from __future__ import annotations
 
@@ -173,7 +173,7 @@ def _must_fit(restore: Restore, name: str, member: InstalledMember, size_bytes: 
 class ProveData(FixedDescription, NoUndo):
     """Ensure that the oldest member has a snapshot of the data, and that its etcd has started with that data."""
 
-    title = "Prove the restored data"
+    title = "Verify the restored data"
     description = (
         "Send the snapshot, or copy the survivor's database and its whole log.",
         "Start the members' oldest etcd on that copy, in a network namespace of its own.",
