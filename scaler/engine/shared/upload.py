@@ -12,6 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.engine import history, prune
+from scaler.engine.journal import MAX_BYTES
 from scaler.engine.shared import index
 from scaler.engine.shared.content import Filter
 from scaler.engine.shared.download import KEPT_JOURNAL_COUNT
@@ -81,7 +82,10 @@ class _RedactedJournal:
         """Return the journal with its summary.
 
         ``sort_time`` places the run among the other runs. ``needed`` protects the journal from deletion.
+        Raises InvalidError if the journal is larger than other machines read.
         """
+        if len(self.content) > MAX_BYTES:
+            raise InvalidError(f"it is larger than {MAX_BYTES >> 20} MB, the limit for a journal")
         changes = list(self._inventory_changes())
         # Load balancers have their own field, since older releases reject them in ``inventory``.
         balancer_changes = tuple(change for change in changes if change.group == "loadbalancers")
@@ -236,9 +240,9 @@ class Uploader:
         self._redacted_journal.update(self._journal.recorded)
         self._update_origin()
         has_ended = self._journal.recorded[-1].kind == "run-ended"
-        upload = self._redacted_journal.to_upload(self._sort_time, needed=needed, grows=not has_ended)
-        write = partial(journals.write, self._kube, upload, self._last_upload)
         try:
+            upload = self._redacted_journal.to_upload(self._sort_time, needed=needed, grows=not has_ended)
+            write = partial(journals.write, self._kube, upload, self._last_upload)
             stored = retry(self._clock, write, when=lambda e: not isinstance(e, _PERMANENT_ERRORS), attempts=attempts)
         except ScalerError as e:
             self._upload_error = e

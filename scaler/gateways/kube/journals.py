@@ -24,7 +24,14 @@ from typing import TYPE_CHECKING, Annotated, Literal, NamedTuple
 from pydantic import AwareDatetime, ConfigDict, Field
 
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.kube import AlreadyExistsError, ForbiddenError, InvalidError, NotFoundError, ObjectChangedError
+from scaler.gateways.kube import (
+    AlreadyExistsError,
+    ForbiddenError,
+    InvalidError,
+    KubeError,
+    NotFoundError,
+    ObjectChangedError,
+)
 from scaler.gateways.kube.resources import SECRETS
 from scaler.model.base import Value
 from scaler.model.names import NodeName
@@ -51,6 +58,8 @@ RUN_NAME = re.compile(r"[a-z0-9][-a-z0-9]{0,62}")
 # The API server accepts 1 MiB.
 MAX_PACKED_BYTES = 900 << 10
 MAX_LISTED = 1000
+# The errors of a ResourceQuota, an admission policy and a webhook that deny a request.
+_DENIALS = (ForbiddenError, InvalidError, KubeError)
 
 # Far enough from the ends of the calendar to calculate with it.
 Moment = Annotated[AwareDatetime, Field(gt=datetime(1000, 1, 1, tzinfo=UTC), lt=datetime(9000, 1, 1, tzinfo=UTC))]
@@ -102,6 +111,8 @@ class StoredJournal(NamedTuple):
     needed: bool
     summary: JournalSummary
     uid: str = ""
+    # Only the writer knows this: after a part was denied, its next uploads do not try again.
+    may_split: bool = True
 
     def without_parts(self) -> StoredJournal:
         """Return the metadata for an upload that must write all parts again."""
@@ -208,19 +219,21 @@ def _write(kube: Kube, upload: Upload, previous: StoredJournal | None) -> Stored
     # Parts need an existing Secret as their owner.
     if previous is None or count == 0 or upload.summary.events < MIN_SPLIT_EVENTS:
         return _write_run(kube, upload, previous, parts=0)
-    if upload.grows:
-        # A ResourceQuota may allow no further Secret.
-        with suppress(ForbiddenError):
+    if upload.grows and previous.may_split:
+        try:
             return _write_in_parts(kube, upload, previous, count)
+        except KubeError as e:
+            if type(e) not in _DENIALS:
+                raise
     try:
         stored = _write_run(kube, upload, previous, parts=0)
     except InvalidError:
         return _write_in_parts(kube, upload, previous, count)
-    if not upload.grows:
-        # A part that stays is deleted with its owner.
+    if previous.may_split or not upload.grows:
+        # The parts may have used up a quota of Secrets. One that stays is deleted with its owner.
         with suppress(ScalerError):
             kube.delete(SECRETS, _part_names(stored, count), namespace=NAMESPACE)
-    return stored
+    return stored._replace(may_split=False)
 
 
 def _write_in_parts(kube: Kube, upload: Upload, previous: StoredJournal, count: int) -> StoredJournal:

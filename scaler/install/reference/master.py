@@ -216,10 +216,18 @@ def with_ipv6(ssh: Ssh, part: Part, hosts: Sequence[Host]) -> Part:
 
 def _obstacles(part: Part, components: Sequence[str]) -> Iterator[str]:
     setup = part.setup
-    yield from (f"no {name} runs as {name}.service" for name in components if f"{name}.service" not in setup.units)
+    for name in components:
+        if name not in setup.commands or f"{name}.service" not in setup.units:
+            yield f"no {name} runs as {name}.service"
     for path in setup.files:
         if set(parse_unit(setup.text(path)).words("User")) - {"root"}:
             yield f"{path} sets a User= other than root"
+    # The settings of etcd or the API server are read from its process.
+    if components[0] in setup.commands:
+        yield from _unsupported_settings(part)
+
+
+def _unsupported_settings(part: Part) -> Iterator[str]:
     if not all(part.tls.values()):
         yield "etcd is used without TLS"
     if not part.is_etcd:

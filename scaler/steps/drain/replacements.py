@@ -95,9 +95,12 @@ def incomplete(
     node_pods = pods.on_node(kube, drained) if drained and ready_daemons else []
     counts = {}
     for workload, ready in ready_daemons.items():
-        # Without a pod on the node, only a count of all pods shows whether one is missing.
-        if own_pods := _owned(node_pods, workload.owner.uid):
-            counts[workload] = ready if count_working(own_pods) else 0
+        own_pods = _owned(node_pods, workload.owner.uid)
+        if own_pods and not count_working(own_pods):
+            counts[workload] = 0
+        elif own_pods and ready >= workload.working:
+            counts[workload] = ready
+    # A DaemonSet's pods are listed only if the node has none, or if the status reports too few, perhaps wrongly.
     for workload, owned_pods in _read_pods(kube, manifests, without=counts).items():
         counts[workload] = count_working(owned_pods)
     result = []

@@ -260,7 +260,11 @@ def _wait_for_stable_period(context: StepContext, seconds: float) -> EtcdState:
 
 def _try_to_promote(context: StepContext, url: str) -> str:
     """Make one attempt to promote the learner at ``url``; return why it does not vote yet, or an empty string."""
-    state = context.etcd.inspect()
+    try:
+        state = context.etcd.inspect()
+    except ScalerError:
+        context[health.STABLE_PERIOD].end()
+        raise
     _track_stability(context, state)
     member = state.at(url)
     if member is None:

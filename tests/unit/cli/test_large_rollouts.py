@@ -93,3 +93,19 @@ def test_a_pod_that_stays_down_stops_the_reboot(tmp_path: Path, monkeypatch: pyt
     with machines.observing(break_pod):
         ended = machines.scaler("reboot", "w1", "w2", "--timeout", "5", "--yes", exit_code=9)
     assert (cluster.reboots.log, ended["data"]["failed"]) == (["w1"], {"w1": naming(name)})
+
+
+@pytest.mark.parametrize("reported", [0, 4])
+def test_an_outdated_status_of_a_daemonset_does_not_stop_the_reboot(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, reported: int
+) -> None:
+    cluster = LargeCluster(tmp_path, 5)
+    machines = Controllers(tmp_path, monkeypatch, cluster.session)
+
+    def freeze_status(event: Event) -> None:
+        if before("hosts_booted")(event):
+            cluster.kube.of("DaemonSet")["agent"]["status"]["numberReady"] = reported
+
+    with machines.observing(freeze_status):
+        machines.scaler("reboot", "w1", "w2", "--timeout", "5", "--yes")
+    assert cluster.reboots.log == ["w1", "w2"]

@@ -102,6 +102,31 @@ def test_an_election_after_a_promotion_restarts_the_wait_for_the_next_learner(pl
     assert times["add 3"] - times["promote 2"] >= HOLD_SECONDS
 
 
+def test_a_failed_read_after_a_promotion_restarts_the_wait_for_the_next_learner(plane_of: Plane) -> None:
+    plane = plane_of("m2", "m3")
+    times = record_changes(plane)
+
+    def fail_once() -> None:
+        if "promote 2" in times and "failure" not in times:
+            times["failure"] = plane.fakes.clock.monotonic()
+            raise EtcdError("context deadline exceeded")
+
+    plane.etcd.looked.append(fail_once)
+    assert run_json("add-master", "m2", "m3", "--yes")["exit_code"] == 0
+    assert times["add 3"] - times["failure"] >= HOLD_SECONDS
+
+
+def test_elections_before_the_second_vote_roll_the_learner_back(plane_of: Plane) -> None:
+    plane = plane_of("m2", "m3")
+
+    def elect() -> None:
+        plane.etcd.term += len(plane.etcd.learners)
+
+    plane.etcd.looked.append(elect)
+    assert "m2" in run_json("add-master", "m2", "m3", "--yes")["data"]["failed"]
+    assert (plane.etcd.voters, plane.etcd.learners) == (["m1"], [])
+
+
 def test_a_second_member_that_fails_seconds_after_its_start_gets_no_vote(plane_of: Plane) -> None:
     plane = plane_of("m2", "m3")
     times = record_changes(plane)

@@ -16,6 +16,7 @@ from scaler.gateways.kube.journals import JournalSummary, StoredJournal, Upload
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.controllers import Controllers, before
 from tests.fakes.kube import FakeKube
+from tests.fakes.kube_server import StatusError
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -118,11 +119,28 @@ def test_a_run_with_few_events_keeps_the_released_format(kube: FakeKube, monkeyp
     assert (read(kube), part_names(kube)) == (CONTENT[:1700], [])
 
 
-def test_a_quota_of_secrets_keeps_the_journal_in_one(kube: FakeKube) -> None:
-    previous = write(kube, 100, 600)
-    kube.policy = lambda _: "exceeded quota"
-    write(kube, 1100, 1700, previous=previous)
-    assert read(kube) == CONTENT[:1700]
+@pytest.mark.parametrize(("code", "message"), [(403, "exceeded quota"), (400, "admission webhook denied the request")])
+def test_a_refused_part_keeps_the_journal_in_one_secret_and_frees_the_others(
+    kube: FakeKube, code: int, message: str
+) -> None:
+    def allow_one_part(_: object) -> str:
+        if part_names(kube):
+            raise StatusError(code, "", message)
+        return ""
+
+    kube.policy = allow_one_part
+    previous = write(kube, 100, 600, 1100)
+    assert (read(kube), part_names(kube)) == (CONTENT[:1100], [])
+    kube.policy = lambda _: ""
+    write(kube, 1600, 1700, previous=previous)
+    assert (read(kube), part_names(kube)) == (CONTENT[:1700], [])
+
+
+def test_no_more_is_uploaded_than_other_machines_read(machines: Controllers, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("scaler.engine.shared.upload.MAX_BYTES", 2000)
+    result = machines.scaler("add-node", "n1", "--yes")
+    assert "not shared" in str(result)
+    assert machines.shared_runs() == []
 
 
 def test_a_journal_that_outgrows_one_secret_stays_in_parts(kube: FakeKube, monkeypatch: pytest.MonkeyPatch) -> None:

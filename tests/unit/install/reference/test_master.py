@@ -7,6 +7,8 @@ import trustme
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import rsa
 
+from scaler.errors import PreflightError
+from scaler.install.reference import master
 from scaler.install.reference.component_files import ComponentFiles, FoundFile
 from scaler.install.reference.master import Part
 from scaler.install.reference.master_bundle import master_files, member_files
@@ -15,6 +17,7 @@ from scaler.model.etcd import EtcdState, Member, MemberStatus
 from scaler.pki import alike
 from scaler.pki.certificates import Pair, alternative_names
 from scaler.steps.etcd.health import addition_refusal
+from tests.fakes.ssh import FakeSsh
 from tests.unit.examples import N1, N2
 
 
@@ -96,3 +99,17 @@ def test_a_certificate_has_the_references_subject_names_lifetime_and_kind_of_key
     assert new.public_key() != old.public_key()
     assert {"api.example", "n2", N2.address} <= set(alternative_names(pair.certificate.decode()))
     assert alike.issued_by(pair.certificate.decode(), signer.certificate.decode())
+
+
+@pytest.mark.parametrize(
+    ("components", "running"), [(["etcd"], []), (master.CONTROL_PLANE, []), (master.CONTROL_PLANE, ["kube-scheduler"])]
+)
+def test_a_stopped_component_is_the_only_obstacle(
+    monkeypatch: pytest.MonkeyPatch, components: list[str], running: list[str]
+) -> None:
+    units = tuple(f"{name}.service" for name in running)
+    setup = ComponentFiles(units=units, commands={name: (name,) for name in running}, files={}, kubeconfigs={})
+    monkeypatch.setattr(master, "find", lambda *_, **__: setup)
+    with pytest.raises(PreflightError, match=f"no {components[0]} runs") as refusal:
+        master.read(FakeSsh({}), N1, components)
+    assert "TLS" not in refusal.value.message
