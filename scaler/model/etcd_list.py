@@ -10,6 +10,7 @@ from scaler.model.base import Value
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+# Stays on Calico's ConfigMap until all pods that read it have restarted, so that the next run can continue.
 RESTART_ANNOTATION = "scaler.dev/restart-pods-created-until"
 """On a ConfigMap, until all pods have its new list: the creation time of the newest pod that has the old list."""
 ALL_PODS = "9999-12-31T00:00:00Z"
