@@ -119,6 +119,7 @@ parts: $(BIN)/.installed
 	@$(BIN)/python -m scripts.long $(LONG) --jobs=0 || [ $$? = 1 ]
 
 ## make conformance  Kubernetes' own tests on a lab cluster; GROUP="apps network" FOCUS=DNS SINCE=COMMIT KEEP=1 (takes root)
+conformance: PACKAGES += bzip2
 conformance: $(BIN)/.installed packages
 	$(BIN)/python -m scripts.conformance $(GROUP) --focus="$${FOCUS:-}" $(SINCE:%=--since=%) $(JOBS:%=--jobs=%) \
 	    $(if $(filter-out 0,$(AGAIN)),--again) $(if $(filter-out 0,$(KEEP)),--keep)

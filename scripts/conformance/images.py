@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -33,6 +34,8 @@ _EMPTY = (
     *("invalidRegistry", "privateRegistry", "sigStorageRegistry"),
 )
 _PACKAGES = ("bash", "bind9-dnsutils", "curl", "libc-bin", "netcat-openbsd", "nginx", "socat")
+_SHELL_OPTIONS = r"STATIC|LFS|ASH_\w+|FEATURE_SH_MATH\w*|FEATURE_FANCY_ECHO|FEATURE_TEST_64"
+_BUILD_SECONDS = 1800
 _NGINX = b"daemon off; user nobody nogroup; events {} http { server { listen 80; root /usr/share/nginx/html; } }\n"
 # The test of image volumes recognizes the mounted image by the name of its distribution.
 _KITTEN_RELEASE = b'NAME="Replacement for an image of Alpine Linux"\n'
@@ -108,12 +111,27 @@ def _file(path: Path) -> TarEntry:
 def _busybox(scratch: Path) -> list[TarEntry]:
     with private_apt(programs.build_cache()) as apt:
         apt.unpack("busybox-static", scratch)
-        apt.unpack("bash-static", scratch)
+        apt.get("source", "--download-only", "busybox", cwd=scratch)
     program = scratch / "bin" / "busybox"
     applets = [name for name in run([str(program), "--list"]).out.split() if name != "sh"]
-    # The shell of Debian's busybox drops variables with names like "data-1", which tests expect from `sh -c env`.
-    shell = TarEntry("bin/sh", data=(scratch / "bin" / "bash-static").read_bytes())
-    return [*images.busybox_layer(program.read_bytes(), applets), shell]
+    return [*images.busybox_layer(program.read_bytes(), applets), TarEntry("bin/sh", data=_build_shell(scratch))]
+
+
+def _build_shell(scratch: Path) -> bytes:
+    """Compile busybox's shell without Debian's patches.
+
+    Debian's build drops variables with names like "data-1", which four tests expect from ``sh -c env``. Another shell
+    would not do, since one test compares the text of an error.
+    """
+    (archive,) = scratch.glob("busybox_*.orig.tar.bz2")
+    run(["tar", "--extract", "--strip-components=1", f"--file={archive}"], cwd=scratch)
+    # The variables of `make conformance` are not meant for this Makefile.
+    make = ["env", "--unset=MAKEFLAGS", "make", f"--directory={scratch}"]
+    run([*make, "allnoconfig"], timeout=_BUILD_SECONDS)
+    config = scratch / ".config"
+    config.write_text(re.sub(rf"# (CONFIG_({_SHELL_OPTIONS})) is not set", r"\1=y", config.read_text()))
+    run([*make, "--jobs=2", "busybox"], timeout=_BUILD_SECONDS)
+    return (scratch / "busybox").read_bytes()
 
 
 def _debian(busybox: list[TarEntry]) -> list[TarEntry]:
