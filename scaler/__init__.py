@@ -1,3 +1,3 @@
 """Grow and shrink Kubernetes clusters safely."""
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
