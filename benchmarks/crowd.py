@@ -26,7 +26,7 @@ from scaler.gateways.local.process import run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.network import SUBNETS, machine_networks
-from scaler.lab.tools import within
+from scaler.lab.tools import wait_until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -114,7 +114,12 @@ class Crowd:
         self._wait_for_controllers(old_events)
         has_static_routes = self._settings.cni_routing == "static"
         if has_static_routes:
-            _wait_until(lambda: all(_count_routes(host) >= count for host in routers), "the nodes have their routes")
+            wait_until(
+                lambda: all(_count_routes(host) >= count for host in routers),
+                "the nodes have their routes",
+                timeout=_SETTLE_SECONDS,
+                every=3,
+            )
 
     def _wait_for_controllers(self, old_events: set[str]) -> None:
         """Wait until kube-controller-manager has reported the Nodes; at 20 events a second, that takes a minute."""
@@ -125,7 +130,7 @@ class Crowd:
             # It drops the events that do not fit into its queue, so their final number is unknown.
             return counts[-1] == counts[-2] > 0
 
-        _wait_until(has_finished, "kube-controller-manager has registered the Nodes")
+        wait_until(has_finished, "kube-controller-manager has registered the Nodes", timeout=_SETTLE_SECONDS, every=3)
 
     def _registration_events(self) -> set[str]:
         events = self._kube.get(resources.EVENTS, fields="reason=RegisteredNode", metadata_only=True)
@@ -161,11 +166,6 @@ class Crowd:
         if hosts:
             hosts.fa.set_block_style()
         yaml.dump(tree, self._hosts_file)
-
-
-def _wait_until(condition: Callable[[], bool], what: str) -> None:
-    if not within(_SETTLE_SECONDS, condition, every=3):
-        raise LabError(f"timed out waiting until {what}")
 
 
 def _count_routes(host: LabMachine) -> int:

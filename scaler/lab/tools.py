@@ -12,6 +12,7 @@ from scaler.gateways.timeouts import scaled
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+_POLL_SECONDS = 0.03
 _RETRY = "check the load and the free memory of this machine, then run the same command again"
 
 
@@ -31,12 +32,14 @@ def do(
         raise LabError(e.message, hint=hint) from e
 
 
-def within(seconds: float, condition: Callable[[], bool], *, every: float = 0.03) -> bool:
+def within(seconds: float, condition: Callable[[], bool], *, every: float = _POLL_SECONDS) -> bool:
     """Wait at most ``seconds`` until ``condition`` holds; return whether it does."""
     return not wait_while(SystemClock(), lambda: not condition(), timeout=seconds, every=every)
 
 
-def wait_until(condition: Callable[[], bool], what: str, *, timeout: float, hint: str = _RETRY) -> None:
+def wait_until(
+    condition: Callable[[], bool], what: str, *, timeout: float, every: float = _POLL_SECONDS, hint: str = _RETRY
+) -> None:
     """Wait until ``condition`` holds, which ``what`` says in words; raises LabError after ``timeout`` seconds."""
-    if not within(timeout, condition):
+    if not within(timeout, condition, every=every):
         raise LabError(f"timed out after {scaled(timeout):g} s waiting until {what}", hint=hint)
