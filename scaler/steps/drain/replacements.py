@@ -108,6 +108,7 @@ def incomplete(
         working_now = counts[workload]
         if working_now >= workload.working:
             continue
+        # ``manifests`` lacks custom resources, and does not tell a deleted controller from an unreadable one.
         controller = pods.controller(kube, workload.namespace, workload.owner)
         if working_now < wanted_replicas(controller, workload.working):
             result.append(workload)
