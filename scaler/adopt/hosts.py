@@ -144,7 +144,9 @@ def trust_jump_hosts(login: Login, first: Host, target: Path, accept: Accept) ->
     """Add the SSH keys of the jump hosts of ``first`` to ``target``; raises UnreachableError if one shows none."""
     with closing(ParamikoSsh(target)) as ssh:
         for error in _trust_jumps(ssh, login, [hop_of(first.connection)], target, accept):
-            raise UnreachableError(f"jump host {error.message}", hint=error.hint or "check its address, port and sshd")
+            raise UnreachableError(
+                f"jump host {error.message}", hint=error.hint or "check its power, address, port and sshd"
+            )
 
 
 def _trust_jumps(
@@ -310,4 +312,6 @@ def read_each(ssh: Ssh, hosts: Sequence[Host], binaries_of: str) -> tuple[dict[s
 def unreachable_error(name: str, error: ScalerError) -> UnreachableError:
     """Return the error that a host without which nothing can be adopted does not answer."""
     other = f"if SSH goes to another address, add --ssh-address {name}=ADDRESS"
-    return UnreachableError(f"{name}: {error.message}", hint=f"{error.hint or 'check address, port and sshd'}; {other}")
+    return UnreachableError(
+        f"{name}: {error.message}", hint=f"{error.hint or 'check power, address, port and sshd'}; {other}"
+    )

@@ -195,7 +195,7 @@ def _read_cluster(
     hosts.trust_jump_hosts(login, first, known_hosts, accept)
     for error in hosts.trust(login, {first.name: [first.address]}, known_hosts, accept)[1].values():
         raise UnreachableError(
-            error.message, hint=error.hint or "check address, port and sshd, or use --jump or --ssh-config"
+            error.message, hint=error.hint or "check power, address, port and sshd, or use --jump or --ssh-config"
         )
     with closing(ParamikoSsh(known_hosts)) as ssh, closing(TunnelChoice(known_hosts)) as choice:
         progress(f"reading {address}")

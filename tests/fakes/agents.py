@@ -79,7 +79,7 @@ class Agents:
 
     def open(self, host: Host, argv: Sequence[str]) -> AgentStream:
         if host.name in self.down:
-            raise UnreachableError(f"{host.name}: SSH does not answer", hint="check address, port and sshd")
+            raise UnreachableError(f"{host.name}: SSH does not answer", hint="check power, address, port and sshd")
         home = self.root / host.name
         places = {f'"{SENT_AHEAD}"': "sent", f'"{CACHE}"': "cache", f'"{RECORDS}"': "records"}
         replaced = {old: f'"{home / new}"' for old, new in places.items()} | {

@@ -97,7 +97,9 @@ class FakeSsh:
         del timeout
         machine = self.machines[host.name]
         if machine.unreachable:
-            raise UnreachableError(f"{host.name}: SSH does not answer: no answer", hint="check address, port and sshd")
+            raise UnreachableError(
+                f"{host.name}: SSH does not answer: no answer", hint="check power, address, port and sshd"
+            )
         self.answered.add(host.name)
         for program in self.programs:
             result = program(host, list(argv), stdin)

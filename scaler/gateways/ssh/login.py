@@ -199,7 +199,7 @@ def _timed(client: paramiko.SSHClient, where: str, seconds: float) -> Iterator[N
     except (OSError, paramiko.SSHException, EOFError) as e:
         transport = client.get_transport()
         if transport is None and isinstance(e, TimeoutError):
-            hint = f"check address, port and sshd; {SLOW_HINT}"
+            hint = f"check power, address, port and sshd; {SLOW_HINT}"
             raise UnreachableError(f"{where}: SSH does not answer: {describe_error(e, seconds)}", hint=hint) from e
         if transport and time.monotonic() >= deadline and _awaits_answer(transport):
             why = f"it accepts connections, but the SSH login timed out after {limit_text(seconds)}"
@@ -246,7 +246,7 @@ def _explained(client: paramiko.SSHClient, where: str, target: str, credential: 
         if answered:
             raise LoginError(f"{where}: SSH answers, but there is no key to log in with: {e}", hint=_KEY) from e
         raise UnreachableError(
-            f"{where}: SSH does not answer: {describe_error(e)}", hint="check address, port and sshd"
+            f"{where}: SSH does not answer: {describe_error(e)}", hint="check power, address, port and sshd"
         ) from e
 
 

@@ -80,7 +80,9 @@ class Operator:
             new_id = host.name == self.name and self.case == "new machine ID" and "/etc/machine-id" in argv
             return SshResult(0, "new\n", "") if new_id else self._run(host, argv, **more)
         if at != self.old or self.case not in LOST[1:]:
-            raise UnreachableError(f"{host.name}: SSH does not answer: no answer", hint="check address, port and sshd")
+            raise UnreachableError(
+                f"{host.name}: SSH does not answer: no answer", hint="check power, address, port and sshd"
+            )
         if self.case == "address of a stranger":
             raise LoginError(f"{host.name}: the key is not accepted", hint="put the public key there")
         if "/etc/machine-id" in argv:

@@ -145,11 +145,11 @@ def test_reasons_that_differ_for_each_node_are_shown_once() -> None:
 
 def test_what_is_unknown_is_shown_and_never_healthy() -> None:
     away = BalancerSnapshot(name="lb1", why="lb1: SSH does not answer: no answer")
-    unknown = (Unknown(what="host lb1", why=away.why, next="check address, port and sshd"),)
+    unknown = (Unknown(what="host lb1", why=away.why, next="check power, address, port and sshd"),)
     output = shown(status(nodes=None, balancers=(away,), certificates=(), unknown=unknown))
     assert "healthy" not in map(str.strip, output.splitlines())
     assert "unknown: lb1: SSH does not answer" in output
-    assert "next: check address, port and sshd" in output
+    assert "next: check power, address, port and sshd" in output
 
 
 def test_a_problem_comes_with_what_to_do_next() -> None:
