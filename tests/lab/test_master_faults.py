@@ -7,6 +7,7 @@ more takes minutes. Each begins by asking for what it needs.
 from __future__ import annotations
 
 import json
+import re
 import secrets
 import shutil
 from contextlib import contextmanager
@@ -493,7 +494,8 @@ def test_a_learner_that_makes_no_progress_is_removed_again(masters: Masters) -> 
             cluster.hosts["m2"].exec(["systemctl", "kill", "--signal=STOP", "etcd.service"])
             ended = [json.loads(line) for line in process.stdout or ()]
             assert process.wait(timeout=300) == 9
-            assert "makes no progress for 6 s" in json.dumps(ended[-1])
+            # A learner that has written data gets one more second to load this small database.
+            assert re.search(r"m2: its learner makes no progress for [67] s", ended[-1]["error"]["message"])
         code, envelope = cluster.change("add-master", "m2", "--allow-even")
         assert (code, equal(envelope)) == (0, True), envelope
     must_have_written(written)
