@@ -494,8 +494,9 @@ def test_a_learner_that_makes_no_progress_is_removed_again(masters: Masters) -> 
             cluster.hosts["m2"].exec(["systemctl", "kill", "--signal=STOP", "etcd.service"])
             ended = [json.loads(line) for line in process.stdout or ()]
             assert process.wait(timeout=300) == 9
-            # A learner that has written data gets one more second to load this small database.
-            assert re.search(r"m2: its learner makes no progress for [67] s", ended[-1]["error"]["message"])
+            (limit,) = re.findall(r"m2: its learner makes no progress for (\d+) s", ended[-1]["error"]["message"])
+            # The limit includes a second for each 10 MiB of the database, which earlier tests have filled.
+            assert 6 <= int(limit) < 30
         code, envelope = cluster.change("add-master", "m2", "--allow-even")
         assert (code, equal(envelope)) == (0, True), envelope
     must_have_written(written)
