@@ -96,7 +96,10 @@ def test_a_broken_worker_leaves_and_returns_with_its_labels(cluster: Cluster) ->
         assert code == 0, result
         node = cluster.nodes()["n1"]
         assert (node["metadata"]["labels"]["disk"], node["metadata"]["annotations"]["example.com/rack"]) == ("ssd", "4")
-        assert node["spec"]["taints"] == [{"key": "gpu", "value": "yes", "effect": "NoSchedule"}]
+        taint = {"key": "gpu", "value": "yes", "effect": "NoSchedule"}
+        assert taint in node["spec"]["taints"]
+        # The node controller removes its taint not-ready:NoExecute only in its next pass, up to 5 s after Ready.
+        wait_until(lambda: cluster.nodes()["n1"]["spec"]["taints"] == [taint], "n1 has no other taint", timeout=30)
         assert "scaler-standby" not in cluster.kubectl("-n", "kube-system", "get", "configmaps")
     finally:
         cluster.kubectl("delete", "deployment/a")
