@@ -21,6 +21,7 @@ from scaler.gateways.ssh.addresses import interfaces
 from scaler.gateways.ssh.config import aliases
 from scaler.gateways.ssh.hops import Hop, hop_of, real_address
 from scaler.gateways.ssh.known_hosts import keys_of, revoked_keys
+from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from scaler.model.base import Value, input_error
 from scaler.model.endpoints import is_loopback
 from scaler.model.inventory import Connection, Host
@@ -144,9 +145,7 @@ def trust_jump_hosts(login: Login, first: Host, target: Path, accept: Accept) ->
     """Add the SSH keys of the jump hosts of ``first`` to ``target``; raises UnreachableError if one shows none."""
     with closing(ParamikoSsh(target)) as ssh:
         for error in _trust_jumps(ssh, login, [hop_of(first.connection)], target, accept):
-            raise UnreachableError(
-                f"jump host {error.message}", hint=error.hint or "check its power, address, port and sshd"
-            )
+            raise UnreachableError(f"jump host {error.message}", hint=error.hint or UNREACHABLE_HINT)
 
 
 def _trust_jumps(
@@ -312,6 +311,4 @@ def read_each(ssh: Ssh, hosts: Sequence[Host], binaries_of: str) -> tuple[dict[s
 def unreachable_error(name: str, error: ScalerError) -> UnreachableError:
     """Return the error that a host without which nothing can be adopted does not answer."""
     other = f"if SSH goes to another address, add --ssh-address {name}=ADDRESS"
-    return UnreachableError(
-        f"{name}: {error.message}", hint=f"{error.hint or 'check power, address, port and sshd'}; {other}"
-    )
+    return UnreachableError(f"{name}: {error.message}", hint=f"{error.hint or UNREACHABLE_HINT}; {other}")

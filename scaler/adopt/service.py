@@ -33,6 +33,7 @@ from scaler.gateways.routes import Routes
 from scaler.gateways.ssh import LoginError, ParamikoSsh, SudoError
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.gateways.ssh.known_hosts import copy_other_hosts
+from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from scaler.gateways.timeouts import VARIABLE, factor, set_factor
 from scaler.gateways.tunnel.choice import TunnelChoice
 from scaler.gateways.tunnel.origins import SiteHosts
@@ -194,9 +195,7 @@ def _read_cluster(
     reached = hosts.first_address(first.connection, at)
     hosts.trust_jump_hosts(login, first, known_hosts, accept)
     for error in hosts.trust(login, {first.name: [first.address]}, known_hosts, accept)[1].values():
-        raise UnreachableError(
-            error.message, hint=error.hint or "check power, address, port and sshd, or use --jump or --ssh-config"
-        )
+        raise UnreachableError(error.message, hint=error.hint or f"{UNREACHABLE_HINT}, or use --jump or --ssh-config")
     with closing(ParamikoSsh(known_hosts)) as ssh, closing(TunnelChoice(known_hosts)) as choice:
         progress(f"reading {address}")
         master = _read_first(ssh, first)

@@ -16,6 +16,7 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import SSH_PORT, ParamikoSsh, fingerprint
 from scaler.gateways.ssh.hops import Hop, hop_of
 from scaler.gateways.ssh.known_hosts import has_any_name
+from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from scaler.model import logins
 from scaler.model.inventory import Connection, Host
 from scaler.model.names import canonical
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster
 
-_UNREACHABLE = "check power, address, port and sshd"
 # In a search for jump hosts, an SSH configuration is evaluated for at most this many hosts.
 _SEARCHED = 50
 _NOT_IN_FILE = "the file must have the hosts' addresses, as ssh writes them"
@@ -220,7 +220,7 @@ def _summarize(found: Mapping[str, paramiko.PKey], errors: Mapping[str, ScalerEr
 
 def _next_steps(errors: Mapping[str, ScalerError]) -> str:
     """Return each hint once: the hosts behind one jump host all have its error."""
-    return "\n".join(dict.fromkeys(error.hint or _UNREACHABLE for error in errors.values()))
+    return "\n".join(dict.fromkeys(error.hint or UNREACHABLE_HINT for error in errors.values()))
 
 
 def _write(path: Path, hosts: Sequence[SshTarget], keys: Mapping[str, Sequence[paramiko.PKey]]) -> None:

@@ -34,6 +34,7 @@ _KEY = (
     "give a private key: with ansible_ssh_private_key_file in the inventory, or with --key for a host that no "
     "inventory has yet; load one with a passphrase into ssh-agent"
 )
+UNREACHABLE_HINT = "check power, address, port and sshd"
 SLOW_HINT = f"if the host is only slow, {HINT}"
 
 
@@ -199,7 +200,7 @@ def _timed(client: paramiko.SSHClient, where: str, seconds: float) -> Iterator[N
     except (OSError, paramiko.SSHException, EOFError) as e:
         transport = client.get_transport()
         if transport is None and isinstance(e, TimeoutError):
-            hint = f"check power, address, port and sshd; {SLOW_HINT}"
+            hint = f"{UNREACHABLE_HINT}; {SLOW_HINT}"
             raise UnreachableError(f"{where}: SSH does not answer: {describe_error(e, seconds)}", hint=hint) from e
         if transport and time.monotonic() >= deadline and _awaits_answer(transport):
             why = f"it accepts connections, but the SSH login timed out after {limit_text(seconds)}"
@@ -245,9 +246,7 @@ def _explained(client: paramiko.SSHClient, where: str, target: str, credential: 
         client.close()
         if answered:
             raise LoginError(f"{where}: SSH answers, but there is no key to log in with: {e}", hint=_KEY) from e
-        raise UnreachableError(
-            f"{where}: SSH does not answer: {describe_error(e)}", hint="check power, address, port and sshd"
-        ) from e
+        raise UnreachableError(f"{where}: SSH does not answer: {describe_error(e)}", hint=UNREACHABLE_HINT) from e
 
 
 def _new_client(known_hosts: Path, address: str, port: int, name: str, target: str, alias: str = "") -> SshClient:
