@@ -81,10 +81,8 @@ def _check_ports(subject: NewHost) -> Iterator[Violation]:
     if subject.model and not subject.ours:
         server = urlsplit(subject.model.kubelet.server)
         wanted |= {server.port or 443: "local load balancer"} if is_loopback(server.hostname or "") else {}
-    # The local load balancer of a worker that becomes a master is stopped by the plan.
-    own = (*_OURS, "haproxy") if subject.cluster.settings.loadbalancer == "local" else tuple(_OURS)
     for listener in subject.facts.listeners:
-        if listener.port in wanted and not (subject.ours and listener.process.startswith(own)):
+        if listener.port in wanted and not _is_installed_by_scaler(subject, listener.process):
             yield Violation(
                 f"port {listener.port} ({wanted[listener.port]}) is taken by {listener.process}",
                 f"stop {listener.process} there",
@@ -97,6 +95,17 @@ def _check_ports(subject: NewHost) -> Iterator[Violation]:
         yield Violation(
             "its Node is still Ready, but no kubelet listens there", f"scaler kubectl -- delete node {node.name}"
         )
+
+
+def _is_installed_by_scaler(subject: NewHost, process: str) -> bool:
+    """Return whether ``process`` belongs to the node that an earlier run has set up on the host."""
+    if not subject.ours:
+        return False
+    # The local load balancer of a worker that becomes a master is stopped by the plan.
+    own = (*_OURS, "haproxy") if subject.cluster.settings.loadbalancer == "local" else tuple(_OURS)
+    # The model's load balancer, like kube-lb, may have the API server's port on the loopback address.
+    is_of_model = bool(subject.model and subject.model.path_of(process))
+    return process.startswith(own) or is_of_model
 
 
 def _check_former_roles(subject: NewHost) -> Iterator[Violation]:

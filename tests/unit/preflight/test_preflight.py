@@ -338,3 +338,14 @@ def test_a_refused_certificate_is_not_blamed_on_firewalls() -> None:
     error = "certificate verify failed: it has expired"
     reach = [{"endpoint": f"192.0.2.{number}:6443", "error": error, "remedy": "renew it"} for number in (10, 11, 12)]
     assert [each.remedy for each in examine(subject(reach=reach)) if each.check == "reach"] == ["renew it"] * 2
+
+
+@pytest.mark.parametrize(
+    ("process", "receipt", "refused"), [("nginx", OURS, False), ("socat", OURS, True), ("nginx", {}, True)]
+)
+def test_a_resumed_master_may_share_its_port_with_the_load_balancer_of_its_model(
+    process: str, receipt: dict[str, str], *, refused: bool
+) -> None:
+    listeners = (Listener(port=6443, process=process),)
+    findings = findings_of(becomes="masters", model=model_of(worker(1)), receipt=receipt, listeners=listeners)
+    assert ("ports" in dict(findings)) == refused
