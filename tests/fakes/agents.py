@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import UnreachableError
 from scaler.gateways.ansible.payload import CACHE, SENT_AHEAD
+from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from scaler.host.common import RECORDS
 from scaler.model.inventory import Connection, Host
 from tests.pythons import HOST_PYTHON
@@ -79,7 +80,7 @@ class Agents:
 
     def open(self, host: Host, argv: Sequence[str]) -> AgentStream:
         if host.name in self.down:
-            raise UnreachableError(f"{host.name}: SSH does not answer", hint="check power, address, port and sshd")
+            raise UnreachableError(f"{host.name}: SSH does not answer", hint=UNREACHABLE_HINT)
         home = self.root / host.name
         places = {f'"{SENT_AHEAD}"': "sent", f'"{CACHE}"': "cache", f'"{RECORDS}"': "records"}
         replaced = {old: f'"{home / new}"' for old, new in places.items()} | {

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import SshResult
+from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
@@ -97,9 +98,7 @@ class FakeSsh:
         del timeout
         machine = self.machines[host.name]
         if machine.unreachable:
-            raise UnreachableError(
-                f"{host.name}: SSH does not answer: no answer", hint="check power, address, port and sshd"
-            )
+            raise UnreachableError(f"{host.name}: SSH does not answer: no answer", hint=UNREACHABLE_HINT)
         self.answered.add(host.name)
         for program in self.programs:
             result = program(host, list(argv), stdin)

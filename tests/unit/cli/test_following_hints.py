@@ -17,6 +17,7 @@ from scaler.app.workers import remove as remove_node
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import LoginError, SshResult
+from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from scaler.model.inventory import Connection
 from scaler.plan.plan import Drain
 from tests.fakes.control_plane import FakeControlPlane
@@ -80,9 +81,7 @@ class Operator:
             new_id = host.name == self.name and self.case == "new machine ID" and "/etc/machine-id" in argv
             return SshResult(0, "new\n", "") if new_id else self._run(host, argv, **more)
         if at != self.old or self.case not in LOST[1:]:
-            raise UnreachableError(
-                f"{host.name}: SSH does not answer: no answer", hint="check power, address, port and sshd"
-            )
+            raise UnreachableError(f"{host.name}: SSH does not answer: no answer", hint=UNREACHABLE_HINT)
         if self.case == "address of a stranger":
             raise LoginError(f"{host.name}: the key is not accepted", hint="put the public key there")
         if "/etc/machine-id" in argv:
