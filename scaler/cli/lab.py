@@ -314,7 +314,7 @@ def do(
     verb: Annotated[
         str,
         typer.Argument(
-            help="on, stop, kill (power), reboot, cut (cable), mend, fill (disk), unfill, reset, clock=SECONDS.",
+            help="One of: on, stop, kill, reboot, cut, mend, fill, unfill, reset, clock=SECONDS.",
             autocompletion=_verbs,
         ),
     ],
@@ -322,7 +322,14 @@ def do(
     name: Name = "lab",
     output: Format = Output.text,
 ) -> None:
-    """Simulate a fault on a host, or repair it."""
+    """Simulate a fault on a host, or repair it.
+
+    'stop' shuts the host down cleanly, 'kill' cuts its power, and 'on' starts it again.
+    'cut' disconnects it from the network until 'mend', and 'fill' fills its disk until 'unfill'.
+
+    'reset' deletes the host's data, and leaves a new installation that is powered off.
+    'clock' shifts the time for new logins; clock=0 undoes that.
+    """
     with reporting("lab do", output) as report:
         from scaler.errors import InputError
         from scaler.lab import lab

@@ -11,6 +11,7 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
+from scaler.app.change_view import format_count
 from scaler.cli.output.hints import add_cluster_option
 from scaler.model.status import APPLY_ADVICE, MemberState
 from scaler.model.summaries import FEW, host_list, shown
@@ -265,7 +266,7 @@ def _dns(status: Status) -> str:
         return "unknown"
     if not status.dns.service:
         return "no Service at cluster_dns"
-    return f"Service {status.dns.service}, {status.dns.endpoints} ready endpoints"
+    return f"Service {status.dns.service}, {format_count(status.dns.endpoints, 'ready endpoint')}"
 
 
 def _certificates(status: Status) -> Text:
