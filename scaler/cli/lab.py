@@ -314,7 +314,9 @@ def do(
     verb: Annotated[
         str,
         typer.Argument(
-            help="One of: on, stop, kill, reboot, cut, mend, fill, unfill, reset, clock=SECONDS.",
+            help="on (power on), stop (shut down cleanly), kill (cut the power), reboot, cut (disconnect the network), "
+            "mend (connect it again), fill (fill the disk), unfill, reset (erase the host and leave it off), "
+            "clock=SECONDS (shift the time of new logins).",
             autocompletion=_verbs,
         ),
     ],
@@ -322,14 +324,7 @@ def do(
     name: Name = "lab",
     output: Format = Output.text,
 ) -> None:
-    """Simulate a fault on a host, or repair it.
-
-    'stop' shuts the host down cleanly, 'kill' cuts its power, and 'on' starts it again.
-    'cut' disconnects it from the network until 'mend', and 'fill' fills its disk until 'unfill'.
-
-    'reset' deletes the host's data, and leaves a new installation that is powered off.
-    'clock' shifts the time for new logins; clock=0 undoes that.
-    """
+    """Simulate a fault on a host, or repair it."""
     with reporting("lab do", output) as report:
         from scaler.errors import InputError
         from scaler.lab import lab
