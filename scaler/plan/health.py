@@ -600,12 +600,13 @@ def _power(status: Status) -> Iterator[Problem]:
 
 
 def _unread_host(unknown: Unknown) -> Problem:
+    power = f"check that {unknown.host} is powered on; " if unknown.down_host else ""
     return Problem(
         # Most errors of SSH start with the host's name.
         message=f"host {unknown.why}"
         if unknown.why.startswith((f"{unknown.host}:", f"{unknown.host} "))
         else f"host {unknown.host}: {unknown.why}",
-        next=unknown.next or _AGAIN,
+        next=power + (unknown.next or _AGAIN),
         down_host=unknown.down_host,
     )
 

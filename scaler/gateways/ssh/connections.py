@@ -173,8 +173,7 @@ class SshConnections:
         try:
             return self._forward_from_jump(hop.via, hop.address, hop.port)
         except TargetUnreachableError as e:
-            hint = "check the host's power, its name or address there, its port and sshd"
-            raise UnreachableError(e.message, hint=hint) from e
+            raise UnreachableError(e.message, hint="check the host's name or address there, its port and sshd") from e
 
     def _forward_from_jump(self, jump: Hop, address: str, port: int, seconds: float | None = None) -> paramiko.Channel:
         """All hosts share one connection to a jump host: MaxSessions does not count forwarded connections."""

@@ -191,7 +191,7 @@ def test_a_refused_login_does_not_explain_a_stopped_api_server(plane: FakeContro
     output = text(view(seen, problems(seen)))
     assert "✗ host m2: the key is refused" in output
     assert "✗ master m2" in output
-    assert "power" not in output
+    assert "powered on" not in output
 
 
 def test_without_the_load_balancer_a_master_is_queried(plane: FakeControlPlane) -> None:
