@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import TYPE_CHECKING
 
 from scaler.jobs.actions import (
@@ -19,7 +20,7 @@ from scaler.jobs.actions import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from scaler.jobs.actions import Action
 
@@ -58,6 +59,12 @@ def roll_back(run: str, cluster: str) -> tuple[str, ...]:
 def abandon(run: str, cluster: str) -> tuple[str, ...]:
     """Return the arguments that give ``run`` up."""
     return ("runs", "abandon", run, "--cluster", cluster, "--yes", "--output", "json")
+
+
+def for_people(argv: Sequence[str]) -> str:
+    """Return arguments from this module as a command line, without their ``--output json``."""
+    option = argv.index("--output")
+    return shlex.join(["scaler", *argv[:option], *argv[option + 2 :]])
 
 
 def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for each action

@@ -51,7 +51,7 @@ def row(known: ClusterJobs, named: NamedJob, due: Sequence[datetime]) -> dict[st
 
 def command(known: ClusterJobs, named: NamedJob) -> str:
     """Return the job's action as a command line."""
-    return shlex.join(["scaler", *argv.command(named.job.action, known.given or known.cluster)[:-2]])
+    return argv.for_people(argv.command(named.job.action, known.given or known.cluster))
 
 
 def details(known: ClusterJobs, named: NamedJob, now: datetime) -> dict[str, Any]:
@@ -145,6 +145,8 @@ def show_record(record: JobRecord) -> None:
         out().print(f"job {record.job}: {text}")
     for each in record.later:
         out().print(f"later: {each}", style="yellow")
+    for each in dict.fromkeys(ran.run for ran in record.ran if ran.run):
+        out().print(f"run: {each}")
     for each in record.reports:
         out().print(f"report: {each}")
 

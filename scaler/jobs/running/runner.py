@@ -250,7 +250,7 @@ def _check_change(run: JobRun, action: Action) -> None:
         run.health_is_current = False
         why = job_guards.below_min_ready(guards, planned, run.health)
     if why:
-        raise GuardError(why, hint=f"see scaler {shlex.join(job_argv.plan(action, str(run.directory))[:-2])}")
+        raise GuardError(why, hint=f"see {job_argv.for_people(job_argv.plan(action, str(run.directory)))}")
 
 
 def _try_once(run: JobRun) -> ScalerError | None:
@@ -323,6 +323,7 @@ def _remaining_action(run: JobRun) -> Action:
 def _attempt(run: JobRun, action: Action) -> ScalerError | None:
     """Run the action once; return its error, or None if it succeeded."""
     argv = (*job_argv.command(action, str(run.directory)), *_hosts_to_renew(run))
+    run.say(f"running {job_argv.for_people(argv)}")
     with limits.exported(run.named.job.guards, run.record, run.inherited_hosts, action):
         result = call(run, argv)
     run.late = result.late

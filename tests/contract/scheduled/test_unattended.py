@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -74,6 +75,19 @@ def test_a_mistyped_name_notifies_nobody(own: OwnCluster) -> None:
 def test_a_timer_skips_a_disabled_job_and_a_holiday(own: OwnCluster, job: dict[str, Any], at: str) -> None:
     own.write_jobs(down=DOWN | job)
     assert (own.timer("down", at, exit_code=31)["result"], own.size()) == ("skipped", 3)
+
+
+def test_a_job_prints_its_command_and_its_run(own: OwnCluster) -> None:
+    own.write_jobs(down=DOWN)
+    command = own.scaler("job", "show", "down")["data"]["command"]
+    first_line = own.text("job", "run", "down", "--output", "jsonl").splitlines()[0]
+    assert json.loads(first_line)["message"] == f"running {command}"
+
+    own.write_jobs(up=scale_job("06:00", to=3))
+    text = own.text("job", "run", "up")
+    (record,) = own.scaler("job", "history", "up")["data"]["records"]
+    (run,) = (each["run"] for each in record["ran"] if each["run"])
+    assert f"run: {run}" in text.splitlines()
 
 
 def test_a_plan_shows_window_guards_and_change_and_leaves_nothing(own: OwnCluster) -> None:
