@@ -41,6 +41,7 @@ from typing import TYPE_CHECKING, ClassVar
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+UNREACHABLE_HINT = "check power, address, port and sshd"
 # Callers put a host's name before its error, which may begin with that name itself.
 _REPEATED_NAME = re.compile(r"(?m)^([\w.-]+): (?=\1(?:: | \(\S+@))")
 

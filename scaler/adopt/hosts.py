@@ -12,7 +12,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from scaler.adopt.model import AdoptionFacts, HostReading
 from scaler.drivers.installer import MARKERS
-from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
+from scaler.errors import UNREACHABLE_HINT, InputError, PreflightError, ScalerError, UnreachableError
 from scaler.facts.components.collect import SetUp
 from scaler.gateways import dns
 from scaler.gateways.parallel import run_each
@@ -21,7 +21,6 @@ from scaler.gateways.ssh.addresses import interfaces
 from scaler.gateways.ssh.config import aliases
 from scaler.gateways.ssh.hops import Hop, hop_of, real_address
 from scaler.gateways.ssh.known_hosts import keys_of, revoked_keys
-from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from scaler.model.base import Value, input_error
 from scaler.model.endpoints import is_loopback
 from scaler.model.inventory import Connection, Host

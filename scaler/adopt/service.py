@@ -19,7 +19,7 @@ from scaler.app.inventories import directory_of
 from scaler.app.inventory.existing import ApiReading, read_api
 from scaler.app.session import opened
 from scaler.drivers.installer.inventory import read as read_inventory
-from scaler.errors import InputError, PreflightError, UnreachableError
+from scaler.errors import UNREACHABLE_HINT, InputError, PreflightError, UnreachableError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import connections
 from scaler.gateways.kube import Kube, SilentServerError
@@ -33,7 +33,6 @@ from scaler.gateways.routes import Routes
 from scaler.gateways.ssh import LoginError, ParamikoSsh, SudoError
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.gateways.ssh.known_hosts import copy_other_hosts
-from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from scaler.gateways.timeouts import VARIABLE, factor, set_factor
 from scaler.gateways.tunnel.choice import TunnelChoice
 from scaler.gateways.tunnel.origins import SiteHosts

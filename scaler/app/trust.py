@@ -9,14 +9,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import paramiko
 from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 
-from scaler.errors import InputError, IntegrityError, PartialError, ScalerError, UnreachableError
+from scaler.errors import UNREACHABLE_HINT, InputError, IntegrityError, PartialError, ScalerError, UnreachableError
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.ssh_arguments import way_of_options
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import SSH_PORT, ParamikoSsh, fingerprint
 from scaler.gateways.ssh.hops import Hop, hop_of
 from scaler.gateways.ssh.known_hosts import has_any_name
-from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from scaler.model import logins
 from scaler.model.inventory import Connection, Host
 from scaler.model.names import canonical

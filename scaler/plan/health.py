@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from pydantic import Field
 
+from scaler.errors import UNREACHABLE_HINT
 from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.etcd import NOSPACE
@@ -600,13 +601,15 @@ def _power(status: Status) -> Iterator[Problem]:
 
 
 def _unread_host(unknown: Unknown) -> Problem:
-    power = f"check that {unknown.host} is powered on; " if unknown.down_host else ""
+    advice = unknown.next or _AGAIN
+    if unknown.down_host and UNREACHABLE_HINT not in advice:
+        advice = f"check that {unknown.host} is powered on; {advice}"
     return Problem(
         # Most errors of SSH start with the host's name.
         message=f"host {unknown.why}"
         if unknown.why.startswith((f"{unknown.host}:", f"{unknown.host} "))
         else f"host {unknown.host}: {unknown.why}",
-        next=power + (unknown.next or _AGAIN),
+        next=advice,
         down_host=unknown.down_host,
     )
 

@@ -7,9 +7,8 @@ import subprocess
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler.errors import UnreachableError
+from scaler.errors import UNREACHABLE_HINT, UnreachableError
 from scaler.gateways.ansible.payload import CACHE, SENT_AHEAD
-from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from scaler.host.common import RECORDS
 from scaler.model.inventory import Connection, Host
 from tests.pythons import HOST_PYTHON

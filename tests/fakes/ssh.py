@@ -6,9 +6,8 @@ import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from scaler.errors import ScalerError, UnreachableError
+from scaler.errors import UNREACHABLE_HINT, ScalerError, UnreachableError
 from scaler.gateways.ssh import SshResult
-from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:

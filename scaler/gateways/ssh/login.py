@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import paramiko
 
-from scaler.errors import ScalerError, UnreachableError
+from scaler.errors import UNREACHABLE_HINT, ScalerError, UnreachableError
 from scaler.gateways.ssh.errors import (
     HostKeyError,
     LoginError,
@@ -34,7 +34,6 @@ _KEY = (
     "give a private key: with ansible_ssh_private_key_file in the inventory, or with --key for a host that no "
     "inventory has yet; load one with a passphrase into ssh-agent"
 )
-UNREACHABLE_HINT = "check power, address, port and sshd"
 SLOW_HINT = f"if the host is only slow, {HINT}"
 
 

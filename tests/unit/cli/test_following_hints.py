@@ -14,10 +14,9 @@ from scaler.app.control_plane import remove as remove_master
 from scaler.app.control_plane import replace as replace_master
 from scaler.app.workers import add as add_node
 from scaler.app.workers import remove as remove_node
-from scaler.errors import ScalerError, UnreachableError
+from scaler.errors import UNREACHABLE_HINT, ScalerError, UnreachableError
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import LoginError, SshResult
-from scaler.gateways.ssh.login import UNREACHABLE_HINT
 from scaler.model.inventory import Connection
 from scaler.plan.plan import Drain
 from tests.fakes.control_plane import FakeControlPlane

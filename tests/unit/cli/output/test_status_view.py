@@ -4,10 +4,13 @@ import io
 from datetime import UTC, datetime, timedelta
 from typing import Any, cast
 
+import pytest
 from rich.console import Console
 
 from scaler.cli.output.console import text
 from scaler.cli.output.status_view import view
+from scaler.errors import UNREACHABLE_HINT
+from scaler.gateways.ssh.login import SLOW_HINT
 from scaler.model.status import (
     BackendSnapshot,
     BalancerSnapshot,
@@ -99,6 +102,14 @@ def test_a_powered_off_worker_comes_first_and_explains_one_pod_of_each_daemonset
         "✗ DaemonSet broken: 0 of 2 pods are ready",
     ]
     assert "✗ Deployment metrics" in output
+
+
+@pytest.mark.parametrize("hint", ["", UNREACHABLE_HINT, SLOW_HINT, f"{UNREACHABLE_HINT}; {SLOW_HINT}"])
+def test_the_advice_for_a_silent_host_names_its_power_once(hint: str) -> None:
+    unread = Unknown(what="host n2", why="no answer", next=hint, host="n2", down_host="n2")
+    (problem,) = problems(status(unknown=(unread,)))
+    assert problem.next.count("power") == 1
+    assert hint in problem.next
 
 
 def test_an_unfinished_run_comes_before_the_differences_that_it_left() -> None:
