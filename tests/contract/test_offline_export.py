@@ -23,6 +23,7 @@ from scaler.lab.components.store import architecture_here
 from scaler.lab.images import TarEntry, docker_archive
 from scaler.lab.tools import within
 from scaler.model.imported_images import among
+from tests.released.shape import assert_keeps
 from tests.servers import publishers, registry
 from tests.unit.releases import stand_in
 
@@ -117,6 +118,13 @@ def test_the_archive_is_complete_has_no_secret_and_stays_the_same_when_a_tag_mov
     assert "not built for arm64" in scaler(f"offline export prod.tar --image {images.server}/app:1", 3)["message"]
     shutil.rmtree("cache")
     assert scaler("offline export prod.tar")["sha256"] == digest
+
+
+@pytest.mark.usefixtures("images")
+def test_export_and_import_print_all_keys_of_their_first_release() -> None:
+    assert_keeps("offline-export-plan", {"data": scaler("offline export prod.tar --plan")}, "dd022f8")
+    assert_keeps("offline-export", {"data": scaler("offline export prod.tar")}, "dd022f8")
+    assert_keeps("offline-import", {"data": scaler("offline import prod.tar")}, "dd022f8")
 
 
 @pytest.mark.usefixtures("images")

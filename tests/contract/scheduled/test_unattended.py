@@ -12,6 +12,7 @@ from scaler.errors import InputError
 from tests.fakes.controllers import before
 from tests.fakes.scheduled import scale_job
 from tests.messages import naming
+from tests.released.shape import assert_keeps
 
 if TYPE_CHECKING:
     from tests.fakes.scheduled import OwnCluster
@@ -113,7 +114,7 @@ def test_a_plan_names_the_run_that_the_job_would_close(own: OwnCluster) -> None:
 
 def test_a_test_notification_reaches_each_target_once(own: OwnCluster) -> None:
     own.write_jobs(down=DOWN, up=DOWN)
-    own.scaler("job", "notify")
+    assert_keeps("job-notify", own.scaler("job", "notify"), "dd022f8")
     assert [(each["test"], each["text"]) for each in own.notifications()] == [(True, naming("test", "prod"))]
     assert own.scaler("job", "history")["data"]["records"] == []
     (own.directory / "url").unlink()

@@ -1,0 +1,54 @@
+"""What release dd022f8 stored opens whole, and its new commands print all keys that they printed.
+
+The cluster ``demo`` ran on lab hosts. The other journals and the outputs are from runs on the fakes. The outputs of
+``offline`` and ``job notify`` are compared in the tests of these commands, which have their servers.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from scaler.engine import history
+from scaler.gateways import inventory
+from tests.fakes.whole_cluster import WholeCluster
+from tests.life.life import living
+from tests.released.conftest import scaler
+from tests.released.journals import assert_read_whole
+from tests.released.shape import RELEASES, assert_keeps
+from tests.unit.cli.applying import move
+from tests.unit.cli.commands import opened
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+RELEASE = RELEASES / "dd022f8"
+
+
+def test_apply_prints_all_keys_for_hosts_that_join_and_leave() -> None:
+    with living("three masters") as life:
+        move(life.cluster, w4="workers", w1="standby")
+        assert_keeps("apply-check", life.controller.run("apply --check").envelope, RELEASE.name)
+        assert_keeps("apply-hosts", life.run("apply --prune").envelope, RELEASE.name)
+
+
+def test_apply_prints_all_keys_for_settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = opened(WholeCluster(tmp_path), monkeypatch, tmp_path)
+    cluster.role_variables = {"w1": {"kubelet_config": {"eventBurst": 4321}}}
+    assert_keeps("apply-settings-plan", scaler("apply", "--plan"), RELEASE.name)
+    assert_keeps("apply-settings", scaler("apply", "--yes"), RELEASE.name)
+
+
+@pytest.mark.parametrize("path", sorted(RELEASE.glob("state/*/runs/*.jsonl")), ids=lambda path: path.stem)
+def test_a_journal_is_read_whole(path: Path) -> None:
+    assert_read_whole(history.read(path), path.read_bytes())
+
+
+@pytest.mark.ansible
+def test_the_inventory_is_read_with_the_variables_of_its_groups() -> None:
+    cluster = inventory.read(RELEASE / "inventories" / "demo")
+    names = ("lb1", "lb2", "m1", "m2", "m3", "n1", "n2", "n3")
+    addresses = {name: f"10.213.0.{number}" for number, name in enumerate(names, 2)}
+    assert {name: host.address for name, host in cluster.hosts().items()} == addresses
+    assert [host.variables["kubelet_max_pods"] for host in cluster.workers] == [200, 200]
