@@ -1,7 +1,8 @@
 ---
 # Clusters that kubeasz builds: one CA for all, every certificate issued beforehand, no bootstrap tokens, and nginx
 # (kube-lb) on each host in front of the API servers. Nodes of masters are cordoned. kubeasz itself is on the first
-# master, and every host has an administrator's kubeconfig that names that master.
+# master, and every host has an administrator's kubeconfig that names that master. With --vip, it also has the ex-lb:
+# nginx on port 8443 and Keepalived, which only clients outside the cluster use.
 programs:
   - to: /opt/kube/bin
     names: [kubelet, kube-proxy, kubectl]
@@ -68,10 +69,12 @@ files:
       {{ each.address }} k8s_nodename='{{ each.name }}'
       {% endfor %}
 
-      # The lab uses none of these.
       [harbor]
 
       [ex_lb]
+      {% for each in balancers %}
+      {{ each.address }} LB_ROLE={{ 'master' if loop.first else 'backup' }} EX_APISERVER_VIP={{ endpoint }} EX_APISERVER_PORT=8443
+      {% endfor %}
 
       [chrony]
 
@@ -183,6 +186,50 @@ files:
 
       [Install]
       WantedBy=multi-user.target
+
+  /etc/l4lb/conf/l4lb.conf:
+    hosts: balancers
+    text: |
+      load_module /usr/lib/nginx/modules/ngx_stream_module.so;
+      user root;
+      pid /run/l4lb.pid;
+      events {}
+      stream {
+          proxy_connect_timeout 1s;
+      {% for name, port, backends, target in [('ingress', 80, workers, 30080), ('api', 8443, masters, 6443)] if backends %}
+          upstream {{ name }} {
+      {% for each in backends %}
+              server {{ each.address }}:{{ target }} max_fails=2 fail_timeout=3s;
+      {% endfor %}
+          }
+          server {
+              listen 0.0.0.0:{{ port }};
+              proxy_pass {{ name }};
+          }
+      {% endfor %}
+      }
+  /etc/systemd/system/l4lb.service:
+    hosts: balancers
+    text: |
+      [Service]
+      Type=forking
+      ExecStart=/usr/sbin/nginx -c /etc/l4lb/conf/l4lb.conf -p /etc/l4lb
+      ExecReload=/usr/sbin/nginx -c /etc/l4lb/conf/l4lb.conf -p /etc/l4lb -s reload
+      Restart=always
+
+      [Install]
+      WantedBy=multi-user.target
+  /etc/keepalived/keepalived.conf:
+    hosts: balancers
+    text: |
+      vrrp_instance ex-lb {
+          interface host0
+          virtual_router_id 222
+          priority {{ 120 - balancers.index(host) }}
+          virtual_ipaddress {
+              {{ endpoint }}
+          }
+      }
 
   /etc/systemd/system/etcd.service:
     hosts: masters
@@ -397,6 +444,9 @@ files:
 
       [Install]
       WantedBy=multi-user.target
+
+options: [--vip]
+balancer_units: [l4lb, keepalived]
 
 nodes:
   masters: {labels: {kubernetes.io/role: master}, cordoned: true}

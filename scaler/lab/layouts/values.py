@@ -116,6 +116,7 @@ def _values(build: Build, host: LabMachine) -> dict[str, Any]:
         "masters": masters,
         "workers": [build.places[each.name] for each in build.workers],
         "members": [build.places[each.name] for each in build.hosts_in("etcd")],
+        "balancers": [build.places[each.name] for each in build.balancers],
         "endpoint": endpoint,
         "api_port": port,
         "api": f"https://{endpoint}:{port}",
