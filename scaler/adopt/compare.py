@@ -10,7 +10,7 @@ from scaler.install.reference import build, stored
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from scaler.adopt.commands import Command
     from scaler.adopt.model import Variable
@@ -35,8 +35,13 @@ def differences(
     variables: Sequence[Variable],
     groups: Mapping[str, Mapping[str, str]],
     commands: Sequence[Command],
+    skipped: Collection[str] = (),
 ) -> Iterator[InventoryDifference]:
-    """Yield each difference between the inventory and the cluster as it is now."""
+    """Yield each difference between the inventory and the cluster as it is now.
+
+    The roles of the inventory's hosts at the ``skipped`` addresses are unknown.
+    """
+    unread = {host.name for host in cluster.hosts().values() if host.address in skipped and host not in cluster.standby}
     settings = cluster.settings.model_dump(mode="json", exclude_none=True)
     roles = cluster.masters[0].variables
     for each in variables if cluster.settings.dual_stack else _without_ipv6(variables, settings):
@@ -50,7 +55,7 @@ def differences(
         if group == "standby":
             continue
         known = {host.name: host.address for host in getattr(cluster, group)}
-        for name in sorted(known.keys() | hosts.keys()):
+        for name in sorted((known.keys() | hosts.keys()) - unread):
             if known.get(name) != hosts.get(name):
                 yield InventoryDifference(
                     what=f"{name} in {group}", inventory=known.get(name), cluster=hosts.get(name), source="the API"

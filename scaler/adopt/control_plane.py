@@ -10,7 +10,7 @@ from scaler.adopt.kubeconfigs import endpoint_of
 from scaler.adopt.model import Variable
 from scaler.adopt.variables import api_server_port, node_local_server
 from scaler.drivers.lb import in_place
-from scaler.errors import InputError, ScalerError
+from scaler.errors import ScalerError
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
@@ -53,11 +53,6 @@ def inspect(
     }
     results = on_each(hosts.values(), lambda host: in_place.find(ssh, host, masters))
     files = {name: found[0][1] for name, found in results.items() if found and not isinstance(found, ScalerError)}
-    for host in named:
-        if host.name not in files:
-            raise InputError(
-                f"--loadbalancer {host.address}: {results[host.name] or 'no load balancer there names a master'}"
-            )
     source = next((f"{path} on {name}" for name, path in files.items()), "no load balancer was found")
     nodes = [host for host in snapshot.hosts if (unit := host.unit("kubelet")) and unit.api]
     # A load balancer that the kubelet of its master does not use serves only the API endpoint.
@@ -95,7 +90,7 @@ def inspect(
         elif not (named or _is_accepted(endpoint, settings)):
             refusal = CommandObstacle(
                 message=f"the load balancers at {endpoint} are unknown",
-                next=f"adopt the cluster again with --loadbalancer ADDRESS for each HAProxy or nginx, or {_EXTERNAL}",
+                next=f"name each HAProxy or nginx: scaler adopt --refresh --loadbalancer ADDRESS; or {_EXTERNAL}",
             )
     return FoundBalancers(tuple(variables), balancers, refusal)
 

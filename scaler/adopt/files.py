@@ -67,7 +67,7 @@ def set_variables(directory: Path, variables: Iterable[Variable]) -> Path:
             if each.name in file.keys(()):
                 number = file.keys(()).index(each.name)
                 comments = [line for line in file.take((), each.name).lines if line.startswith("#")]
-                lines = [*comments, lines[-1]]
+                lines = [*comments, *lines[2:]]
             file.put((), YamlEntry(lines, f"{each.name}: {json.dumps(each.value)}"), number)
         replace(path, str(file).encode())
     except OSError as e:

@@ -100,6 +100,11 @@ def parse_ssh_addresses(options: Iterable[str]) -> dict[str, str]:
     return found
 
 
+def provisional_name(address: str) -> str:
+    """Return a name for a host whose own name is not known yet."""
+    return address.replace(":", "-").replace("_", "-").strip("-")
+
+
 def resolve_address(address: str) -> str:
     """Return the IP address of a host name, or ``address`` itself if it is one."""
     try:

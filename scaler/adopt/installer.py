@@ -6,19 +6,21 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.adopt import files
+from scaler.adopt.balancer_hosts import NamedBalancer
 from scaler.adopt.model import Variable
 from scaler.app.installer import read_tool_inventory
 from scaler.drivers import installer
 from scaler.drivers.installer import inventory
-from scaler.drivers.installer.compare import differences, summary
+from scaler.drivers.installer.compare import differences, summary, unknown_balancers
 from scaler.errors import InputError
+from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from scaler.adopt.model import ClusterReading
     from scaler.drivers.installer.base import ClusterTool
-    from scaler.model.inventory import Cluster
+    from scaler.model.inventory import Cluster, Host
 
 
 def recognise(snapshot: ClusterReading) -> ClusterTool | None:
@@ -47,6 +49,14 @@ def variables(snapshot: ClusterReading, path: Path | None) -> Iterator[Variable]
         yield Variable(name="installer_inventory", value=str(path), source="--installer-inventory")
 
 
+def load_balancers(name: str, path: Path, members: Sequence[Host]) -> Iterator[NamedBalancer]:
+    """Yield the load balancers in the file of the installer ``name``; raises InputError if it lacks ``members``."""
+    file = inventory.Inventory(installer.INSTALLERS[name], inventory.read(path))
+    file.must_be_of(members)
+    for host in file.hosts("loadbalancers"):
+        yield NamedBalancer(file.target(host), file.address(host), file.group("loadbalancers"))
+
+
 def warnings(cluster: Cluster) -> Iterator[str]:
     """Yield what to know about the installer's inventory; raises InputError if it is not that of ``cluster``."""
     found = installer.tool_of(cluster)
@@ -60,8 +70,13 @@ def warnings(cluster: Cluster) -> Iterator[str]:
         )
         return
     members = {role: getattr(cluster, role) for role in inventory.ROLES}
-    if lines := tuple(differences(read_tool_inventory(cluster, found, path), members, {})):
+    file = read_tool_inventory(cluster, found, path)
+    if lines := tuple(differences(file, members, {})):
         yield f"{path} does not match the cluster: {summary(lines)}"
+    if unknown := unknown_balancers(file, cluster):
+        yield f"{unknown.message}; {unknown.next}"
+    if others := [f"[{group}] with {host_list(names)}" for group, names in file.other_groups().items()]:
+        yield f"scaler does not use these groups of {path}, and adds no host to them: {'; '.join(others)}"
 
 
 def record(cluster: Cluster, found: Sequence[Variable], progress: Callable[[str], None]) -> Cluster:
@@ -84,7 +99,4 @@ def record(cluster: Cluster, found: Sequence[Variable], progress: Callable[[str]
         # A comparison must also work with an inventory that is read-only.
         progress(f"warning: {e.message}; set {values} by hand")
     settings = cluster.settings.model_copy(update={"installer": name, "installer_inventory": path})
-    changed = cluster.model_copy(update={"settings": settings})
-    for warning in warnings(changed):
-        progress(f"warning: {warning}")
-    return changed
+    return cluster.model_copy(update={"settings": settings})

@@ -4,13 +4,28 @@ from __future__ import annotations
 
 import platform
 import shutil
+from collections import ChainMap
 from contextlib import closing, suppress
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, NamedTuple
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import TypeAdapter, ValidationError
 
-from scaler.adopt import checks, commands, control_plane, files, hosts, installer, kubeconfigs, variables, workers
+from scaler.adopt import (
+    balancer_hosts,
+    checks,
+    commands,
+    control_plane,
+    files,
+    hosts,
+    installer,
+    kubeconfigs,
+    updates,
+    variables,
+    workers,
+)
+from scaler.adopt.balancer_hosts import NamedBalancer
 from scaler.adopt.compare import differences, of_workers
 from scaler.adopt.hosts import Login
 from scaler.adopt.model import ClusterReading, Variable
@@ -23,6 +38,7 @@ from scaler.errors import UNREACHABLE_HINT, InputError, PreflightError, Unreacha
 from scaler.gateways import inventory
 from scaler.gateways.inventory import connections
 from scaler.gateways.kube import Kube, SilentServerError
+from scaler.gateways.kube.endpoint import reporting_file_errors
 from scaler.gateways.kube.errors import TunnelError
 from scaler.gateways.local.files import new_directory, private_directory, sha256, write_atomically
 from scaler.gateways.local.places import roots
@@ -40,10 +56,11 @@ from scaler.install.reference import stored
 from scaler.model import versions
 from scaler.model.base import input_error
 from scaler.model.endpoints import is_loopback, join_host_port
+from scaler.model.inventory import Connection
 from scaler.model.names import ARCHITECTURES, NodeName, canonical, is_address
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Iterator, Mapping, Sequence
     from pathlib import Path
 
     from pydantic import SecretStr
@@ -53,6 +70,7 @@ if TYPE_CHECKING:
     from scaler.adopt.hosts import Accept
     from scaler.adopt.model import Administrator, HostReading
     from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.ssh_ways import SshWay
 
 APISERVER = "kube-apiserver"
 # At most this many workers are read; all others are in the inventory too.
@@ -62,7 +80,7 @@ SAMPLE = 20
 class Choices(NamedTuple):
     """The operator's options; with ``with_keys`` the keys of the CAs are fetched.
 
-    ``administrator`` is a kubeconfig of this machine. ``settings`` are from the inventory that is refreshed.
+    ``administrator`` is a kubeconfig of this machine. ``existing`` is the inventory that is refreshed.
     """
 
     reference: str = ""
@@ -72,9 +90,22 @@ class Choices(NamedTuple):
     with_secrets: bool = False
     administrator: Administrator | None = None
     installer_inventory: Path | None = None
-    settings: Settings | None = None
-    # Whether the inventory also gets the operator's SSH host keys of hosts outside the cluster.
-    all_host_keys: bool = False
+    existing: Cluster | None = None
+    # The inventory also gets its SSH host keys of hosts outside the cluster.
+    known_hosts: Path | None = None
+
+    @property
+    def settings(self) -> Settings | None:
+        """The variables of the inventory that is refreshed."""
+        return self.existing.settings if self.existing else None
+
+
+class LoginOptions(NamedTuple):
+    """The ``fields`` of a Connection that the operator gave with --refresh; ``way`` gets the user of jump hosts."""
+
+    fields: Mapping[str, Any]
+    passwords: Mapping[str, SecretStr]
+    way: Callable[[str], SshWay | None]
 
 
 class Adopted(NamedTuple):
@@ -87,6 +118,9 @@ class Adopted(NamedTuple):
     commands: tuple[Command, ...]
     warnings: tuple[str, ...]
     workers: Workers = Workers()
+    named_balancers: Sequence[Host] = ()
+    # A warning for each host that could not be read, by its address.
+    skipped: Mapping[str, str] = MappingProxyType({})
 
 
 def new_inventory_path(name: str, directory: Path | None) -> Path:
@@ -122,57 +156,120 @@ def adopt(
     try:
         with new_directory(target) as partial:
             found = _read_cluster(address, name, partial, login, accept, progress, choices)
-            if choices.all_host_keys and login.known_hosts.is_file():
-                count = copy_other_hosts(login.known_hosts, partial / "known_hosts")
-                progress(f"SSH host keys copied from {login.known_hosts} for hosts that join later: {count}")
+            if choices.known_hosts and choices.known_hosts.is_file():
+                _copy_host_keys(choices.known_hosts, partial / "known_hosts", progress)
             progress("checking the new inventory")
             cluster = inventory.read(partial)
             found = found._replace(warnings=(*found.warnings, *installer.warnings(cluster), *_unsaved(login, target)))
-            _fetch_keys(cluster, login, choices, progress)
+            _fetch_keys(_with_login(cluster, login.passwords), choices, progress)
     finally:
         for parent in missing:
             # After an error the directories above are empty.
             with suppress(OSError):
                 parent.rmdir()
     progress("checking what the commands need")
-    with opened(_with_passwords(inventory.read(target), login)) as session:
+    with opened(_with_login(inventory.read(target), login.passwords)) as session:
         return found._replace(directory=target, commands=checks.with_obstacles(session, found.commands, found.workers))
 
 
 def refresh(
     name: str,
     directory: Path | None,
-    passwords: Mapping[str, SecretStr],
+    options: LoginOptions,
     accept: Accept,
     progress: Callable[[str], None],
     choices: Choices,
-) -> tuple[Cluster, tuple[InventoryDifference, ...]]:
-    """Read the cluster of an existing inventory again; return it, and its differences.
+) -> tuple[Cluster, tuple[InventoryDifference, ...], list[str]]:
+    """Read the cluster of an existing inventory again; return the inventory, its differences, and warnings.
 
-    Nothing is changed, except for an installer that the inventory lacks, and what the ``choices`` ask: a new worker
-    model, the keys of the CAs, or the path of the installer's inventory.
+    Nothing is changed, except for an installer that the inventory lacks, and what the ``choices`` ask for.
     """
-    cluster = inventory.read(directory or directory_of(name))
+    place = directory or directory_of(name)
+    written = inventory.read(place)
+    fields = _login_fields(written, options)
+    readdressed = updates.readdressed_hosts(written, hosts.parse_ssh_addresses(choices.ssh_addresses))
+    choices = choices._replace(existing=written)
+    if choices.known_hosts:
+        _copy_host_keys(choices.known_hosts, written.settings.known_hosts, progress)
+    with private_directory() as private:
+        found = _read_again(_with_login(written.with_hosts(readdressed), fields), private, accept, progress, choices)
+        with reporting_file_errors():
+            if readdressed or choices.loadbalancers or choices.installer_inventory or fields != options.passwords:
+                copy_other_hosts(private / "known_hosts", written.settings.known_hosts)
+            for message in _apply_choices(written, found, readdressed, choices):
+                progress(message)
+    cluster = installer.record(inventory.read(place), found.variables, progress)
+    _fetch_keys(_with_login(cluster, fields), choices, progress)
+    warnings = list(found.skipped.values())
+    if choices.installer_inventory or cluster.settings.installer != written.settings.installer:
+        warnings += installer.warnings(cluster)
+    if _with_login(cluster, fields) != _with_login(cluster, options.passwords):
+        warnings.append(
+            f"the login options were used, but not saved: other commands log in as {cluster.directory} says"
+        )
+    different = differences(cluster, found.variables, found.groups, found.commands, found.skipped)
+    return cluster, (*different, *of_workers(cluster, found.workers.read)), warnings
+
+
+def _login_fields(cluster: Cluster, options: LoginOptions) -> dict[str, Any]:
+    """Return the fields of each host's connection that the ``options`` replace; raises InputError for a bad value."""
+    usual = cluster.masters[0].connection
+    fields = dict(options.fields)
+    explicit = {"port", "user"} & {*fields, *(usual.explicit or ())}
+    if way := options.way(fields.get("user", usual.user)):
+        fields |= {"way": None, "jump": None} | connections.way_fields(way, explicit)
+    elif fields and explicit and usual.ssh_config:
+        fields["explicit"] = tuple(sorted(explicit))
+    try:
+        Connection.model_validate(dict(usual) | fields)
+    except ValidationError as e:
+        raise input_error("the login options", e) from e
+    return {**fields, **options.passwords}
+
+
+def _read_again(
+    cluster: Cluster, directory: Path, accept: Accept, progress: Callable[[str], None], choices: Choices
+) -> Adopted:
+    """Read ``cluster`` with the logins of its inventory, and write a new inventory into ``directory``."""
     master = cluster.masters[0]
     own = master.connection
     targets = {key: host.connection.address for host in cluster.hosts().values() for key in (host.name, host.address)}
     listed = {host.connection.address: host.connection for host in (*cluster.hosts().values(), master)}
-    login = Login(own.user, own.port, own.key, cluster.settings.known_hosts, targets, dict(own), listed, passwords)
-    named = (*choices.loadbalancers, *(host.address for host in cluster.loadbalancers))
-    choices = choices._replace(loadbalancers=tuple(dict.fromkeys(named)), settings=cluster.settings)
-    with private_directory() as private:
-        # Masters that scaler added have no administrator's kubeconfig.
-        with suppress(OSError):
-            shutil.copy(cluster.settings.admin_kubeconfig, private / "admin.kubeconfig")
-        # The master's DNS name may resolve only on the jump host.
-        at = master.node_ip if own.jump or own.way else None
-        found = _read_cluster(own.address, cluster.name, private, login, accept, progress, choices, at)
-    cluster = installer.record(cluster, found.variables, progress)
+    login = Login(own.user, own.port, own.key, cluster.settings.known_hosts, targets, dict(own), listed)
+    # Masters that scaler added have no administrator's kubeconfig.
+    with suppress(OSError):
+        shutil.copy(cluster.settings.admin_kubeconfig, directory / "admin.kubeconfig")
+    # The master's DNS name may resolve only on the jump host.
+    at = master.node_ip if own.jump or own.way else None
+    return _read_cluster(own.address, cluster.name, directory, login, accept, progress, choices, at)
+
+
+def _apply_choices(cluster: Cluster, found: Adopted, readdressed: Sequence[Host], choices: Choices) -> Iterator[str]:
+    """Copy what the ``choices`` ask for into the inventory of ``cluster``; yield a line for each."""
+    addresses = dict(ChainMap(*found.groups.values()))
+    for host in readdressed:
+        if host.name not in addresses or addresses[host.name] in found.skipped:
+            why = found.skipped.get(host.address, "it is no host of the running cluster")
+            raise InputError(f"--ssh-address {host.name}: {why}", hint="correct the option, or set its ansible_host")
+    if found.named_balancers and (choices.loadbalancers or choices.installer_inventory):
+        yield from updates.add_load_balancers(cluster, found.named_balancers, found.variables, found.commands)
+    if readdressed:
+        yield updates.set_ssh_addresses(cluster, readdressed, addresses)
+    if choices.administrator:
+        yield updates.replace_kubeconfig(cluster.settings, (found.directory / "admin.kubeconfig").read_bytes())
     if choices.reference and found.workers.model:
-        progress(stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model))
-    _fetch_keys(cluster, login, choices, progress)
-    different = differences(cluster, found.variables, found.groups, found.commands)
-    return cluster, (*different, *of_workers(cluster, found.workers.read))
+        yield stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model)
+        if cluster.settings.adopted and not cluster.settings.worker_model:
+            model = [each for each in found.variables if each.name == "worker_model"]
+            yield f"wrote worker_model to {files.set_variables(cluster.directory, model)}"
+
+
+def _copy_host_keys(source: Path, target: Path, progress: Callable[[str], None]) -> None:
+    try:
+        count = copy_other_hosts(source, target)
+    except OSError as e:
+        raise InputError(f"--known-hosts: {e.filename}: {e.strerror}") from e
+    progress(f"SSH host keys copied from {source} for hosts that join later: {count}")
 
 
 def _read_cluster(
@@ -189,7 +286,7 @@ def _read_cluster(
         # A wrong path is refused before any host is contacted.
         read_inventory(choices.installer_inventory)
     given, address = hosts.parse_ssh_addresses(choices.ssh_addresses), canonical(address)
-    first = login._replace(targets={}).host(_provisional_name(address), address)
+    first = login._replace(targets={}).host(hosts.provisional_name(address), address)
     known_hosts = directory / "known_hosts"
     reached = hosts.first_address(first.connection, at)
     hosts.trust_jump_hosts(login, first, known_hosts, accept)
@@ -221,7 +318,13 @@ def _read_cluster(
             found += (
                 Variable(name="worker_model", value=stored.PLACE, source=f"the files of {built.model.reference}"),
             )
-        named = _named_load_balancers(ssh, login, snapshot, choices.loadbalancers, known_hosts, accept)
+        addresses = dict(ChainMap(*groups.values()))
+        members = [login.host(*member) for member in addresses.items()]
+        listed = choices.existing.hosts().values() if choices.existing else ()
+        names = {host.address: host.name for host in (*listed, *members)}
+        wanted = list(_named_load_balancers(choices, str(values.get("installer")), members))
+        named, skipped = balancer_hosts.reach(ssh, login, snapshot, wanted, names, known_hosts, accept)
+        skipped |= {addresses[name]: f"{name} could not be read: {why}" for name, why in snapshot.away.items()}
         login = login.with_targets({host.address: host.connection.address for host in named})
         balancers = control_plane.inspect(ssh, login, snapshot, str(values["api_endpoint"]), named, choices.settings)
         found += balancers.variables
@@ -229,7 +332,8 @@ def _read_cluster(
         judged = commands.judge(snapshot, etcd="etcd_client" in values, model=built.model, front=balancers.refusal)
         slow = [Variable(name="timeout_factor", value=factor(), source=VARIABLE)] if factor() > 1 else []
         _write_inventory(directory, snapshot, groups, (*found, *slow), judged, login, kubectl)
-        return Adopted(directory, version, groups, found, judged, (*_warnings(snapshot, found), *built.errors), built)
+        warnings = (*skipped.values(), *_warnings(snapshot, found), *built.errors)
+        return Adopted(directory, version, groups, found, judged, warnings, built, named, skipped)
 
 
 def _read_first(ssh: ParamikoSsh, host: Host) -> HostReading:
@@ -268,7 +372,7 @@ def _with_ssh_addresses(login: Login, given: Mapping[str, str], api: ApiReading,
     """Return ``login`` with the ``given`` addresses for SSH; raises InputError for a name that no Node has."""
     nodes = {node.name: node.internal_ip for node in api.nodes} | {master.facts.hostname: master.address}
     for name in given:
-        if name not in nodes and not is_address(name):
+        if name not in nodes and name not in login.targets and not is_address(name):
             raise InputError(
                 f"--ssh-address {name}: the cluster has no such Node",
                 hint="give a host that is no Node by its address in the cluster",
@@ -276,15 +380,15 @@ def _with_ssh_addresses(login: Login, given: Mapping[str, str], api: ApiReading,
     return login.with_targets({nodes.get(name, name): target for name, target in given.items()})
 
 
-def _with_passwords(cluster: Cluster, login: Login) -> Cluster:
+def _with_login(cluster: Cluster, fields: Mapping[str, Any]) -> Cluster:
+    """Return ``cluster`` with ``fields`` in the connection of each host."""
     return cluster.with_hosts(
-        host.model_copy(update={"connection": host.connection.model_copy(update=login.passwords)})
+        host.model_copy(update={"connection": host.connection.model_copy(update=fields)})
         for host in cluster.hosts().values()
     )
 
 
-def _fetch_keys(cluster: Cluster, login: Login, choices: Choices, progress: Callable[[str], None]) -> None:
-    cluster = _with_passwords(cluster, login)
+def _fetch_keys(cluster: Cluster, choices: Choices, progress: Callable[[str], None]) -> None:
     with closing(ParamikoSsh(cluster.settings.known_hosts)) as ssh:
         for line in control_plane.fetch_keys(ssh, cluster) if choices.with_keys else ():
             progress(line)
@@ -292,30 +396,15 @@ def _fetch_keys(cluster: Cluster, login: Login, choices: Choices, progress: Call
             progress(line)
 
 
-def _named_load_balancers(
-    ssh: ParamikoSsh, login: Login, snapshot: ClusterReading, given: tuple[str, ...], known_hosts: Path, accept: Accept
-) -> list[Host]:
-    """Return the hosts at the ``given`` addresses, by the names that they have in the cluster or give themselves."""
-    addresses = [text if is_address(text) else hosts.resolve_address(login.hop(text).address) for text in given]
-    names = {host.address: host.name for host in snapshot.hosts}
-    as_given = {
-        address: canonical(each) for address, each in zip(addresses, given, strict=True) if address not in names
-    }
-    login = login._replace(targets={**as_given, **login.targets})
-    new = {_provisional_name(address): address for address in as_given}
-    tried = {name: [login.target(name, address)] for name, address in new.items()}
-    for name, error in hosts.trust(login, tried, known_hosts, accept)[1].items():
-        raise hosts.unreachable_error(new[name], error)
-    names |= {
-        address: ssh.run(login.host(name, address), ["uname", "-n"]).out.strip().lower()
-        for name, address in new.items()
-    }
-    return [login.host(names[address], address) for address in addresses]
-
-
-def _provisional_name(address: str) -> str:
-    """Return a name for a host whose own name is not known yet."""
-    return address.replace(":", "-").replace("_", "-").strip("-")
+def _named_load_balancers(choices: Choices, tool: str, members: Sequence[Host]) -> Iterator[NamedBalancer]:
+    """Yield the load balancers of the options, of the refreshed inventory, and of the inventory of ``tool``."""
+    for given in choices.loadbalancers:
+        known = choices.existing.host_named(given) if choices.existing else None
+        yield NamedBalancer(given, known.address if known else "")
+    for host in choices.existing.loadbalancers if choices.existing else ():
+        yield NamedBalancer(host.connection.address, host.address, "loadbalancers")
+    if choices.installer_inventory:
+        yield from installer.load_balancers(tool, choices.installer_inventory, members)
 
 
 def _must_be_a_master(host: HostReading) -> None:
@@ -519,9 +608,7 @@ def _write_inventory(
 
 
 def _warnings(snapshot: ClusterReading, found: tuple[Variable, ...]) -> Iterator[str]:
-    """Yield what the operator should know: hosts that were not read, and units that differ from what runs."""
-    for name, why in snapshot.away.items():
-        yield f"{name} could not be read: {why}"
+    """Yield what the operator should know: units that differ from what runs, and notes on variables."""
     for host in snapshot.hosts:
         for unit in host.set_up.units:
             running, disk = host.running(unit.component), host.on_disk(unit.component)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.drivers import installer as installers
 from scaler.drivers.installer import inventory
 from scaler.drivers.installer.base import RoleChange
-from scaler.drivers.installer.compare import differences
+from scaler.drivers.installer.compare import differences, unknown_balancers
 from scaler.drivers.installer.update import Update, manual_edit_message, usual_lines
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
@@ -185,13 +185,17 @@ class Tracker:
         self, state: State, message: str, changes: Sequence[RoleChange], lines: Sequence[InventoryLine] = ()
     ) -> Update:
         """Build the report about the installer's inventory, with the installer's own notes on ``changes``."""
+        notes = list(self._installer.notes(changes, self._path))
+        changes_masters = any("masters" in change.roles for change in changes)
+        if changes_masters and self._last_edit and (unknown := unknown_balancers(self._last_edit.file, self._cluster)):
+            notes.append(f"{unknown.message}; {unknown.next}")
         return Update(
             name=self._installer.name,
             state=state,
             inventory=str(self._path or ""),
             message=message,
             lines=tuple(lines),
-            notes=tuple(self._installer.notes(changes, self._path)),
+            notes=tuple(notes),
         )
 
     def _changes(self, steps: Mapping[str, Collection[str]]) -> list[RoleChange]:

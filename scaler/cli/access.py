@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 import sys
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -195,7 +196,7 @@ def adopt(
     refresh: Annotated[
         bool,
         typer.Option(
-            "--refresh", help="Compare an existing inventory with its cluster, and add the installer if it lacks that."
+            "--refresh", help="Compare an existing inventory with its cluster, and add what the other options name."
         ),
     ] = False,
     reference: Annotated[
@@ -234,7 +235,8 @@ def adopt(
     installer_inventory: Annotated[
         Path | None,
         typer.Option(
-            metavar="FILE", help="The inventory file of kubeasz or kubespray, which scaler then keeps up to date."
+            metavar="FILE",
+            help="The inventory file of kubeasz or kubespray; scaler uses its load balancers, and keeps it up to date.",
         ),
     ] = None,
     yes: Annotated[
@@ -269,14 +271,19 @@ def adopt(
             ssh_addresses=tuple(ssh_address or ()),
             administrator=kubeconfigs.read_local(kubeconfig.expanduser()) if kubeconfig else None,
             installer_inventory=installer_inventory.expanduser().absolute() if installer_inventory else None,
-            all_host_keys=known_hosts is not None,
+            known_hosts=known_hosts.expanduser() if known_hosts else None,
         )
         passwords = {"password": _password("SSH", "--ask-pass")} if ask_pass else {}
         passwords |= {"sudo_password": _password("sudo", "--ask-become-pass")} if ask_become_pass else {}
+        given: dict[str, Any] = {field: value for field, value in (("user", user), ("port", port)) if value is not None}
+        given |= {"key": key.expanduser().absolute()} if key else {}
         if refresh:
-            cluster, different = service.refresh(
-                name, directory, passwords, _accept(report, yes=yes), report.say, choices
+            options = service.LoginOptions(given, passwords, partial(way_of_options, ssh_config, jump, jump_key))
+            cluster, different, warnings = service.refresh(
+                name, directory, options, _accept(report, yes=yes), report.say, choices
             )
+            for warning in warnings:
+                report.warn(warning)
             error = PreflightError(
                 f"the inventory differs from the cluster: {', '.join(dict.fromkeys(each.what for each in different))}",
                 hint=f"correct {cluster.directory}/group_vars/all.yml and hosts.yml, where the cluster is right; "
@@ -288,9 +295,9 @@ def adopt(
                 error if different else None,
             )
             return
-        trusted = known_hosts or Path("~/.ssh/known_hosts")
-        given: dict[str, Any] = {field: value for field, value in (("user", user), ("port", port)) if value is not None}
-        login = Login("root", 22, key.expanduser().absolute() if key else None, trusted.expanduser())._replace(**given)
+        login = Login("root", 22, None, choices.known_hosts or Path("~/.ssh/known_hosts").expanduser())._replace(
+            **given
+        )
         way = way_of_options(ssh_config, jump, jump_key, login.user)
         login = login._replace(more=way_fields(way, given) if way else {}, passwords=passwords)
         target = service.new_inventory_path(name, directory)

@@ -19,14 +19,11 @@ class _Unused(NamedTuple):
     options: str
     commands: tuple[str, ...]
     reason: str
-    only_with_option: str = ""
     only_without_option: str = ""
 
     def applies_to(self, command: str, given_options: list[str]) -> bool:
         """Return whether this rule holds for ``command`` with the options on its command line."""
         if self.commands and command not in self.commands:
-            return False
-        if self.only_with_option and self.only_with_option not in given_options:
             return False
         # A rule without this condition names no option, and so passes.
         return self.only_without_option not in given_options
@@ -42,12 +39,6 @@ _SELF_MANAGED_RULES = (
         ("add-node", "add-master", "add-etcd", "replace-master"),
         "without --name or NAME=ADDRESS, the login comes from the inventory",
         only_without_option=_NEW_HOST,
-    ),
-    _Unused(
-        "--user --port --key --ssh-config --jump --jump-key --known-hosts",
-        ("adopt",),
-        "with --refresh, the login comes from the inventory",
-        only_with_option="--refresh",
     ),
 )
 _MANAGED_RULES = (

@@ -8,14 +8,19 @@ from urllib.parse import urlsplit
 from scaler.app.installer import read_tool_inventory
 from scaler.drivers import installer as installers
 from scaler.drivers.installer import inventory
-from scaler.drivers.installer.compare import differences, summary
+from scaler.drivers.installer.compare import differences, summary, unknown_balancers
 from scaler.errors import InputError
 from scaler.model.inventory import Connection, Host
 from scaler.model.status import InstallerMismatch
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.drivers.installer.update import InventoryLine
     from scaler.model.inventory import Cluster
     from scaler.model.status import Status
+
+_MASTER_ROLES = {"master", "control-plane"}
 
 
 def compare(cluster: Cluster, status: Status) -> InstallerMismatch | None:
@@ -29,26 +34,51 @@ def compare(cluster: Cluster, status: Status) -> InstallerMismatch | None:
         return InstallerMismatch(
             message=f"installer_inventory: {e.message}", next=e.hint or "correct the file or the variable"
         )
+    found = [each for each in (_compare_members(file, cluster, status), unknown_balancers(file, cluster)) if each]
+    if not found:
+        return None
+    return InstallerMismatch(
+        message="; ".join(each.message for each in found), next="; ".join(each.next for each in found)
+    )
+
+
+def _compare_members(file: inventory.Inventory, cluster: Cluster, status: Status) -> InstallerMismatch | None:
+    lines = tuple(_differences(file, cluster, status))
+    if not lines:
+        return None
+    message = f"{file.installer.name}'s inventory {file.path} does not match the cluster"
+    caution = f"do not run {file.installer.commands} until"
+    # The hosts of an unfinished run do not have their final roles, and the end of that run edits the file.
+    known = {node.name: _host(node.name, node.address) for node in status.nodes or ()} | cluster.hosts()
+    for run in status.runs:
+        hosts = [known[name] for name in run.hosts if name in known]
+        names = {*run.hosts, *map(file.find, hosts), *(host.address for host in hosts)}
+        if any(line.host in names for line in lines):
+            return InstallerMismatch(
+                message=message, next=f"{caution} {run.change} has finished; {run.next}".strip("; ")
+            )
+    return InstallerMismatch(message=message, next=f"{caution} you have made these changes: {summary(lines)}")
+
+
+def _differences(file: inventory.Inventory, cluster: Cluster, status: Status) -> Iterator[InventoryLine]:
     # The installer may have added or removed hosts that scaler's own inventory does not know of.
     missing = set(status.missing_nodes)
     members = {r: [host for host in getattr(cluster, r) if host.name not in missing] for r in inventory.ROLES}
-    nodes = [(node, _host(node.name, node.address)) for node in status.nodes if node.address]
+    nodes = [(node, _host(node.name, node.address)) for node in status.nodes or () if node.address]
     foreign = set(status.foreign_nodes)
     others = [host for node, host in nodes if node.name in foreign]
-    members["workers"] += [host for node, host in nodes if node.name in foreign and not node.joining]
     voters = {member.name: urlsplit(member.url).hostname or "" for member in status.etcd.members if member.id}
     members["etcd"] = [host for host in cluster.etcd if host.name in voters or not voters]
+    for node, host in nodes:
+        if node.name in foreign and not node.joining:
+            is_master = cluster.has_stacked_etcd and node.address in voters.values()
+            members["masters" if is_master or _MASTER_ROLES & set(node.roles) else "workers"].append(host)
     possible = {
-        "masters": [*others, *(host for node, host in nodes if {"master", "control-plane"} & set(node.roles))],
+        "masters": [*others, *(host for node, host in nodes if _MASTER_ROLES & set(node.roles))],
         "workers": others,
         "etcd": [_host(address, address) for address in voters.values()],
     }
-    if lines := tuple(differences(file, members, possible)):
-        return InstallerMismatch(
-            message=f"{installer.name}'s inventory {path} does not match the cluster",
-            next=f"do not run {installer.commands} until you have made these changes: {summary(lines)}",
-        )
-    return None
+    return differences(file, members, possible)
 
 
 def _host(name: str, address: str) -> Host:

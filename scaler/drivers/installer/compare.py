@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import TYPE_CHECKING
 
 from scaler.drivers.installer.base import RoleChange
 from scaler.drivers.installer.inventory import ROLES
+from scaler.model.status import InstallerMismatch
+from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.drivers.installer.inventory import Inventory
     from scaler.drivers.installer.update import InventoryLine
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Cluster, Host
 
 # More lines are only counted.
 _SHOWN = 12
@@ -32,6 +35,21 @@ def differences(
         for host in members[role]:
             if file.find(host) not in listed[role]:
                 yield file.missing(role, RoleChange(host, joins=True, roles=(role,)))
+
+
+def unknown_balancers(file: Inventory, cluster: Cluster) -> InstallerMismatch | None:
+    """Return the load balancers that only ``file`` has, and how to add them; None if there are none."""
+    known = {file.find(host) for host in cluster.loadbalancers}
+    unknown = [name for name in file.hosts("loadbalancers") if name not in known]
+    if not unknown or cluster.settings.loadbalancer == "external":
+        return None
+    group = file.group("loadbalancers")
+    return InstallerMismatch(
+        message=f"scaler's inventory lacks load balancers of [{group}], so they get no new backends: "
+        f"{host_list(unknown)}",
+        next=f"add them while they run: scaler adopt --refresh --installer-inventory {shlex.quote(str(file.path))}; "
+        f"or delete them from [{group}]",
+    )
 
 
 def summary(lines: Sequence[InventoryLine]) -> str:

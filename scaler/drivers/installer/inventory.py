@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import stat
+from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
 from yaml import YAMLError
@@ -91,12 +92,21 @@ class Inventory:
                     self._in_ranges.setdefault(name, set()).add(entry.group)
         self._by_address = {address: name for name in self._variables if (address := self.address(name))}
         self._by_node = {self.node_name(name): name for name in self._variables}
-        self._by_target = {self._target(name): name for name in self._variables}
+        self._by_target = {self.target(name): name for name in self._variables}
 
     def hosts(self, role: str) -> list[str]:
         """Return the hosts with ``role``, by their names in the file."""
         found = set[str]().union(*(self._members.get(group, ()) for group in self.installer.groups.get(role, ())))
         return [name for name in self._variables if name in found]
+
+    def other_groups(self) -> dict[str, list[str]]:
+        """Return the hosts of each group that is none of the roles; those without any group are ``ungrouped``."""
+        used = self._with_children(chain.from_iterable(self.installer.groups.values()))
+        groups = self._members.keys() - {*_DEFINITIONS, *self.installer.cluster_groups}
+        grouped = set[str]().union(*(self._members[group] for group in groups))
+        others = {group: self._members[group] for group in sorted(groups - used)}
+        others["ungrouped"] = self._members["all"] - grouped
+        return {group: sorted(names) for group, names in others.items() if names}
 
     def address(self, name: str) -> str:
         """Return the address in the cluster of the host ``name``; empty if the file does not have it."""
@@ -119,20 +129,18 @@ class Inventory:
             raise InputError(f"{self.path} is not an inventory of {self.installer.name}: it has no hosts in [{group}]")
         for host in hosts:
             name = self.find(host)
-            if name and (
-                self.address(name) or not is_address(self._target(name)) or self._target(name) in host.aliases
-            ):
+            if name and (self.address(name) or not is_address(self.target(name)) or self.target(name) in host.aliases):
                 return
         raise InputError(f"{self.path} is the inventory of another cluster: none of its addresses is in this one")
 
     def line(self, role: str, name: str) -> InventoryLine:
         """Return the line to delete for the host ``name`` with ``role``."""
-        return self._line(self._group(role), name, self._variables[name], joins=False)
+        return self._line(self.group(role), name, self._variables[name], joins=False)
 
     def missing(self, role: str, change: RoleChange) -> InventoryLine:
         """Return the line to add for a host that lacks ``role``."""
         name, variables = self._entry(change)
-        return self._line(self._group(role), name, variables, joins=True)
+        return self._line(self.group(role), name, variables, joins=True)
 
     def edit(self, changes: Sequence[RoleChange]) -> tuple[tuple[InventoryLine, ...], str]:
         """Return the lines that ``changes`` need, and the text with them; raises InputError if that is not safe."""
@@ -157,7 +165,7 @@ class Inventory:
             if change.joins and name and is_address(usual) and name != usual:
                 for role in change.roles:
                     yield self.line(role, name)
-                    yield self._line(self._group(role), usual, variables, joins=True)
+                    yield self._line(self.group(role), usual, variables, joins=True)
             elif change.joins:
                 yield from (self.missing(role, change) for role in change.roles if name not in self.hosts(role))
 
@@ -189,7 +197,7 @@ class Inventory:
         for role in (*defined, *change.roles):
             # With [etcd:children], a host can get one role with another.
             if role not in self._roles(file, name):
-                group = role if role in defined else self._group(role)
+                group = role if role in defined else self.group(role)
                 entry = YamlEntry([self.installer.ini_line(name, variables)], "")
                 place = writing.place_of(file, group, self.installer.groups["masters"])
                 file.put(place, entry if self._document.ini else file.entry(name, variables))
@@ -203,7 +211,7 @@ class Inventory:
                 hint="delete that line",
             )
         if extra := self._roles(file, name) - had - {*change.roles, "workers"}:
-            raise InputError(f"{self.path}: {name} would also be in [{self._group(min(extra))}], through a child group")
+            raise InputError(f"{self.path}: {name} would also be in [{self.group(min(extra))}], through a child group")
 
     def _delete(self, file: File, change: RoleChange) -> Iterator[InventoryLine]:
         """Delete a host from its groups, and its definition if it is in no other group."""
@@ -238,7 +246,7 @@ class Inventory:
         if namesake == name and not (renamed and change.roles != ("etcd",)):
             return
         raise InputError(
-            f"{self.path} has {self.node_name(namesake)} at {self.address(namesake) or self._target(namesake)}, "
+            f"{self.path} has {self.node_name(namesake)} at {self.address(namesake) or self.target(namesake)}, "
             f"but {host.name} joins with {host.address}",
             hint="correct or delete that line",
         )
@@ -261,7 +269,8 @@ class Inventory:
             line = YamlEntry.from_values(name, shown).lines[0]
         return InventoryLine(action="add" if joins else "delete", group=group, host=name, line=line)
 
-    def _target(self, name: str) -> str:
+    def target(self, name: str) -> str:
+        """Return the address or DNS name for SSH of the host ``name``."""
         variables = self._variables[name]
         return canonical(variables.get("ansible_host") or variables.get("ansible_ssh_host") or name)
 
@@ -284,7 +293,7 @@ class Inventory:
         found = (each for each in self._document.entries.hosts if each.group in _DEFINITIONS)
         return [each.group for each in found if members.intersection(ranges.expand(each.pattern))][:1]
 
-    def _group(self, role: str) -> str:
+    def group(self, role: str) -> str:
         """Return the group in which a new host with ``role`` is written."""
         names = self.installer.groups[role]
         written = [entry.group for entry in self._document.entries.hosts]

@@ -46,15 +46,18 @@ def copy_other_hosts(source: Path, target: Path) -> int:
 
     Patterns, CAs and revoked keys are left out.
     """
-    known = {line.partition(" ")[0] for line in target.read_text(encoding="utf-8").splitlines()}
+    present = target.read_bytes() if target.exists() else b""
+    known = {line.partition(" ")[0] for line in present.decode(errors="replace").splitlines()}
     text = source.read_text(encoding="utf-8", errors="replace")
     revoked = revoked_keys(source)
     lines = []
     for listed, kind, key in _PLAIN_LINE.findall(text):
-        names = [name for name in listed.split(",") if not has_any_name(name, known)]
+        names = [name for name in listed.split(",") if name not in known and not has_any_name(name, known)]
         if names and key not in revoked:
             lines.append(f"{','.join(names)} {kind} {key}\n")
     with target.open("a", encoding="utf-8") as file:
+        if lines and present and not present.endswith(b"\n"):
+            file.write("\n")
         file.writelines(lines)
     return len(lines)
 

@@ -94,8 +94,15 @@ def test_refresh_logs_in_to_each_host_as_the_inventory_says(site: Site) -> None:
     with (site.directory / "group_vars/all.yml").open("a") as file:
         yaml.safe_dump({"ansible_password": PASSWORD, "ansible_become_password": ROOT_PASSWORD}, file)
     (site.directory / "group_vars/workers.yml").write_text("ssh_jump_user: other")
-    assert adopt("--refresh", "--user=root")["data"]["warnings"] == [naming("--user", "no effect")]
+    adopt("--refresh")
     assert set(site.jump.users) == {"guard", "other"}
+
+
+def test_refresh_logs_in_as_its_options_say(site: Site) -> None:
+    adopt(*site.argv, *ASK, "--yes")
+    site.jump.users.clear()
+    assert naming("not saved") in adopt("--refresh", *ASK, f"--jump=other@{site.jump.endpoint}")["data"]["warnings"]
+    assert set(site.jump.users) == {"other"}
 
 
 def test_there_is_no_login_to_a_jump_host_whose_key_is_not_confirmed(site: Site) -> None:

@@ -1,0 +1,143 @@
+"""adopt uses or names each group of an installer's inventory, and each option of --refresh takes effect."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import paramiko
+import pytest
+
+from scaler.adopt import service
+from scaler.gateways import inventory
+from scaler.gateways.kube import kubeconfig
+from scaler.gateways.ssh import SshResult
+from scaler.gateways.ssh.known_hosts import keys_of
+from tests.messages import naming
+from tests.unit.adopt.commands import KUBEASZ, adopt, scaler, start
+from tests.unit.adopt.guides import LB, M1, N3, NODES, Hosts
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+__all__ = ["start"]
+N1 = "192.0.2.2"
+WITH_EX_LB = replace(KUBEASZ, balancers=(*NODES, "lb"))
+MEMBERS = f"[etcd]\n{M1}\n[kube_master]\n{M1}\n[kube_node]\n{N1}\n192.0.2.3\n"
+EX_LB = f"[ex_lb]\n{LB} LB_ROLE=master EX_APISERVER_PORT=8443\n"
+
+
+def option(directory: Path, groups: str = EX_LB, members: str = MEMBERS) -> str:
+    (directory / "hosts").write_text(members + groups)
+    return f"--installer-inventory={directory}/hosts"
+
+
+def refresh(*options: str, exit_code: int = 0) -> Any:
+    return scaler("adopt", "--refresh", "--name=prod", *options, exit_code=exit_code)
+
+
+def balancers(directory: Path) -> dict[str, str]:
+    return {host.name: host.address for host in inventory.read(directory / "prod").loadbalancers}
+
+
+@pytest.fixture
+def ssh(start: Any) -> Any:
+    start(WITH_EX_LB)
+    return vars(service)["ParamikoSsh"]()
+
+
+@pytest.mark.usefixtures("ssh")
+def test_ex_lb_is_used_and_other_groups_are_named(tmp_path: Path) -> None:
+    others = f"[harbor]\n192.0.2.8\n[chrony]\n#{M1}\n[gpu]\n{N1}\n[all]\n192.0.2.9\n"
+    (warning,) = adopt(option(tmp_path, EX_LB + others))["warnings"]
+    assert warning.endswith(f": [gpu] with {N1}; [harbor] with 192.0.2.8; [ungrouped] with 192.0.2.9")
+    assert balancers(tmp_path) == {"lb": LB}
+
+
+@pytest.mark.parametrize("fault", ["off", "stopped"])
+def test_an_ex_lb_that_does_not_serve_is_named_and_added_later(ssh: Hosts, tmp_path: Path, fault: str) -> None:
+    ssh.machines[LB].unreachable = fault == "off"
+    ssh.guide = KUBEASZ
+    warnings = adopt(option(tmp_path))["warnings"]
+    assert warnings == [naming("ex_lb", LB), naming(LB, "scaler adopt --refresh --installer-inventory")]
+    assert balancers(tmp_path) == {}
+    ssh.machines[LB].unreachable = False
+    ssh.guide = WITH_EX_LB
+    refresh(option(tmp_path))
+    assert balancers(tmp_path) == {"lb": LB}
+    ssh.machines["lb"].unreachable = True
+    assert refresh()["warnings"] == [naming("lb", "SSH")]
+
+
+@pytest.mark.parametrize("programs", [1, 2])
+def test_a_node_in_ex_lb_needs_a_second_load_balancer(
+    ssh: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, programs: int
+) -> None:
+    read = ssh._balancer
+    monkeypatch.setattr(ssh, "_balancer", lambda *args: {"running": read(*args)["running"] * programs})
+    adopt(option(tmp_path, f"[ex_lb]\n{N1}\n"))
+    assert balancers(tmp_path) == ({"n1": N1} if programs == 2 else {})
+    assert [host.name for host in inventory.read(tmp_path / "prod").workers] == ["n1", "n2"]
+
+
+@pytest.mark.parametrize("name", ["localhost.localdomain", "n1", "ex_lb"])
+def test_an_unusable_host_name_gives_way_to_the_address(ssh: Hosts, tmp_path: Path, name: str) -> None:
+    ssh.programs.insert(0, lambda _, argv, __: SshResult(0, name, "") if argv == ["uname", "-n"] else None)
+    adopt(option(tmp_path))
+    assert balancers(tmp_path) == {LB: LB}
+
+
+def test_no_host_of_another_clusters_file_is_contacted(ssh: Hosts, tmp_path: Path) -> None:
+    assert adopt(option(tmp_path, members="[kube_master]\n192.0.2.77\n"), exit_code=3)["message"] == naming("another")
+    assert LB not in ssh.answered
+
+
+def test_refresh_adds_a_load_balancer_and_allows_new_masters(start: Any, tmp_path: Path) -> None:
+    start(replace(KUBEASZ, server=f"{LB}:6443", balancers=("lb",)))
+    adopt()
+    assert "add-master" in inventory.read(tmp_path / "prod").settings.refused_commands
+    for _ in range(2):
+        refresh(f"--loadbalancer={LB}")
+        assert balancers(tmp_path) == {"lb": LB}
+    assert inventory.read(tmp_path / "prod").settings.refused_commands == {}
+
+
+@pytest.mark.usefixtures("ssh")
+def test_refresh_takes_a_load_balancer_back_from_standby(tmp_path: Path) -> None:
+    adopt(f"--loadbalancer={LB}")
+    cluster = inventory.read(tmp_path / "prod")
+    inventory.leave(cluster, cluster.loadbalancers, (), ["loadbalancers"])
+    refresh("--loadbalancer=lb")
+    assert (balancers(tmp_path), inventory.read(tmp_path / "prod").standby) == ({"lb": LB}, ())
+
+
+def test_refresh_saves_an_address_for_ssh_only_if_it_answers(ssh: Hosts, tmp_path: Path) -> None:
+    adopt()
+    refresh("--ssh-address=n1=198.51.100.2")
+    ssh.machines["n1"].unreachable = True
+    assert refresh("--ssh-address=n1=203.0.113.2", exit_code=3)["message"] == naming("n1", "SSH")
+    host = inventory.read(tmp_path / "prod").hosts()["n1"]
+    assert (host.connection.address, host.address) == ("198.51.100.2", N1)
+
+
+@pytest.mark.usefixtures("ssh")
+def test_refresh_replaces_the_kubeconfig_and_keeps_the_old_one(tmp_path: Path) -> None:
+    adopt()
+    path = tmp_path / "prod/admin.kubeconfig"
+    old = path.read_bytes()
+    (tmp_path / "new").write_bytes(kubeconfig.render("https://x", kubeconfig.read(path).ca_data, {"token": "renewed"}))
+    refresh(f"--kubeconfig={tmp_path}/new")
+    assert "renewed" in path.read_text()
+    assert (tmp_path / "prod/pki/admin.kubeconfig.1").read_bytes() == old
+
+
+def test_refresh_uses_the_given_login_and_host_keys(ssh: Hosts, tmp_path: Path) -> None:
+    adopt()
+    key, logins = paramiko.ECDSAKey.generate(), set[tuple[str, int]]()
+    (tmp_path / "keys").write_text(f"{N3} {key.get_name()} {key.get_base64()}\n")
+    (tmp_path / "prod/known_hosts").write_text("# no end of line")
+    ssh.programs.insert(0, lambda host, *_: logins.add((host.connection.user, host.connection.port)))
+    refresh("--user=ops", "--port=2222", "--with-keys", f"--known-hosts={tmp_path}/keys")
+    assert logins == {("ops", 2222)}
+    assert keys_of(tmp_path / "prod/known_hosts", N3) == [key]
+    assert refresh(f"--known-hosts={tmp_path}/typo", exit_code=3)["message"] == naming(tmp_path / "typo")
