@@ -30,7 +30,9 @@ NOT_ALIKE = re.compile(
 OPTIONS = {LabLayout.kubeasz: ["--network=calico-vxlan", "--dns-cache"]}
 # With Calico, the change of kubeasz's masters takes longer than all the rest.
 ONLY_WORKERS = "kubeasz-workers"
-LAYOUTS = [ONLY_WORKERS, *(pytest.param(each, marks=pytest.mark.long) for each in LabLayout)]
+# The other two are in test_workers_only.py.
+OTHERS = [each for each in LabLayout if each not in {LabLayout.hard_way_2025, LabLayout.githubixx}]
+LAYOUTS = [ONLY_WORKERS, *(pytest.param(each, marks=pytest.mark.long) for each in OTHERS)]
 
 
 @pytest.fixture(scope="module", params=LAYOUTS)

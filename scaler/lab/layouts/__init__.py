@@ -14,6 +14,8 @@ class LabLayout(StrEnum):
     cby = "cby"
     hard_way = "hard-way"
     kubeadm = "kubeadm"
+    hard_way_2025 = "hard-way-2025"
+    githubixx = "githubixx"
 
 
 class LabProxyMode(StrEnum):

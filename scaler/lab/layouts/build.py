@@ -21,7 +21,8 @@ from scaler.lab import cgroups, images, inventory
 from scaler.lab.components.store import architecture_here
 from scaler.lab.layouts import LabChoices, LabLayout, LabRuntime, objects, registry
 from scaler.lab.layouts.hosts import place, share
-from scaler.lab.layouts.model import read
+from scaler.lab.layouts.model import LayoutCa, read
+from scaler.lab.layouts.quirks import with_rsa_key
 from scaler.lab.layouts.values import Build, Placement
 from scaler.lab.network import POD_NETWORK
 from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, WORKER, role_of
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
     from scaler.lab.machine import LabMachine
 
 _STARTED, _COMPLETE = "layout", "layout.complete"
+KUBECONFIG = "admin.kubeconfig"
 _READY_SECONDS = 180
 
 
@@ -65,10 +67,11 @@ def summary(lab: Lab, name: LabLayout, hosts: Sequence[LabMachine]) -> str:
     master = next(host for host in hosts if role_of(host.name) == MASTER)
     members = (lab.root / _COMPLETE).read_text(encoding="utf-8").split()
     others = ", ".join(f"{host.name} {host.ssh_address}" for host in hosts if host.name not in members)
+    kubeconfig = "" if read(name).kubeconfig_stays else f", kubeconfig {lab.root / KUBECONFIG}"
     return (
         f"lab {lab.name} is up: a cluster in the layout of {name.value} on {', '.join(members)}; "
         f"other hosts: {others}\nmaster: {master.ssh_address}, user root, key {lab.client_key}, "
-        f"known hosts {lab.known_hosts}"
+        f"known hosts {lab.known_hosts}{kubeconfig}"
     )
 
 
@@ -98,14 +101,14 @@ def ensure(
         tuple(host for host in hosts if role_of(host.name) == role) for role in (MASTER, WORKER, ETCD, LOADBALANCER)
     )
     workers = workers[:-1]
-    if layout.init and len(masters) > 1:
+    if layout.single_master and len(masters) > 1:
         raise InputError(f"the layout {name.value} has one master in the lab", hint="leave out --masters")
     subnets = POD_NETWORK.subnets(new_prefix=24)
     places = {
         host.name: Placement(host.name, str(host.address), str(subnet))
         for host, subnet in zip((*masters, *workers, *etcd, *balancers), subnets, strict=False)
     }
-    cas = {key: _traditional(certificates.new_ca(ca.name, now)) for key, ca in layout.cas.items()}
+    cas = {key: _new_ca(ca, now) for key, ca in layout.cas.items()}
     build = Build(
         layout,
         masters,
@@ -127,6 +130,8 @@ def ensure(
     _each(build.hosts_in("all"), partial(place, build, programs, {}))
     _start(masters[0], ["registry"])
     _each(build.hosts_in("nodes"), partial(_start_runtime, build, archives))
+    if layout.script:
+        _each(build.hosts_in("all"), partial(_run_script, build))
     progress(f"{name.value}: starting the control plane")
     _run(build, layout.init, masters[0])
     _each(etcd, partial(_start, units=["etcd"]))
@@ -146,6 +151,9 @@ def ensure(
     _each(build.hosts_in("nodes"), partial(_start, units=layout.units))
     _each(masters, partial(_start, units=layout.units_of_masters))
     _wait_for_pods(build)
+    if not layout.kubeconfig_stays:
+        write_atomically(lab.root / KUBECONFIG, masters[0].exec(["cat", layout.kubeconfig]).out.encode(), mode=0o600)
+        masters[0].exec(["rm", layout.kubeconfig])
     (lab.root / _COMPLETE).write_text(" ".join(places), encoding="utf-8")
 
 
@@ -157,14 +165,19 @@ def _wait_for_pods(build: Build) -> None:
     """Wait until the nodes are Ready, DaemonSets are rolled out, and Deployments are available."""
     timeout = f"--timeout={_timeout(build)}s"
     _kubectl(build, "wait", "--for=condition=Ready", "nodes", "--all", timeout)
+    if build.layout.own_network:
+        return
     columns = "--output=custom-columns=:metadata.namespace,:kind,:metadata.name"
     for line in _kubectl(build, "get", "daemonsets", "--all-namespaces", columns).splitlines():
         _kubectl(build, "rollout", "status", timeout, "--namespace", *line.split())
     _kubectl(build, "wait", "--for=condition=Available", "deployments", "--all", "--all-namespaces", timeout)
 
 
-def _traditional(ca: Pair) -> Pair:
+def _new_ca(wanted: LayoutCa, now: datetime) -> Pair:
     """Return a CA with its key as cfssl and openssl write it; an API server reads no other as a public key."""
+    ca = certificates.new_ca(wanted.name, now)
+    if wanted.rsa:
+        ca = with_rsa_key(ca)
     key = serialization.load_pem_private_key(ca.key, password=None)
     form, plain = serialization.PrivateFormat.TraditionalOpenSSL, serialization.NoEncryption()
     return Pair(ca.certificate, key.private_bytes(serialization.Encoding.PEM, form, plain))
@@ -181,7 +194,7 @@ def _images(lab: Lab, build: Build, store: Path, programs: Mapping[str, Path]) -
     # The guides with Docker ship the network's images as archives.
     offline = build.choices.network.component if build.choices.runtime is LabRuntime.docker else ""
     imported = inventory.images(store, {offline: build.versions[offline]} if offline else {})
-    for name in set(inventory.images(store, build.versions)) - set(imported):
+    for name in set(inventory.images(store, build.versions)) - set(() if build.layout.pulls_images else imported):
         registry.push(shared / "registry", store / name)
     for image in build.layout.images:
         name = build.filled(image.name, build.masters[0])
@@ -222,6 +235,10 @@ def _start_runtime(build: Build, archives: Iterable[Path], host: LabMachine) -> 
 def _run(build: Build, command: str, host: LabMachine) -> None:
     if command:
         host.exec(shlex.split(build.filled(command, host)), timeout=300)
+
+
+def _run_script(build: Build, host: LabMachine) -> None:
+    host.exec(["sh", "-ec", build.filled(build.layout.script, host)])
 
 
 def _start(host: LabMachine, units: Iterable[str]) -> None:

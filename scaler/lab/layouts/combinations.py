@@ -33,6 +33,8 @@ def check(
         )
     if layout and choices.network in {LabNetwork.calico_reflectors, LabNetwork.calico_policy}:
         raise InputError(f"--network {choices.network} cannot be used with --layout", hint="use --network calico-bgp")
+    if layout and (choices.network is not LabNetwork.routed or choices.dns_cache) and read(layout).own_network:
+        raise InputError(f"the layout {layout} takes neither --network nor --dns-cache", hint="use --layout hard-way")
     if choices.runtime is LabRuntime.docker and reached(kubernetes, "1.24"):
         raise InputError(f"the kubelet of Kubernetes {kubernetes} has no dockershim", hint="add --kubernetes 1.23")
     if layout and choices.runtime is LabRuntime.containerd and not reached(kubernetes, "1.24"):

@@ -40,9 +40,7 @@ def place(
             program = _local(host, f"{each.to}/{name}")
             shutil.copyfile(programs[each.stand_in or name], program)
             program.chmod(0o755)
-    for key, ca in layout.cas.items():
-        _write(host, ca.certificate, build.cas[key].certificate)
-        _write(host, ca.key, build.cas[key].key, mode=0o600)
+    _place_cas(build, host)
     filled = partial(build.filled, host=host)
     for wanted in layout.certificates:
         if host in build.hosts_in(wanted.hosts):
@@ -57,6 +55,14 @@ def place(
         if host in build.hosts_in(file.hosts):
             _write(host, path, filled(file.text).encode(), mode=0o600 if file.secret else 0o644)
     _prepare(build, host)
+
+
+def _place_cas(build: Build, host: LabMachine) -> None:
+    for name, ca in build.layout.cas.items():
+        for certificate, key, hosts in ca.places:
+            if host in build.hosts_in(hosts):
+                _write(host, certificate, build.cas[name].certificate)
+                _write(host, key, build.cas[name].key, mode=0o600)
 
 
 def _prepare(build: Build, host: LabMachine) -> None:

@@ -63,6 +63,7 @@ nodes:
   workers: {}
 
 kubeconfig: /etc/kubernetes/admin.conf
+single_master: true
 init: kubeadm init --config /root/kubeadm.yaml
 join: >-
   kubeadm join {{ masters[0].address }}:6443 --token {{ token }} --discovery-token-unsafe-skip-ca-verification

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 from importlib.resources import files
 from typing import TYPE_CHECKING, Literal
 
@@ -29,12 +30,22 @@ class Programs(Value):
 
 
 class LayoutCa(Value):
-    """A CA; its certificate and key are on all hosts, as most installers leave them."""
+    """A CA; its certificate and key are on ``hosts``, and with the same names in the directories of ``copies``."""
 
     certificate: str
     key: str
     name: str
     organization: str = "k8s"
+    rsa: bool = False
+    hosts: Group = "all"
+    copies: dict[str, Group] = Field(default={})
+
+    @property
+    def places(self) -> list[tuple[str, str, Group]]:
+        """Return each path of the certificate, with that of the key and the hosts that have both."""
+        certificate, key = map(posixpath.basename, (self.certificate, self.key))
+        copies = [(f"{to}/{certificate}", f"{to}/{key}", hosts) for to, hosts in self.copies.items()]
+        return [(self.certificate, self.key, self.hosts), *copies]
 
 
 class Certificate(Value):
@@ -99,6 +110,17 @@ class Layout(Value):
     dual_stack: bool = False
     objects: str = ""
     kubeconfig: str = "/root/.kube/config"
+    # If not, the kubeconfig moves to the lab's directory on this machine at the end.
+    kubeconfig_stays: bool = True
+    # The name by which the components reach the API, in place of an address.
+    api_name: str = ""
+    single_master: bool = False
+    # The layout's files set up the pod network, and there is no cluster DNS.
+    own_network: bool = False
+    # The registry also has the images that the first nodes import.
+    pulls_images: bool = False
+    # A shell script for each host, after the start of the runtime.
+    script: str = ""
     init: str = ""
     join: str = ""
     control_plane: tuple[str, ...] = ()
@@ -112,10 +134,13 @@ class Layout(Value):
 
 def read(name: LabLayout, choices: LabChoices = DEFAULTS) -> Layout:
     """Return the layout called ``name``, with the files, units and objects of the chosen parts."""
-    parts = [
-        yaml.safe_load(files(__package__).joinpath(f"{each}.yaml").read_text(encoding="utf-8"))
+    by_name = {
+        each: yaml.safe_load(files(__package__).joinpath(f"{each}.yaml").read_text(encoding="utf-8"))
         for each in (*choices.parts, name.value)
-    ]
+    }
+    if by_name[name.value].get("own_network"):
+        by_name.pop("bridge", None)
+    parts = list(by_name.values())
     layout = parts[-1] | {
         "programs": [each for each in parts[-1]["programs"] if each.get("runtime") in {None, choices.runtime}],
         "files": {path: file for part in parts for path, file in part.get("files", {}).items()},

@@ -37,7 +37,8 @@ def of_cluster(build: Build) -> str:
         coredns_image=images.COREDNS_TAG,
         coredns_forward="",
     )
-    return "\n---\n".join([yaml.safe_dump_all(nodes), dns, build.filled(build.layout.objects, build.masters[0])])
+    addons = [] if build.layout.own_network else [dns]
+    return "\n---\n".join([yaml.safe_dump_all(nodes), *addons, build.filled(build.layout.objects, build.masters[0])])
 
 
 def of_network(build: Build, store: Path) -> list[JsonObject]:

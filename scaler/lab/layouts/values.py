@@ -94,7 +94,8 @@ def _values(build: Build, host: LabMachine) -> dict[str, Any]:
     masters = [build.places[each.name] for each in build.masters]
     own = build.places[host.name]
     front = (*build.balancers, *build.masters)[0]
-    endpoint = front.subnet[-2] if build.balancers and "keepalived" in build.layout.balancer_units else front.address
+    address = front.subnet[-2] if build.balancers and "keepalived" in build.layout.balancer_units else front.address
+    endpoint = build.layout.api_name or address
     port = _BESIDE_API_SERVER if build.balancers == build.masters else 6443
 
     def kubeconfig(server: str, user: str, organization: str = "", token: str = "") -> str:
@@ -123,6 +124,7 @@ def _values(build: Build, host: LabMachine) -> dict[str, Any]:
         "kubeconfig_of_files": _kubeconfig_of_files,
         "addresses": lambda each: [place.address for place in each],
         "kubeconfig": kubeconfig,
+        "cas": build.cas,
         "pod_cidr": str(POD_NETWORK),
         "service_cidr": str(SERVICE_NETWORK),
         "api_service": str(SERVICE_NETWORK[1]),
