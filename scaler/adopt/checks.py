@@ -16,7 +16,7 @@ from scaler.gateways import kube
 from scaler.gateways.local import text
 from scaler.gateways.parallel import catch_error, run_each
 from scaler.install.binaries import kubectl_binary
-from scaler.install.reference import master, master_credentials, pod_files
+from scaler.install.reference import master, master_credentials, node_signer, pod_files
 from scaler.install.reference.workers import with_pod_cidrs
 from scaler.model import backend_lines
 from scaler.plan import etcd_versions
@@ -64,7 +64,7 @@ def _checks(session: Session, workers: Workers) -> Iterator[_Check]:
     new_node = ("add-node", *(_NEW_MASTER if settings.masters_are_nodes else ()))
     yield _Check(["kubectl"], _check_kubectl)
     yield _Check(["add-node"], lambda _: session.installer.workers.usable_model())
-    yield _Check(["add-node"], partial(_check_api_name, workers=workers))
+    yield _Check(["add-node"], _check_signing)
     yield _Check(new_node, _check_network)
     for of_model in (_check_pod_files, _check_pod_cidrs, _check_routes):
         yield _Check(new_node, partial(of_model, workers=workers))
@@ -91,15 +91,10 @@ def _check_kubectl(session: Session) -> None:
         raise PreflightError(message, hint="install kubectl in the PATH of this machine")
 
 
-def _check_api_name(session: Session, workers: Workers) -> None:
-    """Preflight connects to the API before the host gets the model's lines of /etc/hosts."""
-    name = session.cluster.settings.api_host
-    for line in workers.model.hosts if workers.model else ():
-        if name in line.split()[1:]:
-            raise PreflightError(
-                f"the nodes resolve {name}, the name of the API, with /etc/hosts",
-                hint=f"unless DNS has that name, add this line to /etc/hosts of each new host: {line}",
-            )
+def _check_signing(session: Session) -> None:
+    cluster = session.cluster
+    if cluster.settings.worker_model:
+        node_signer.find_ca(session.ssh, cluster.masters, cluster.settings.pki_dir, session.clock.now())
 
 
 def _check_network(session: Session) -> None:
@@ -123,10 +118,10 @@ def _check_pod_cidrs(session: Session, workers: Workers) -> None:
 
 def _check_routes(_: Session, workers: Workers) -> None:
     model = workers.model
-    if model and model.uses("pod_cidr") and not model.uses("peer_ip") and not model.control_plane.network_daemonset:
+    if model and model.lacks_routes:
         raise PreflightError(
-            f"new nodes would get no routes to pods and fail their smoke test: only units that set static routes with "
-            f"'ip route' are copied, and {model.reference} has none",
+            "new nodes would get no routes to pods and fail their smoke test: only static routes are copied, and "
+            f"{model.reference} has none",
             hint="route the pod CIDR of each new host in your network before the host joins; if this cluster was "
             "created with scaler, use its original inventory, which installs pod-routes.service",
         )

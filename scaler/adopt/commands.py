@@ -5,11 +5,10 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from cryptography import x509
-
 from scaler.adopt.installer import recognise
-from scaler.adopt.kubeconfigs import server_name
-from scaler.adopt.variables import API_PORT, api_server_port, node_local_server
+from scaler.adopt.kubeconfigs import lacks_address, server_name
+from scaler.adopt.variables import API_PORT, api_server_port, has_plain_etcd, node_local_server
+from scaler.install.reference import node_signer
 from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback
 
@@ -68,7 +67,13 @@ def judge(
     """
     unknown = "" if etcd else "etcd's certificates were not found, so its state is unknown"
     no_tls = [CommandObstacle(message=unknown, next="run etcd with TLS, and set etcd_client")] if unknown else []
-    join = [*_join_obstacles(snapshot), *(_api_obstacles(snapshot, model) if model else _template_obstacles(snapshot))]
+    unreadable = list(no_tls)
+    if plain := next(filter(has_plain_etcd, snapshot.etcd), None):
+        no_tls = [_plain_etcd_obstacle(plain)]
+    if model:
+        join = [*_name_obstacles(snapshot), *_api_obstacles(snapshot, model)]
+    else:
+        join = [*_join_obstacles(snapshot), *_template_obstacles(snapshot)]
     like = (
         f"are like {model.reference}"
         if model
@@ -80,7 +85,7 @@ def judge(
         Command(name="lint"),
         Command(name="verify"),
         Command(name="kubectl"),
-        _command("snapshot", no_tls),
+        _command("snapshot", unreadable),
         _command("restore", no_tls or _restore_obstacles(snapshot)),
         _command("defrag", no_tls),
         Command(name="remove-node"),
@@ -91,6 +96,15 @@ def judge(
 
 def _command(name: str, obstacles: list[CommandObstacle], note: str = "") -> Command:
     return Command(name=name, supported=not obstacles, note=note, obstacles=tuple(obstacles))
+
+
+def _plain_etcd_obstacle(member: HostReading) -> CommandObstacle:
+    return CommandObstacle(
+        message=f"etcd on {member.name} runs without TLS",
+        next="give each member --cert-file, --key-file, --trusted-ca-file and the same for peers; let it listen at and "
+        f"advertise URLs like https://{member.address}:2379 and :2380 (etcdctl member update); set --etcd-servers, "
+        "--etcd-cafile, --etcd-certfile and --etcd-keyfile of kube-apiserver; then adopt the cluster again",
+    )
 
 
 def _restore_obstacles(snapshot: ClusterReading) -> list[CommandObstacle]:
@@ -154,37 +168,27 @@ def _template_obstacles(snapshot: ClusterReading) -> Iterator[CommandObstacle]:
 
 
 def _join_obstacles(snapshot: ClusterReading) -> list[CommandObstacle]:
-    """Return why no new node can join, for the first master that has an obstacle."""
+    """Return why no master, and no worker without a model, can join, for the first master that has an obstacle."""
     found = (list(_master_obstacles(master)) for master in snapshot.masters if not snapshot.api.kubeadm)
     return next(filter(None, found), [])
 
 
 def _master_obstacles(master: HostReading) -> Iterator[CommandObstacle]:
-    if name := server_name(master):
-        yield CommandObstacle(
-            message=f"the certificate of the API server on {master.name} is for {name}, not for its address",
-            next=f"issue that certificate again with {master.address}, and restart kube-apiserver",
-        )
-    manager = master.running("kube-controller-manager")
-    signer = manager.flag("cluster-signing-cert-file") if manager else None
-    remedy = (
-        "on each master, set --cluster-signing-cert-file and --cluster-signing-key-file to the cluster's CA, and "
-        "restart kube-controller-manager"
+    if lacks_address(master):
+        yield _address_obstacle(master)
+    commands = {unit.component: unit.argv for unit in master.set_up.units}
+    if reason := node_signer.MasterSigning(master.name, commands, master.facts.certificates).obstacle():
+        yield CommandObstacle(message=reason, next=node_signer.REMEDY)
+
+
+def _name_obstacles(snapshot: ClusterReading) -> Iterator[CommandObstacle]:
+    """Yield the API servers that can be verified neither by their address nor by a name that all of them have."""
+    if not server_name(snapshot.masters):
+        yield from map(_address_obstacle, filter(lacks_address, snapshot.masters))
+
+
+def _address_obstacle(master: HostReading) -> CommandObstacle:
+    return CommandObstacle(
+        message=f"the certificate of the API server on {master.name} lacks its address",
+        next=f"issue that certificate again with {master.address}, and restart kube-apiserver",
     )
-    if manager and signer is None:
-        yield CommandObstacle(message=f"kube-controller-manager on {master.name} signs no certificates", next=remedy)
-    if signer and not _is_ca(master.facts.certificates.get(signer.value, ())):
-        message = f"{signer.value} on {master.name}, which signs certificates, is not a CA's certificate"
-        yield CommandObstacle(message=message, next=remedy)
-
-
-def _is_ca(pems: tuple[str, ...]) -> bool:
-    """Return whether the first certificate is a CA's; one that could not be read counts as such."""
-    try:
-        certificate = x509.load_pem_x509_certificate(pems[0].encode())
-        return certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
-    except x509.ExtensionNotFound:
-        # X.509 version 1, as openssl writes it without a configuration, has no such field.
-        return certificate.version is x509.Version.v1
-    except (IndexError, ValueError):
-        return True

@@ -42,7 +42,7 @@ def differences(
     The roles of the inventory's hosts at the ``skipped`` addresses are unknown.
     """
     unread = {host.name for host in cluster.hosts().values() if host.address in skipped and host not in cluster.standby}
-    settings = cluster.settings.model_dump(mode="json", exclude_none=True)
+    settings = _used_settings(cluster)
     roles = cluster.masters[0].variables
     for each in variables if cluster.settings.dual_stack else _without_ipv6(variables, settings):
         has = settings.get(each.name, roles.get(each.name))
@@ -67,6 +67,13 @@ def differences(
             yield InventoryDifference(
                 what=f"{command.name} in refused_commands", inventory=refused, cluster=now, source="scaler adopt"
             )
+
+
+def _used_settings(cluster: Cluster) -> dict[str, JsonValue]:
+    """Return the inventory's settings, without the default files of an etcd that has no TLS."""
+    client = cluster.settings.etcd_client
+    unused = {"etcd_client": {"ca", "certificate", "key"}} if client and client.plain_http else None
+    return cluster.settings.model_dump(mode="json", exclude_none=True, exclude=unused)
 
 
 def _without_ipv6(variables: Sequence[Variable], settings: Mapping[str, JsonValue]) -> Iterator[Variable]:

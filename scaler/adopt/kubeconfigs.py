@@ -14,9 +14,12 @@ from pydantic import SecretStr
 from scaler.adopt.model import Administrator
 from scaler.errors import InputError
 from scaler.gateways.kube.kubeconfig_export import export
+from scaler.model.endpoints import is_loopback
+from scaler.pki import names
 from scaler.pki.certificates import alternative_names
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
     from pathlib import Path
 
     from scaler.adopt.model import HostReading
@@ -62,12 +65,35 @@ def read_local(path: Path) -> Administrator:
     return Administrator(path=str(path), text=SecretStr(yaml.safe_dump(export(path, "default").document())))
 
 
-def server_name(master: HostReading) -> str:
-    """Return a name in the API server's certificate, if that does not have the master's address."""
+def server_name(masters: Sequence[HostReading], workers: Sequence[HostReading] = ()) -> str:
+    """Return a name that the certificates of all API servers have, if one of them lacks its master's address.
+
+    The name that kubelets use comes first, and loopback last: the certificates of kubelets may have that too.
+    """
+    if not any(map(lacks_address, masters)):
+        return ""
+    certificates = list(filter(None, map(_serving_certificate, masters)))
+    kubelets = filter(None, (host.unit("kubelet") for host in (*workers, *masters)))
+    used = [endpoint_of(unit.api.server)[0] for unit in kubelets if unit.api]
+    listed = [name.replace("*", "kubernetes") for name in alternative_names(certificates[0])]
+    for name in sorted([*used, "kubernetes", *listed], key=is_loopback):
+        if not any(names.missing(pem.encode(), [name]) for pem in certificates):
+            return name
+    return ""
+
+
+def lacks_address(master: HostReading) -> bool:
+    """Return whether the certificate of the API server is known to lack the master's address."""
+    pem = _serving_certificate(master)
+    return bool(pem) and master.address not in alternative_names(pem)
+
+
+def _serving_certificate(master: HostReading) -> str:
+    """Return the API server's certificate; empty if its names cannot be read."""
     server = master.running("kube-apiserver")
     file = server.flag("tls-cert-file") if server else None
-    names = alternative_names("".join(master.facts.certificates.get(file.value, ())[:1])) if file else []
-    return "" if master.address in names else next(iter(names), "")
+    pem = "".join(master.facts.certificates.get(file.value, ())[:1]) if file else ""
+    return pem if alternative_names(pem) else ""
 
 
 def _embed(found: Administrator, part: dict[str, Any]) -> None:
@@ -83,6 +109,13 @@ def with_server(text: str, server: str) -> str:
     """Return a portable kubeconfig with another server (HOST:PORT)."""
     config = yaml.safe_load(text)
     config["clusters"][0]["cluster"]["server"] = f"https://{server}"
+    return yaml.safe_dump(config, sort_keys=False)
+
+
+def with_server_name(text: str, name: str) -> str:
+    """Return a portable kubeconfig that verifies the API server by ``name``."""
+    config = yaml.safe_load(text)
+    config["clusters"][0]["cluster"]["tls-server-name"] = name
     return yaml.safe_dump(config, sort_keys=False)
 
 

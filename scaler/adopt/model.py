@@ -56,6 +56,8 @@ class AdoptionFacts(Value):
     etcd_environment: dict[str, str] = Field(default={})
     listeners: tuple[ListeningProgram, ...] = ()
     networks: tuple[str, ...] = ()
+    # The gateway of each static route, by its destination.
+    gateways: dict[str, str] = Field(default={})
     proxy_mode: str = ""
     # What installers left there.
     markers: tuple[str, ...] = ()

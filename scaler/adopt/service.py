@@ -306,6 +306,7 @@ def _read_cluster(
         master = master.model_copy(update={"address": _cluster_address(ssh, first, master, api)})
         login = _with_ssh_addresses(login, given, api, master).with_targets({master.address: first.address})
         snapshot, groups, login = _read_hosts(ssh, login, api, master, known_hosts, accept, progress, choices.reference)
+        _use_server_name(directory / "admin.kubeconfig", snapshot)
         found = variables.discover(name, snapshot, _working_endpoint(kube, choices.settings))
         found += tuple(installer.variables(snapshot, choices.installer_inventory))
         _use_endpoint(directory / "admin.kubeconfig", found, kube)
@@ -480,7 +481,7 @@ def _write_kubeconfig(master: HostReading, target: Path, given: Administrator | 
     chosen = ""
     for each in [given] if given else master.facts.administrators:
         try:
-            text = kubeconfigs.portable(each, _server(master), kubeconfigs.server_name(master))
+            text = kubeconfigs.portable(each, _server(master), kubeconfigs.server_name([master]))
         except InputError as e:
             errors.append(e.message)
             continue
@@ -573,6 +574,13 @@ def _etcd_servers(master: HostReading) -> tuple[str, ...]:
 def _working_endpoint(kube: Kube, settings: Settings | None) -> str:
     """Return the API endpoint of an existing inventory; empty if it does not answer."""
     return settings.api_endpoint if settings and not kube.at(settings.api_endpoint).within(5).why_not_ready() else ""
+
+
+def _use_server_name(path: Path, snapshot: ClusterReading) -> None:
+    """Let the kubeconfig verify the API servers as the kubelets do, if a certificate lacks its master's address."""
+    if name := kubeconfigs.server_name(snapshot.masters, snapshot.workers):
+        config = kubeconfigs.with_server_name(path.read_text(encoding="utf-8"), name)
+        write_atomically(path, config.encode(), mode=0o600)
 
 
 def _use_endpoint(path: Path, found: tuple[Variable, ...], kube: Kube) -> None:

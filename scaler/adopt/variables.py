@@ -269,15 +269,16 @@ def etcd_client(snapshot: ClusterReading) -> Iterator[Variable]:
         if member is None:
             continue
         flags = {name: setting.value for name in _ETCD_FILES if (setting := member.value(name, _ETCD_FILES[name]))}
-        if len(flags) < len(_ETCD_FILES):
+        value: dict[str, JsonValue]
+        urls = _etcd_client_urls(host)
+        if has_plain_etcd(host):
+            value = {"plain_http": True}
+            urls = tuple(url.replace("http:", "https:") for url in urls)
+        elif len(flags) == len(_ETCD_FILES):
+            value = {"ca": flags["trusted-ca-file"], "certificate": flags["cert-file"], "key": flags["key-file"]}
+        else:
             return
-        listens = member.value("listen-client-urls", "listen-client-urls")
-        value: dict[str, JsonValue] = {
-            "ca": flags["trusted-ca-file"],
-            "certificate": flags["cert-file"],
-            "key": flags["key-file"],
-            "loopback": any(url.startswith(_LOOPBACK) for url in (listens.items if listens else ())),
-        }
+        value["loopback"] = any(url.startswith(_LOOPBACK) for url in urls)
         quota = member.value("quota-backend-bytes", "quota-backend-bytes")
         if quota and quota.value.isdigit():
             value["quota_bytes"] = int(quota.value)
@@ -287,6 +288,18 @@ def etcd_client(snapshot: ClusterReading) -> Iterator[Variable]:
             value |= {"bin_dir": "/usr/local/bin", "in_pod": True}
         yield Variable(name="etcd_client", value=value, source=f"the running etcd on {host.name}")
         return
+
+
+def has_plain_etcd(host: HostReading) -> bool:
+    """Return whether the member on ``host`` serves clients only without TLS."""
+    urls = _etcd_client_urls(host)
+    return bool(urls) and all(url.startswith("http://") for url in urls)
+
+
+def _etcd_client_urls(host: HostReading) -> tuple[str, ...]:
+    member = host.running("etcd")
+    listens = member.value("listen-client-urls", "listen-client-urls") if member else None
+    return listens.items if listens else ()
 
 
 # Flags of etcd, and the fields of its configuration file.

@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.parallel import run_each
-from scaler.install.reference import pod_files, worker
+from scaler.install.reference import pod_files, route_unit, worker
 from scaler.install.reference.build import build
 from scaler.install.reference.control_plane import from_flags
 from scaler.install.reference.master import CONTROL_PLANE
+from scaler.model import entry_lines
 
 if TYPE_CHECKING:
     from scaler.adopt.hosts import Login
@@ -55,7 +56,20 @@ def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, pod_network: str, 
             raise
         return Workers(read, None, (*errors, e.message))
     names = [node.name for node in snapshot.api.nodes] + [host.name for host in snapshot.hosts]
-    return Workers(read, model and model.with_nodes(names), errors)
+    return Workers(read, model and _with_routes(model.with_nodes(names), snapshot, pod_network), errors)
+
+
+def _with_routes(model: WorkerModel, snapshot: ClusterReading, pod_network: str) -> WorkerModel:
+    """Add scaler's unit for routes to ``model``, if hosts have static routes to pods that no unit sets."""
+    node_at = snapshot.api.node_at
+    routing = [
+        host for host in snapshot.hosts if any(map(node_at, entry_lines.pod_routes(host.facts.gateways, pod_network)))
+    ]
+    if not routing or not route_unit.is_needed(model):
+        return model
+    on_masters = any(host in snapshot.masters and not node_at(host.address) for host in routing)
+    masters = model.control_plane.model_copy(update={"needs_routes": on_masters})
+    return route_unit.added_to(model).model_copy(update={"control_plane": masters})
 
 
 def with_pod_files(ssh: Ssh, kube: Kube, login: Login, workers: Workers) -> Workers:

@@ -438,12 +438,19 @@ class Etcdctl:
         seconds: int = 0,
     ) -> str:
         own = self._client
-        tls = [f"--cacert={own.ca}", f"--cert={own.certificate}", f"--key={own.key}"]
         seconds = seconds or self._seconds
         limits = [f"--command-timeout={scaled_int(seconds)}s", f"--dial-timeout={scaled_int(3)}s"]
         timeouts = [] if argv[0] == "snapshot" else limits
         urls = ",".join(own.url(host) if url == LOCAL else url for url in endpoints)
-        command = [*self._program(host, "etcdctl"), *tls, f"--endpoints={urls}", *timeouts, *argv, "-w", "json"]
+        command = [
+            *self._program(host, "etcdctl"),
+            *own.tls_flags,
+            f"--endpoints={urls}",
+            *timeouts,
+            *argv,
+            "-w",
+            "json",
+        ]
         # etcdctl queries one endpoint after the other, each with the whole timeout.
         result = self._ssh.run(host, command, timeout=max(30, seconds * len(endpoints) + 10))
         if result.status != 0 and not (partial and result.out.strip().startswith("[")):
@@ -458,7 +465,7 @@ class Etcdctl:
 
     def _program(self, host: Host, name: str) -> list[str]:
         path = f"{self._bin}/{name}"
-        listener = self._client.url(host).removeprefix("https://")
+        listener = urlsplit(self._client.url(host)).netloc
         return [*_CLEAN, *(["sh", "-c", _IN_POD, listener] if self._client.in_pod else []), path]
 
     def _parse(self, model: type[T], text: str) -> T:
@@ -475,8 +482,7 @@ def etcdctl_argv(settings: Settings, host: Host) -> list[str]:
     """Return etcdctl on ``host``, with the options that connect it to the member there."""
     own = settings.etcd_client or EtcdClient()
     program = f"{own.bin_dir or settings.bin_dir}/etcdctl"
-    tls = [f"--cacert={own.ca}", f"--cert={own.certificate}", f"--key={own.key}"]
-    return [program, f"--endpoints={own.url(host)}", *tls]
+    return [program, f"--endpoints={own.url(host)}", *own.tls_flags]
 
 
 def etcdctl_line(settings: Settings, host: Host) -> str:

@@ -77,6 +77,17 @@ def survey(ssh: Ssh, clock: Clock, cluster: Cluster, hosts: Iterable[Host], reco
     return result
 
 
+def local_key_files(pki_dir: Path) -> list[Path]:
+    """Return the files on this machine that may have the key of a CA."""
+    return sorted([*pki_dir.glob("*.key"), *pki_dir.glob("*key.pem")])
+
+
+def key_paths_beside(certificates: Iterable[str]) -> list[str]:
+    """Return the paths at which openssl and cfssl leave the keys of the files ``certificates``."""
+    stems = [path.rpartition(".")[0] for path in certificates]
+    return [f"{stem}{ending}" for stem in stems for ending in (".key", "-key.pem")]
+
+
 def signer_for(ssh: Ssh, clock: Clock, cluster: Cluster, read: Survey) -> Signer:
     """Return a Signer with the CAs found on this machine and the control plane.
 
@@ -87,15 +98,12 @@ def signer_for(ssh: Ssh, clock: Clock, cluster: Cluster, read: Survey) -> Signer
     known = [each for name in trusted for each in read.found[name].certificates if each.entry.source == "file"]
 
     def find_keys(ca: x509.Certificate) -> Iterator[str]:
-        pki = cluster.settings.pki_dir
-        yield from (text_of(str(path)) for path in sorted([*pki.glob("*.key"), *pki.glob("*key.pem")]))
+        yield from (text_of(str(path)) for path in local_key_files(cluster.settings.pki_dir))
         for host in hosts:
             found = read.found[host.name]
             copies = (each for each in found.certificates if each.entry.kind == "ca")
             if paths := [each.entry.what for each in copies if each.parsed.subject == ca.subject]:
-                stems = [path.rpartition(".")[0] for path in paths]
-                beside = [f"{stem}{ending}" for stem in stems for ending in (".key", "-key.pem")]
-                yield from facts.read_keys(ssh, host, [*found.signing_keys, *beside])
+                yield from facts.read_keys(ssh, host, [*found.signing_keys, *key_paths_beside(paths)])
 
     cas, leaves = ([each.parsed for each in known if each.entry.kind == kind] for kind in ("ca", "leaf"))
     return Signer(cas, leaves, find_keys, clock.now())

@@ -536,10 +536,15 @@ def sign_requests(context: JoinContext, names: Collection[str], what: str) -> di
             f"the cluster did not sign {what} in {limit_text(seconds)}{''.join(sorted(why))}",
             hint="the controller manager needs --cluster-signing-cert-file and --cluster-signing-key-file",
         )
-    signed = bundles.certificates(b"".join(base64.b64decode(each.status.certificate) for each in csrs))
+    record_expiry(context, [base64.b64decode(each.status.certificate) for each in csrs])
+    return {each.metadata.name: each.status.certificate for each in csrs}
+
+
+def record_expiry(context: JoinContext, certificates: Sequence[bytes]) -> None:
+    """Record when the first of the run's new certificates expires."""
+    signed = bundles.certificates(b"".join(certificates))
     if ends := [int(each.not_valid_after_utc.timestamp()) for each in signed]:
         context.measures[CERTIFICATES_END] = min(*ends, context.measures.get(CERTIFICATES_END, ends[0]))
-    return {each.metadata.name: each.status.certificate for each in csrs}
 
 
 def bootstrap_binding() -> JsonObject:

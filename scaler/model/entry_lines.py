@@ -115,6 +115,11 @@ def route(line: str, pod_network: str) -> tuple[str, str] | None:
     return (found[2], found[1]) if found and is_pod_cidr(found[1], pod_network) else None
 
 
+def pod_routes(gateways: Mapping[str, str], pod_network: str) -> dict[str, str]:
+    """Return the pod CIDRs among the destinations of ``gateways``, by the address that they are routed to."""
+    return {address: cidr for cidr, address in gateways.items() if is_pod_cidr(cidr, pod_network)}
+
+
 def is_pod_cidr(text: str, pod_network: str) -> bool:
     """Return whether ``text`` can be one node's part of the pod network, which may be a pair."""
     try:

@@ -203,7 +203,8 @@ class EtcdClient(WrittenValue):
     """How scaler queries a member of etcd on its own host: files of that host, and whether 127.0.0.1 speaks TLS.
 
     ``bin_dir`` is where etcdctl is, if not in the cluster's ``bin_dir``; with ``in_pod``, in the member's container.
-    ``quota_bytes`` is the members' ``quota-backend-bytes``, used if they do not report it.
+    ``quota_bytes`` is the members' ``quota-backend-bytes``, used if they do not report it. With ``plain_http`` the
+    members have no TLS, and the files are not used.
     """
 
     ca: RemotePath = "/etc/etcd/pki/ca.crt"
@@ -213,6 +214,12 @@ class EtcdClient(WrittenValue):
     bin_dir: RemotePath | None = None
     in_pod: bool = False
     quota_bytes: int = Field(default=0, ge=0)
+    plain_http: bool = Field(default=False, exclude_if=lambda plain: not plain)
+
+    @property
+    def tls_flags(self) -> list[str]:
+        """Return the flags that give etcdctl the files."""
+        return [] if self.plain_http else [f"--cacert={self.ca}", f"--cert={self.certificate}", f"--key={self.key}"]
 
     def address(self, host: Host) -> str:
         """Return the address at which the member on ``host`` answers."""
@@ -221,7 +228,8 @@ class EtcdClient(WrittenValue):
     def url(self, host: Host) -> str:
         """Return the URL at which the member on ``host`` answers."""
         address = self.address(host)
-        return f"https://[{address}]:2379" if ":" in address else f"https://{address}:2379"
+        scheme = "http" if self.plain_http else "https"
+        return f"{scheme}://[{address}]:2379" if ":" in address else f"{scheme}://{address}:2379"
 
 
 class Settings(WrittenValue):

@@ -95,6 +95,8 @@ class Client(Value):
     server: str = Field(pattern=r"^https://\S")
     user: str
     group: str = ""
+    # The kubeconfig's tls-server-name.
+    server_name: str = Field(default="", exclude_if=lambda name: not name)
 
 
 class Serving(Value):
@@ -122,6 +124,8 @@ class ControlPlane(Value):
     needs_names: bool = False
     allocates_pod_cidrs: bool = False
     network_daemonset: bool = False
+    # The masters have static routes to pods, although they are no nodes.
+    needs_routes: bool = Field(default=False, exclude_if=lambda needed: not needed)
     certificate_days: int = Field(default=365, ge=0, le=1_000_000)
 
 
@@ -158,6 +162,11 @@ class WorkerModel(Value):
         """Return whether a file, or the serving certificate, has the placeholder ``field``."""
         names = self.kubelet.serving.names if self.kubelet.serving else ()
         return any(field in PLACEHOLDER.findall(text) for text in (*self.texts.values(), *names))
+
+    @property
+    def lacks_routes(self) -> bool:
+        """Whether each node has a pod CIDR, and neither a unit nor a DaemonSet sets the routes to the others."""
+        return self.uses("pod_cidr") and not self.uses("peer_ip") and not self.control_plane.network_daemonset
 
     def path_of(self, program: str) -> str:
         """Return where the nodes have ``program``; empty if they do not have it."""

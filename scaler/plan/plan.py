@@ -47,6 +47,8 @@ class FromModel(Value):
     routes: dict[str, str] = Field(default={})
     pod_cidrs: dict[str, str] = Field(default={})
     images: dict[str, str] = Field(default={})
+    # The master or the local file with the CA's key, if scaler issues the certificates in place of the cluster.
+    ca_key_from: str = Field(default="", exclude_if=lambda place: not place)
 
 
 class FromMaster(Value):

@@ -12,8 +12,10 @@ from pydantic import ValidationError
 from scaler.errors import InputError, PreflightError
 from scaler.gateways.ansible.containerd_files import encode_logins
 from scaler.gateways.inventory import node_inputs
+from scaler.gateways.kube import kubeconfig
 from scaler.gateways.ssh import host_script
-from scaler.model import containerd_config, imported_images
+from scaler.model import containerd_config, entry_lines, imported_images
+from scaler.model.endpoints import is_loopback
 from scaler.model.facts import HostFacts
 from scaler.model.network import MODULES, PROGRAMS, UNITS
 from scaler.model.registries import server_of
@@ -62,6 +64,7 @@ def request(
     local = re.search(r"\b(127\.0\.0\.1|localhost):", server)
     is_master = becomes != "workers"
     variables = cluster.variables_of(host, master=is_master)
+    targets = {endpoint: _target(cluster, endpoint, model) for endpoint in endpoints}
     return {
         "spaces": disk.paths(cluster, host, model, master=is_master),
         "leftovers": [
@@ -71,7 +74,9 @@ def request(
             *(model.leftovers if model else ()),
         ],
         "sysctls": kernel.SYSCTLS,
-        "endpoints": endpoints,
+        # A name for loopback leads to a load balancer that the host gets only with the join.
+        "endpoints": [endpoint for endpoint in endpoints if not is_loopback(targets[endpoint].get("address", ""))],
+        "targets": targets,
         "ca_file": "/etc/kubernetes/pki/ca.crt",
         "ca": base64.b64encode(ca).decode(),
         "files": [
@@ -94,6 +99,18 @@ def request(
         "api_clients": [name for name in services if name.startswith(("kube", "etcd")) and not local],
         "images": [] if model or leftovers or becomes == "etcd" else _images_to_pull(settings),
     }
+
+
+def _target(cluster: Cluster, endpoint: str, model: WorkerModel | None) -> dict[str, str]:
+    """Return the name by which to verify ``endpoint``, and its address in the model's /etc/hosts; both may be empty."""
+    if model is None:
+        return {}
+    host = endpoint.rpartition(":")[0]
+    name = model.kubelet.server_name
+    if not name and any(host == master.address for master in cluster.masters):
+        name = kubeconfig.read(cluster.settings.admin_kubeconfig).server_name
+    addresses = entry_lines.addresses_by_name(model.hosts).get(host.lower(), ())
+    return {"name": name, "address": min(addresses, default="")}
 
 
 def _images_to_pull(settings: Settings) -> list[str]:

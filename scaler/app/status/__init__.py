@@ -427,7 +427,7 @@ def _membership(
             for name, found in running.items()
             if not isinstance(found, ScalerError) and found.etcd_servers is not None
         },
-        by_url={client_url(host): host.name for host in cluster.hosts().values()},
+        by_url={url: host.name for url, host in status_etcd.hosts_by_url(cluster, cluster.hosts().values()).items()},
         backends=[
             membership.backends(b.name, (s.name for s in b.backends)) for b in balancers if b.backends is not None
         ],

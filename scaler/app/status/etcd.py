@@ -11,12 +11,13 @@ from scaler.errors import ScalerError
 from scaler.facts.etcd_data import QUOTA_BYTES
 from scaler.gateways.etcd import etcdctl_line
 from scaler.gateways.parallel import run_each
+from scaler.model.endpoints import join_host_port
 from scaler.model.etcd import Member, MemberStatus
 from scaler.model.status import EtcdSnapshot, MemberSnapshot, MemberState, Unknown
 from scaler.steps.etcd.health import client_url, peer_url
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+    from collections.abc import Collection, Iterable, Mapping
 
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
@@ -107,12 +108,25 @@ def _outsiders(status: Mapping[str, MemberStatus], snapshots: Mapping[str, HostS
     return found
 
 
+def hosts_by_url(cluster: Cluster, hosts: Iterable[Host]) -> dict[str, Host]:
+    """Return ``hosts`` by each URL that their members may have; a single member may know only loopback."""
+    by_address = {host.address: host for host in hosts}
+    if len(cluster.etcd) == 1:
+        by_address |= dict.fromkeys(("127.0.0.1", "localhost"), cluster.etcd[0])
+    client = cluster.settings.etcd_client
+    scheme = "http" if client and client.plain_http else "https"
+    by_url = {}
+    for address, host in by_address.items():
+        by_url |= {f"{scheme}://{join_host_port(address, port)}": host for port in (2379, 2380)}
+    return by_url
+
+
 def _listed(
     cluster: Cluster, snapshots: Mapping[str, HostSnapshot], outsiders: Collection[str]
 ) -> tuple[list[tuple[Member, Host | None]], list[Unknown]]:
     """Return the members with their hosts; the list of a healthy member is preferred."""
     order = sorted(cluster.etcd, key=lambda host: (host.name in outsiders, not snapshots[host.name].etcd_healthy))
-    by_url = {url: host for host in cluster.etcd for url in (client_url(host), peer_url(host))}
+    by_url = hosts_by_url(cluster, cluster.etcd)
     for host in order:
         members = snapshots[host.name].members
         if not isinstance(members, ScalerError):

@@ -125,7 +125,7 @@ def _health(cluster: Cluster, host: Host) -> https.Request:
     """Return the request for the health of the member on ``host``."""
     own = cluster.settings.etcd_client or EtcdClient()
     files = {"ca_file": own.ca, "certificate": own.certificate, "key": own.key}
-    return https.Request(address=own.address(host), port=2379, path="/health", **files)
+    return https.Request(address=own.address(host), port=2379, path="/health", plain_http=own.plain_http, **files)
 
 
 def _status(by_id: dict[int, MemberStatus]) -> MemberStatus:

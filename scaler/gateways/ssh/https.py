@@ -22,7 +22,7 @@ class Request(Value):
 
     Instead of ``ca``, ``ca_file`` can name a file on the host. Without both, the certificate is not verified. Without
     ``name``, the certificate must have the address. ``certificate`` and ``key`` are files on the host that sends the
-    request, for the client.
+    request, for the client. ``plain_http`` is for an etcd without TLS.
     """
 
     address: str
@@ -33,6 +33,7 @@ class Request(Value):
     ca_file: str = ""
     certificate: str = ""
     key: str = ""
+    plain_http: bool = False
 
 
 class HttpResponse(Value):

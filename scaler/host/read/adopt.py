@@ -28,6 +28,7 @@ from scaler.host.common import (
 )
 from scaler.host.read.components import read as read_units
 from scaler.host.read.running import proxy_mode
+from scaler.host.static_routes import read_gateways
 
 # The command-line tools that are usually installed with each component.
 TOOLS = {"kubelet": ("kubectl",), "kube-apiserver": ("kubectl",), "etcd": ("etcdctl", "etcdutl")}
@@ -112,6 +113,7 @@ def read(*, markers: List[str], digests: bool, administrators: bool) -> Json:
             for owner in owners[:1]
         ],
         "networks": sorted(os.path.basename(path) for path in glob.glob("/etc/cni/net.d/*.conf*")),
+        "gateways": read_gateways(),
         "proxy_mode": proxy_mode(),
         "markers": list(filter(has_marker, markers)),
         "administrators": list(admin_kubeconfigs()) if administrators else [],

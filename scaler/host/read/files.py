@@ -31,6 +31,7 @@ from scaler.host.common import (
     processes,
     read_bytes,
 )
+from scaler.host.static_routes import UNIT, read_gateways
 from scaler.host.unit_files import parse_unit
 
 # Programs have hundreds of megabytes; they are read while the search continues.
@@ -271,6 +272,8 @@ class Collector:
                 base64.b64decode(field("client-certificate-data", text)).decode("latin-1") or named
             )
             self.kubeconfigs[path] = {"server": field("server", text), "certificate": pems[0] if pems else ""}
+            if field("tls-server-name", text):
+                self.kubeconfigs[path]["server_name"] = field("tls-server-name", text)
         elif follow and "-----BEGIN" not in text:
             self.follow(uncommented(text))
 
@@ -314,7 +317,7 @@ class Collector:
         for directory in CNI_DIRECTORY.findall(texts) or ["/etc/cni/net.d"]:
             self.add_all(directory)
         for name, text in enabled_services():
-            if any(ipaddress.ip_address(each) in pods for each in ROUTE.findall(text)):
+            if name != UNIT and any(ipaddress.ip_address(each) in pods for each in ROUTE.findall(text)):
                 self.add_unit(name)
 
     def add_tuning(self) -> None:
@@ -354,4 +357,5 @@ def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool,
         owners=dict(owners([*collector.files, *collector.directories])) if indirect else {},
         commands={name: command(each) for name, each in running.items()},
         hosts=text_of("/etc/hosts"),
+        gateways=read_gateways() if pod_network else {},
     )

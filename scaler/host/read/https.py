@@ -16,8 +16,10 @@ from scaler.host.timeouts import limit_text, scaled
 from scaler.host.tls import connect, handshake
 
 
-def connect_for(request: Json, seconds: float) -> ssl.SSLSocket:
+def connect_for(request: Json, seconds: float) -> socket.socket:
     address, port = request["address"], request["port"]
+    if request.get("plain_http"):
+        return socket.create_connection((address, port), timeout=scaled(seconds))
     if request["ca"] or request["ca_file"]:
         return connect(
             address, port, seconds, **{key: request[key] for key in ("name", "ca", "ca_file", "certificate", "key")}
@@ -28,7 +30,7 @@ def connect_for(request: Json, seconds: float) -> ssl.SSLSocket:
     return handshake(context, address, port, request["name"] or address, seconds)
 
 
-def exchange(connection: ssl.SSLSocket, address: str, port: int, path: str) -> http.client.HTTPResponse:
+def exchange(connection: socket.socket, address: str, port: int, path: str) -> http.client.HTTPResponse:
     client = http.client.HTTPConnection(address, port)
     client.sock = connection
     client.request("GET", path)
@@ -38,7 +40,8 @@ def exchange(connection: ssl.SSLSocket, address: str, port: int, path: str) -> h
 def get(request: Json, seconds: float) -> Json:
     try:
         with connect_for(request, seconds) as connection:
-            pinned = bool(request["ca"] or request["ca_file"]) and connection.context.verify_mode == ssl.CERT_NONE
+            unverified = isinstance(connection, ssl.SSLSocket) and connection.context.verify_mode == ssl.CERT_NONE
+            pinned = bool(request["ca"] or request["ca_file"]) and unverified
             status = exchange(connection, request["address"], request["port"], request["path"]).status
     except socket.timeout:
         return {"status": 0, "error": "timed out after " + limit_text(seconds)}

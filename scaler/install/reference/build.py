@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from pydantic import ValidationError
 
 from scaler.errors import InputError, PreflightError
-from scaler.install.reference.bundle import with_renewal
+from scaler.install.reference.bundle import with_renewal, without_renewal
 from scaler.install.reference.units import known_owner
 from scaler.model import entry_lines, node_marks
 from scaler.model.backend_lines import is_backend
@@ -96,11 +96,7 @@ class _Builder:
             labels=marks.labels,
             taints=marks.taints,
             annotations={key: value for key, value in worker.node.metadata.annotations.items() if key == _CRI_SOCKET},
-            hosts=tuple(
-                line
-                for line in worker.setup.host_entries
-                if all(line in each.setup.host_entries for each in self._others)
-            ),
+            hosts=tuple(self._shared_host_entries()),
             directories=tuple(map(generalize, worker.setup.directories)),
             packages=worker.setup.packages,
             programs={path: Program(sha256=digest) for path, digest in sorted(worker.setup.programs.items())},
@@ -112,6 +108,17 @@ class _Builder:
         ).with_nodes(name for each in (worker, *self._others) for name in (each.node.name, *each.setup.node_names))
         owners = {generalize(path): known_owner(model, owner) for path, owner in sorted(worker.setup.owners.items())}
         return model.model_copy(update={"owners": {path: owner for path, owner in owners.items() if owner}})
+
+    def _shared_host_entries(self) -> Iterator[str]:
+        """Yield the lines of /etc/hosts with the names that all workers resolve alike, on whichever line."""
+        others = [entry_lines.addresses_by_name(each.setup.host_entries) for each in self._others]
+
+        def is_shared(name: str, address: str) -> bool:
+            return all(address.lower() in known.get(name.lower(), ()) for known in others)
+
+        for address, *names in map(str.split, self._worker.setup.host_entries):
+            if shared := [name for name in names if is_shared(name, address)]:
+                yield " ".join([address, *shared])
 
     def _lines(self, text: str) -> Iterator[str]:
         families = set()
@@ -145,6 +152,7 @@ class _Builder:
             {
                 "kubeconfig": self._generalize(path),
                 "server": self._insert_placeholders(worker.setup.kubeconfigs[path].server, named=False),
+                "server_name": worker.setup.kubeconfigs[path].server_name,
                 "user": f"system:node:{placeholder('node_name')}",
                 "group": "system:nodes",
                 "serving": self._serving(),
@@ -180,6 +188,7 @@ class _Builder:
         return Client(
             kubeconfig=self._generalize(path),
             server=self._insert_placeholders(kubeconfig.server, named=False),
+            server_name=kubeconfig.server_name,
             user=self._insert_placeholders(user),
             group="".join(groups[:1]),
         )
@@ -199,7 +208,7 @@ OPTIONAL = re.compile(r"/etc/modprobe\.d/|/etc/systemd/journald\.conf\.d/|.*/cri
 def differences(model: WorkerModel, worker: RunningWorker) -> Iterator[str]:
     """Yield a message for each file in which ``worker`` differs from ``model``.
 
-    Routes to other nodes, load balancer backends and the certificate rotation that scaler enables are ignored.
+    Routes to other nodes, load balancer backends and the certificate rotation that scaler sets are ignored.
     """
     found = (
         each
@@ -222,7 +231,7 @@ def moved_names(model: WorkerModel, worker: RunningWorker) -> Iterator[str]:
 
 
 def _file_differences(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
-    plain, renewed = (each.rendered(worker.values, {}) for each in (model, with_renewal(model)))
+    variants = [each.rendered(worker.values, {}) for each in (model, with_renewal(model), without_renewal(model))]
     for name, file in model.files.items():
         path = worker.values.fill(name)
         actual = worker.files.get(path)
@@ -233,7 +242,7 @@ def _file_differences(model: WorkerModel, worker: RunningWorker) -> Iterator[tup
             continue
         lines, *allowed = (
             [line for line in text.split("\n") if not (worker.route(line) or is_backend(line))]
-            for text in (actual.text, plain[name], renewed[name])
+            for text in (actual.text, *(texts[name] for texts in variants))
         )
         if lines not in allowed:
             has, wanted = next(pair for pair in zip_longest(lines, allowed[0]) if pair[0] != pair[1])

@@ -44,10 +44,13 @@ def install_variables(
     images: Mapping[str, str],
     private: Path,
     image_client: str = "ctr",
+    *,
+    renews: bool = True,
 ) -> dict[str, Any]:
     """Write one worker's rendered files to the directory ``private``, and return the playbook's variables."""
     files = binary_files(model, images)
-    for number, (path, text) in enumerate(with_renewal(model).rendered(values, routes).items()):
+    model = with_renewal(model) if renews else without_renewal(model)
+    for number, (path, text) in enumerate(model.rendered(values, routes).items()):
         source, file = private / f"file-{number}", model.files[path]
         source.write_bytes(text.encode("latin-1"))
         files.append({"dest": values.fill(path), "src": source, "mode": file.mode, "secret": file.secret})
@@ -127,6 +130,16 @@ def with_renewal(model: WorkerModel) -> WorkerModel:
     elif not any(re.search(rf"(?m)^[^#\n]*{_RENEWAL_FLAG}", text) for text in texts.values()):
         kubeconfig = re.compile(rf"--kubeconfig[= ]\W?{re.escape(model.kubelet.kubeconfig)}")
         texts = {path: kubeconfig.sub(rf"{_RENEWAL_FLAG}=true \g<0>", text) for path, text in texts.items()}
+    return model.model_copy(update={"texts": texts})
+
+
+def without_renewal(model: WorkerModel) -> WorkerModel:
+    """Return ``model`` with the rotation off: a kubelet would replace its certificate by one that is not accepted."""
+    flag = re.compile(rf"{_RENEWAL_FLAG}(=true)?(?![=\w-])")
+    texts = {
+        path: _RENEWAL_FIELD.sub(r"\1false", flag.sub(f"{_RENEWAL_FLAG}=false", text))
+        for path, text in model.texts.items()
+    }
     return model.model_copy(update={"texts": texts})
 
 

@@ -34,6 +34,7 @@ class FoundKubeconfig(Value):
 
     server: str
     certificate: str = ""
+    server_name: str = ""
 
 
 class ComponentFiles(Value):
@@ -49,6 +50,8 @@ class ComponentFiles(Value):
     setup_units: tuple[str, ...] = ()
     owners: dict[str, str] = Field(default={})
     hosts: str = ""
+    # The gateway of each static route in the kernel, by its destination.
+    gateways: dict[str, str] = Field(default={})
 
     @cached_property
     def _components(self) -> dict[str, Component]:

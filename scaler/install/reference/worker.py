@@ -69,7 +69,8 @@ class RunningWorker:
     @property
     def routes(self) -> dict[str, str]:
         """The worker's own pod CIDRs and the pod CIDRs in its routes, by node address."""
-        return dict(filter(None, map(self.route, self.lines))) | self.values.routes
+        in_kernel = entry_lines.pod_routes(self.setup.gateways, self.pod_network)
+        return in_kernel | dict(filter(None, map(self.route, self.lines))) | self.values.routes
 
     def route(self, line: str) -> tuple[str, str] | None:
         """Return address and pod CIDR of a node, if ``line`` sets the route to its pods."""

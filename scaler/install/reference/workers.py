@@ -9,10 +9,10 @@ from contextlib import suppress
 from datetime import timedelta
 from itertools import pairwise
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.drivers import cni
-from scaler.errors import PreflightError, ScalerError, UnreachableError
+from scaler.errors import PreflightError, ScalerError, StepError, UnreachableError
 from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
@@ -20,9 +20,20 @@ from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.host.read.files import ACCEPT_RA
+from scaler.host.static_routes import UNIT_PATH
 from scaler.install import etc_hosts
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
-from scaler.install.reference import binaries, bundle, pod_files, route_keeper, stored, system, worker
+from scaler.install.reference import (
+    binaries,
+    bundle,
+    node_signer,
+    pod_files,
+    route_keeper,
+    route_unit,
+    stored,
+    system,
+    worker,
+)
 from scaler.install.reference.build import differences, moved_names
 from scaler.install.reference.images import fetch_images, from_offline_import, image_client
 from scaler.install.workers import (
@@ -33,6 +44,7 @@ from scaler.install.workers import (
     WorkerInstaller,
     has_cached,
     read_ipv6,
+    record_expiry,
     route_warnings,
     sign_requests,
     signing_request,
@@ -43,7 +55,18 @@ from scaler.model.names import is_address
 from scaler.model.node_marks import Marks
 from scaler.model.worker_model import ModelFile, NodeValues, is_for_peers, placeholder
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
-from scaler.pki.certificates import CertificateSubject, Pair, new_key, pem, request
+from scaler.pki.certificates import (
+    CLIENT,
+    LEAF_LIFE,
+    SERVER,
+    CertificateSubject,
+    Pair,
+    issue,
+    new_key,
+    pem,
+    request,
+    signing_certificate,
+)
 from scaler.plan import pod_cidrs
 from scaler.plan.plan import FromModel, NodeEntries
 from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
@@ -61,7 +84,7 @@ if TYPE_CHECKING:
     from scaler.install.workers import JoinContext, PlanningSession, Progress
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.state import ClusterState, Node
-    from scaler.model.worker_model import WorkerModel
+    from scaler.model.worker_model import Client, WorkerModel
     from scaler.plan.plan import Plan
 
 # How many workers are tried until one answers.
@@ -126,13 +149,25 @@ class ModelWorkers(WorkerInstaller):
         if not joining:
             return NodeBuild()
         model = _without_ipv6_ranges(self.usable_model(), state)
-        running = _read_running(session, model, state, progress)
+        now = session.clock.now()
+        masters = _running_masters(session.cluster, state)
+        with Threads(1) as pool:
+            ca_search = pool.submit(node_signer.find_ca, session.ssh, masters, session.cluster.settings.pki_dir, now)
+            running = _read_running(session, model, state, progress)
+        ca = ca_search.result()
         warnings: list[str] = []
         if running:
             warnings += self._compare(session, model, running)
             refresh = _refresh_command(running.node.name)
             warnings += [f"{moved}; to update the worker model: {refresh}" for moved in moved_names(model, running)]
         source = copy_from_node(session, model, state, running, progress, warn=warnings.append)
+        if ca:
+            expires = min(now + LEAF_LIFE, signing_certificate(ca.pair).not_valid_after_utc).date()
+            source = source.model_copy(update={"ca_key_from": ca.place, "expires": expires})
+            warnings.append(
+                f"{ca.reason}, so scaler issues the certificates with the CA's key from {ca.place}. New kubelets "
+                f"cannot renew theirs; run before {expires}: scaler certs renew"
+            )
         return NodeBuild(MODEL_STEPS, source, warnings=tuple(warnings))
 
     def _compare(self, session: PlanningSession, model: WorkerModel, running: RunningWorker) -> Iterator[str]:
@@ -155,6 +190,7 @@ class ModelWorkers(WorkerInstaller):
         """Add the pod files, pod CIDRs, /etc/hosts entries and routes of ``hosts``, and the plan's warnings."""
         if not (hosts and (source := build.source)):
             return NodeBuild()
+        route_unit.must_know_routes(source, state, hosts)
         cluster, left_out = session.cluster, list[str]()
         with Threads(1) as pool:
             planned = pool.submit(entries_to_add, session, source.model, state, hosts, left_out.append)
@@ -206,7 +242,7 @@ class ModelWorkers(WorkerInstaller):
 
 
 class ModelNodes(NodeInstaller):
-    """Nodes get the files of a model, and certificates that the cluster signs in advance: no token, and no CA key."""
+    """Nodes get the files of a model, and certificates that are signed in advance, so they need no token."""
 
     playbook = bundle.PLAYBOOK
 
@@ -227,6 +263,9 @@ class ModelNodes(NodeInstaller):
             "kube-proxy's certificate": self._model.kube_proxy,
         }
         expiry = f"it expires on {self._source.expires}, unless `certs renew` renews it"
+        if place := self._source.ca_key_from:
+            issued = ["the kubelet's client certificate", *(what for what, needed in others.items() if needed)]
+            return [f"Read the CA's key from {place}.", *(f"Issue {what}; {expiry}." for what in issued)]
         return [
             "Have the cluster sign the kubelet's client certificate, which the kubelet renews.",
             f"Allow the renewal with the ClusterRoleBinding {RENEWAL_BINDING}, which stays.",
@@ -234,26 +273,17 @@ class ModelNodes(NodeInstaller):
         ]
 
     def issue_credentials(self, context: JoinContext, hosts: Sequence[Host]) -> dict[str, str]:
-        """Request the certificates of all hosts, then write each host's credentials."""
-        model, results = self._model, on_each(hosts, lambda host: self._values(context, host))
-        objects, keys = [], {}
-        for values in (each for each in results.values() if not isinstance(each, ScalerError)):
-            for signer, subject in _subjects(model, values):
-                name, key = f"scaler-{context.run}-{secrets.token_hex(6)}", new_key()
-                purpose = "server auth" if signer == SERVING_SIGNER else "client auth"
-                # Signers for kubelets before 1.27 insist on key encipherment.
-                usages = ["digital signature", "key encipherment", purpose]
-                objects.append(signing_request(name, request(key, subject), signer, usages))
-                keys[name] = values, signer, pem(key)
-        if objects:
-            allow_renewal(context.kube, [host.name for host in hosts], create=True)
-            context.kube.create(objects)
+        """Get the certificates of all hosts, then write each host's credentials."""
+        results = on_each(hosts, lambda host: self._values(context, host))
+        wanted: list[_Wanted] = []
+        for values in results.values():
+            if not isinstance(values, ScalerError):
+                wanted += [_Wanted(values, signer, subject) for signer, subject in _subjects(self._model, values)]
+        if wanted:
+            pairs = (_issue_with_ca if self._source.ca_key_from else _request_from_cluster)(context, wanted)
             ca = kubeconfig.read(context.cluster.settings.admin_kubeconfig).ca_data
-            for name, certificate in sign_requests(context, keys, "the nodes' certificates").items():
-                values, signer, private = keys[name]
-                for file, content in _credential_files(
-                    model, values, signer, Pair(base64.b64decode(certificate), private), ca
-                ):
+            for (values, signer, _), pair in zip(wanted, pairs, strict=True):
+                for file, content in _credential_files(self._model, values, signer, pair, ca):
                     write_atomically(context.secrets(values.node_name) / file, content, mode=0o600)
         return {name: each.message for name, each in results.items() if isinstance(each, ScalerError)}
 
@@ -293,7 +323,15 @@ class ModelNodes(NodeInstaller):
             model = model.model_copy(update={"files": files, "texts": texts})
         model = route_keeper.added_to(model, context.ssh, host, context.cluster.settings.pod_networks)
         client = image_client(model, context.cluster.settings.kubernetes_version)
-        return bundle.install_variables(model, values, routes, self._source.images, context.secrets(host.name), client)
+        return bundle.install_variables(
+            model,
+            values,
+            routes,
+            self._source.images,
+            context.secrets(host.name),
+            client,
+            renews=not self._source.ca_key_from,
+        )
 
     def start_kubelet(self, context: JoinContext, host: Host) -> bool:
         """Check only for the serving certificate: the kubelet has started with its client certificate."""
@@ -326,6 +364,48 @@ class ModelNodes(NodeInstaller):
         return NodeValues(host.name, host.address, address6, *cidrs)
 
 
+class _Wanted(NamedTuple):
+    """A certificate that a new node needs."""
+
+    node: NodeValues
+    signer: str
+    subject: CertificateSubject
+
+
+def _request_from_cluster(context: JoinContext, wanted: Sequence[_Wanted]) -> list[Pair]:
+    """Have the controller manager sign the certificates, and let the kubelets renew theirs."""
+    keys = {f"scaler-{context.run}-{secrets.token_hex(6)}": new_key() for _ in wanted}
+    objects = []
+    for (name, key), (_, signer, subject) in zip(keys.items(), wanted, strict=True):
+        purpose = "server auth" if signer == SERVING_SIGNER else "client auth"
+        # Signers for kubelets before 1.27 insist on key encipherment.
+        usages = ["digital signature", "key encipherment", purpose]
+        objects.append(signing_request(name, request(key, subject), signer, usages))
+    allow_renewal(context.kube, {each.node.node_name for each in wanted}, create=True)
+    context.kube.create(objects)
+    signed = sign_requests(context, keys, "the nodes' certificates")
+    return [Pair(base64.b64decode(signed[name]), pem(key)) for name, key in keys.items()]
+
+
+def _issue_with_ca(context: JoinContext, wanted: Sequence[_Wanted]) -> list[Pair]:
+    """Issue the certificates on this machine. No plan has the CA's key, so it is read again."""
+    now = context.clock.now()
+    ca = node_signer.find_ca(context.ssh, context.masters, context.cluster.settings.pki_dir, now)
+    if ca is None:
+        raise StepError("the masters have changed since the plan, or do not answer", hint="run the same command again")
+    pairs = [
+        issue(ca.pair, each.subject, [SERVER if each.signer == SERVING_SIGNER else CLIENT], now) for each in wanted
+    ]
+    record_expiry(context, [pair.certificate for pair in pairs])
+    return pairs
+
+
+def _running_masters(cluster: Cluster, state: ClusterState) -> Sequence[Host]:
+    """Return the masters without those whose Node is not Ready, unless none would be left."""
+    not_ready = {node.name for node in state.nodes if not node.ready}
+    return [master for master in cluster.masters if master.name not in not_ready] or cluster.masters
+
+
 def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, CertificateSubject]]:
     """Yield signer and subject of each certificate of a node."""
     node = CertificateSubject(values.fill(model.kubelet.user), model.kubelet.group)
@@ -345,12 +425,18 @@ def _credential_files(
         current = dict.fromkeys(("client-certificate", "client-key"), values.fill(bundle.current_certificate(model)))
         yield "ca.crt", base64.b64decode(ca)
         yield "kubelet.pem", pair.certificate + pair.key
-        yield "kubelet.kubeconfig", kubeconfig.render(values.fill(model.kubelet.server), ca, current)
+        yield "kubelet.kubeconfig", _kubeconfig(model.kubelet, values, ca, current)
     elif signer == SERVING_SIGNER:
         yield from zip(("serving.crt", "serving.key"), pair, strict=True)
     elif model.kube_proxy:
-        server = values.fill(model.kube_proxy.server)
-        yield "kube-proxy.kubeconfig", kubeconfig.render(server, ca, kubeconfig.embedded_user(*pair))
+        yield "kube-proxy.kubeconfig", _kubeconfig(model.kube_proxy, values, ca, kubeconfig.embedded_user(*pair))
+
+
+def _kubeconfig(client: Client, values: NodeValues, ca: str, user: Mapping[str, str]) -> bytes:
+    server = {"server": values.fill(client.server), "certificate-authority-data": ca}
+    if client.server_name:
+        server["tls-server-name"] = client.server_name
+    return kubeconfig.render_for(server, user)
 
 
 def source_hosts(cluster: Cluster, model: WorkerModel, state: ClusterState | None = None) -> list[Host]:
@@ -494,7 +580,7 @@ def _model_warnings(source: FromModel, cluster: Cluster) -> Iterator[str]:
         yield f"the worker model is not verified: no second worker equals {model.reference}"
     if sandbox not in source.images:
         yield f"the sandbox image {sandbox} cannot be copied from a running node: new nodes have to pull it"
-    if model.uses("pod_cidr") and not model.uses("peer_ip") and not model.control_plane.network_daemonset:
+    if model.lacks_routes:
         yield "no unit of the worker model sets routes to pods: your network has to route the pod CIDRs of new nodes"
 
 
@@ -510,22 +596,42 @@ def entries_to_add(
     Raises PreflightError if an API server could not resolve the name of a new node. With ``warn``, a master that is
     down is left out, unless all masters are down.
     """
-    masters = session.cluster.masters if model.control_plane.needs_names else ()
+    needs_names = model.control_plane.needs_names
+    masters = session.cluster.masters if needs_names or model.control_plane.needs_routes else ()
     known = {model.reference, *(node.name for node in state.nodes)}
-    lacking = on_each(masters, lambda master: _lacks_names(session, master, hosts, known - {master.name}))
+
+    def lacks_names(master: Host) -> bool:
+        if needs_names:
+            return _lacks_names(session, master, hosts, known - {master.name})
+        session.ssh.run(master, ["true"])
+        return False
+
+    lacking = on_each(masters, lacks_names)
     refused = HostKeyError | LoginError | SudoError
     down = [name for name, e in lacking.items() if isinstance(e, UnreachableError) and not isinstance(e, refused)]
     if warn and len(down) < len(masters):
-        wanted = ", ".join(f"'{host.address} {host.name}'" for host in hosts)
         for name in down:
             del lacking[name]
-            warn(f"{name} does not answer; if it returns, kubectl logs and exec need {wanted} in its /etc/hosts or DNS")
+            warn(_down_master_warning(name, model, hosts))
     for error in lacking.values():
         if isinstance(error, ScalerError):
             raise error
     entries = _entries(session.cluster, model, state, hosts, [name for name, lacks in lacking.items() if lacks])
     lines = hosts_file_lines(session.cluster, state, hosts, model.hosts, model.node_names)
-    return entries.model_copy(update={"hosts": lines, "addresses6": _choose_ipv6(session, model, state, hosts)})
+    routes_on = tuple(name for name in entries.routes_on if name not in down or state.node(name))
+    return entries.model_copy(
+        update={"hosts": lines, "routes_on": routes_on, "addresses6": _choose_ipv6(session, model, state, hosts)}
+    )
+
+
+def _down_master_warning(master: str, model: WorkerModel, hosts: Sequence[Host]) -> str:
+    needs = []
+    if model.control_plane.needs_names:
+        lines = ", ".join(f"'{host.address} {host.name}'" for host in hosts)
+        needs.append(f"kubectl logs and exec need {lines} in its /etc/hosts or DNS")
+    if model.control_plane.needs_routes:
+        needs.append("it needs routes to the pods of the new nodes")
+    return f"{master} does not answer; if it returns, {', and '.join(needs)}"
 
 
 def _choose_ipv6(
@@ -586,6 +692,10 @@ def _entries(
     for path, text in model.texts.items():
         # One line for each address family.
         if routes := [(before, line) for before, line in pairwise(text.split("\n")) if is_for_peers(line)]:
+            if path == UNIT_PATH and model.control_plane.needs_routes:
+                ready += tuple(
+                    each.name for each in cluster.masters if each.name in others and not state.node(each.name)
+                )
             nodes = filter(None, (state.node(host.name) for host in hosts))
             return NodeEntries(
                 names_on=tuple(masters),

@@ -9,7 +9,9 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import host_files, host_script, on_each
 from scaler.gateways.ssh.addresses import node_ip6
+from scaler.host.static_routes import UNIT_PATH
 from scaler.install import etc_hosts
+from scaler.install.reference import route_unit
 from scaler.install.workers import IPV6_ADDRESSES, POD_CIDRS
 from scaler.model import entry_lines
 from scaler.model.endpoints import by_family, split_pair
@@ -42,7 +44,13 @@ def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
     routes_on: set[str] = set()
     if entries.file:
         routes_on = {*entries.routes_on, *planned} - {host.name for host in hosts}
-    return _write_entries(context, blocks_by_host, routes_on, empty_routes)
+    failures = dict(_write_entries(context, blocks_by_host, routes_on, empty_routes))
+    if entries.file == UNIT_PATH:
+        # A node of another installer has the unit if scaler has added a route there.
+        answering = [host for host in plan.reachable(hosts) if host.name not in failures]
+        errors = on_each(answering, lambda host: route_unit.save(context.ssh, host, route_unit.WITHOUT_ROUTES))
+        failures |= {name: error.message for name, error in errors.items() if error}
+    return failures
 
 
 def _routes(context: StepContext, hosts: Sequence[Host], pod_cidrs: Mapping[str, str]) -> dict[str, str]:
@@ -97,7 +105,8 @@ def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -
     entries = context.plan.entries or NodeEntries()
     pod_networks = context.cluster.settings.pod_cidr
     old_text = host_files.read(context.ssh, host, entries.file)
-    new_text = old_text
+    is_own_unit = entries.file == UNIT_PATH
+    new_text = route_unit.WITHOUT_ROUTES if is_own_unit and not old_text else old_text
     kernel_routes = []
     templates = _route_templates(context, host, entries)
     for address, pod_network in by_family(routes, split_pair(pod_networks)).items():
@@ -112,7 +121,9 @@ def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -
         except ValueError:
             raise StepError(f"{entries.file} has no routes to pods, unlike that of the reference node") from None
         kernel_routes.append((address, cidr, pod_network))
-    if new_text != old_text:
+    if is_own_unit:
+        route_unit.save(context.ssh, host, new_text)
+    elif new_text != old_text:
         change = host_files.TextChange(entries.file, old_text, new_text)
         host_files.replace(context.ssh, host, change, reload=host_files.RELOAD_SYSTEMD)
     # The file comes first, since scaler-keep-routes restores a deleted route that is still in it.

@@ -50,6 +50,13 @@ class Guide:
     user: str = "root"
     signer: str = "/ssl/ca.pem"
     certified: tuple[str, ...] = (M1,)
+    # A further name in the API server's certificate, and the tls-server-name of the kubelets.
+    api_name: str = "kubernetes"
+    server_name: str = ""
+    has_ca_key: bool = True
+    manager_flags: str = ""
+    # The hosts whose routes to pods are only in the kernel.
+    routed_by_hand: tuple[str, ...] = ()
     etcd_tls: bool = True
     own_etcd_ca: bool = False
     node_mask: int = 24
@@ -66,6 +73,10 @@ class Guide:
     def pod_cidrs(self, name: str) -> list[str]:
         masks = zip(map(ip_network, self.pods.split(",")), (self.node_mask, 120), strict=False)
         return [f"{pods[NUMBERS[name] << (pods.max_prefixlen - mask)]}/{mask}" for pods, mask in masks]
+
+    def gateways(self, name: str) -> dict[str, str]:
+        peers = [node for node in self.nodes if node != name and name in self.routed_by_hand]
+        return {self.pod_cidrs(peer)[0]: self.addresses(peer)[0] for peer in peers}
 
     def addresses(self, name: str) -> list[str]:
         return [f"192.0.2.{NUMBERS[name]}", *[f"2001:db8::{NUMBERS[name]}"] * ("," in self.pods)]
@@ -110,7 +121,8 @@ class Hosts(FakeSsh):
         super().__init__({name: FakeMachine({}, proxy_mode=guide.proxy) for name in (*NUMBERS, M1, LB)})
         self.guide = guide
         self.programs.append(self._answer)
-        subject = CertificateSubject("kubernetes", "system:masters", dns=("kubernetes",), addresses=guide.certified)
+        self._names = tuple(dict.fromkeys(("kubernetes", guide.api_name)))
+        subject = CertificateSubject("kubernetes", "system:masters", dns=self._names, addresses=guide.certified)
         etcd_ca = ETCD_CA if guide.own_etcd_ca else CA
         api, etcd = (issue(ca, subject, [SERVER], datetime.now(UTC)) for ca in (CA, etcd_ca))
         self._ssl = {
@@ -118,6 +130,9 @@ class Hosts(FakeSsh):
             for name, pair in {"ca": CA, "etcd-ca": etcd_ca, "api": api, "etcd": etcd}.items()
             for suffix, pem in zip(("", "-key"), pair, strict=True)
         }
+        if not guide.has_ca_key:
+            del self._ssl["/ssl/ca-key.pem"]
+        self._certificates = {path: [pem] for path, pem in self._ssl.items() if "key" not in path}
         ca = base64.b64encode(CA.certificate).decode()
         self._admin = kubeconfig.render(f"https://{guide.server}", ca, kubeconfig.embedded_user(*api)).decode()
 
@@ -129,6 +144,9 @@ class Hosts(FakeSsh):
         scripts: dict[str, Callable[[str, Json], Json]] = {
             "adopt.read": self._adopt,
             "balancer.read": self._balancer,
+            "certificates.read_keys": lambda _, request: {
+                "keys": [self._ssl.get(path, "") for path in request["paths"]]
+            },
             "components.read": lambda *args: self._adopt(*args)["set_up"],
             "files.read": self._files,
             "node.cloud_init.read": lambda *_: {"rewrites": self.guide.cloud_init, "template": "/hosts.tmpl"},
@@ -139,6 +157,9 @@ class Hosts(FakeSsh):
         match argv:
             case [_, "-", script] if script in scripts:
                 return SshResult(0, json.dumps(scripts[script](name, request_of(stdin))), "")
+            case [_, "-", "running.read"] if name == "m1":
+                running = {"components": self._commands(name), "certificates": self._certificates}
+                return SshResult(0, json.dumps({**running, "proxy_mode": self.guide.proxy}), "")
             case ["uname", "-n"]:
                 return SshResult(0, name, "")
             case ["ip", "route", *_]:
@@ -153,12 +174,11 @@ class Hosts(FakeSsh):
 
     def _new_host(self, host: Host, request: Json) -> Json:
         guide = self.guide
-        served = {f"{M1}:{guide.port}", *[guide.server] * guide.server.startswith((LB, VIP, "kubernetes"))}
         own = [f"{each}/{64 if ':' in each else 24}" for each in guide.addresses(host.name)]
         return facts(
             host,
             addresses=guide.addresses(host.name),
-            reach=[{"endpoint": each, "error": "" if each in served else "refused"} for each in request["endpoints"]],
+            reach=[{"endpoint": each, "error": self._handshake(each, request)} for each in request["endpoints"]],
             links=[
                 {"name": "eth0", "mtu": 1500, "addresses": own},
                 *[{"name": "docker0", "mtu": 1500, "addresses": ["172.17.0.1/16"]}] * guide.docker,
@@ -166,6 +186,16 @@ class Hosts(FakeSsh):
             routes=["default", "192.0.2.0/24", *["172.17.0.0/16"] * guide.docker],
             files=request["files"],
         )
+
+    def _handshake(self, endpoint: str, request: Json) -> str:
+        """Return the error of the new host's connection to ``endpoint``."""
+        guide = self.guide
+        target = request.get("targets", {}).get(endpoint, {})
+        host, _, port = endpoint.rpartition(":")
+        address = target.get("address") or host
+        if (address, int(port)) == (M1, guide.port):
+            return "" if (target.get("name") or host) in {*self._names, *guide.certified} else "wrong certificate"
+        return "" if endpoint == guide.server and address in {LB, VIP, "kubernetes"} else "refused"
 
     def _commands(self, name: str) -> dict[str, list[str]]:
         guide, flags = self.guide, dict[str, str]()
@@ -175,6 +205,7 @@ class Hosts(FakeSsh):
                 f"--data-dir=/etcd --initial-advertise-peer-urls=https://{M1}:2380 "
                 f"--advertise-client-urls=https://{M1}:2379"
             )
+            flags["etcd"] += " --listen-client-urls=http://127.0.0.1:2379" * (not guide.etcd_tls)
             flags["kube-apiserver"] = (
                 f"--secure-port={guide.port} --service-cluster-ip-range={guide.services} --client-ca-file=/ssl/ca.pem "
                 f"--tls-cert-file=/ssl/api.pem --etcd-servers=https://{M1}:2379 --etcd-cafile=/ssl/etcd-ca.pem "
@@ -183,7 +214,7 @@ class Hosts(FakeSsh):
             )
             flags["kube-controller-manager"] = (
                 f"--cluster-cidr={guide.pods} --cluster-signing-cert-file={guide.signer} "
-                f"--cluster-signing-key-file={guide.signer.replace('.', '-key.')}"
+                f"--cluster-signing-key-file={guide.signer.replace('.', '-key.')} {guide.manager_flags}"
             ) + " --allocate-node-cidrs=true" * bool(guide.network)
             flags["kube-scheduler"] = ""
         if name in guide.nodes:
@@ -210,7 +241,8 @@ class Hosts(FakeSsh):
             "proxy_mode": self.guide.proxy,
             "listeners": [{"address": "::", "port": self.guide.port, "program": "kube-apiserver", "unit": ""}]
             * (name == "m1" and bool(self.guide.masters_server)),
-            "certificates": {path: [pem] for path, pem in self._ssl.items() if "key" not in path},
+            "certificates": self._certificates,
+            "gateways": self.guide.gateways(name),
             "administrators": [{"path": "/root/.kube/config", "text": self._admin}],
         }
         return {"set_up": {"units": units, "machine": {}}, "facts": own}
@@ -234,10 +266,11 @@ class Hosts(FakeSsh):
             "units": [path.rpartition("/")[2] for path in texts if path.endswith(".service")],
             "commands": commands,
             "hosts": guide.hosts,
+            "gateways": guide.gateways(name),
             "files": {
                 path: {"text": None if "-key" in path and not request["secrets"] else texts[path]} for path in texts
             },
-            "kubeconfigs": {"/k/kubeconfig": {"server": self._server(name)}},
+            "kubeconfigs": {"/k/kubeconfig": {"server": self._server(name), "server_name": guide.server_name}},
         }
 
     def _pod_files(self, name: str, _: Json) -> Json:

@@ -15,11 +15,12 @@ from scaler.adopt.workers import Workers
 from scaler.cli.main import app
 from scaler.drivers import lb
 from scaler.gateways import inventory
+from scaler.gateways.kube import kubeconfig
 from tests.fakes.control_plane import FakeControlPlane
 from tests.messages import naming
 from tests.unit.adopt import readings
 from tests.unit.adopt.commands import CALICO, FLANNEL, KUBEASZ, KUBEASZ_OLD, WORKERS, adopt, scaler, start
-from tests.unit.adopt.guides import CNI_KEY, LB, M1, N3, VIP, Guide
+from tests.unit.adopt.guides import CA, CNI_KEY, LB, M1, N3, VIP, Guide
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -34,7 +35,6 @@ class Row(NamedTuple):
     add_node: tuple[str, ...] = ()
     add_master: tuple[str, ...] = ()
     options: tuple[str, ...] = ()
-    joins: bool = True
 
 
 CBY = Guide(
@@ -48,6 +48,17 @@ CBY = Guide(
 )
 OPT = Guide("1.22.4", "iptables", CALICO, server=f"{VIP}:16443", balancers=("m1",), docker=True, own_etcd_ca=True)
 HARD_WAY = Guide("1.21.0", "iptables", "", "10.200.0.0/16", "10.32.0.0/24", f"{LB}:6443", balancers=(), nodes=WORKERS)
+API_NAME = "server.kubernetes.local"
+HARD_WAY_2025 = replace(
+    HARD_WAY,
+    version="1.32.3",
+    server=f"{API_NAME}:6443",
+    hosts=f"{M1} {API_NAME} m1",
+    api_name=API_NAME,
+    certified=("127.0.0.1",),
+    etcd_tls=False,
+    routed_by_hand=("m1", *WORKERS),
+)
 BALANCER_POD = {"/manifests/balancer.yaml": "kind: Pod\n"}
 QIST = Guide(
     "1.35.0", "ipvs", FLANNEL, "10.80.0.0/12", "10.66.0.0/16", balancers=(), port=5443, user="k8s", files=BALANCER_POD
@@ -93,12 +104,10 @@ ROWS = {
     "qist": Row(QIST, add_master=("5443", "127.0.0.1:6443", "root")),
     "kube-install": Row(KUBE_INSTALL, add_master=("10.254.0.3:6443",)),
     "the hard way 1.21": Row(HARD_WAY, BY_HAND, ("external",)),
-    "the hard way 1.32": Row(
-        replace(HARD_WAY, version="1.32.3", certified=(), etcd_tls=False), ("certificate", M1), ("TLS",), joins=False
-    ),
+    "the hard way 1.32": Row(HARD_WAY_2025, add_master=("certificate", M1, "TLS", "--cert-file", "--etcd-servers")),
     "mmumshad": Row(MMUMSHAD, options=("--reference=n1", f"--loadbalancer={LB}")),
     "the harder way": Row(HARDER_WAY, BY_HAND, ("external",)),
-    "githubixx": Row(GITHUBIXX, ("/ssl/api.pem", "--cluster-signing-key-file"), ("root",), joins=False),
+    "githubixx": Row(GITHUBIXX, add_master=("/ssl/api.pem", "--cluster-signing-key-file", "root")),
 }
 
 
@@ -119,17 +128,16 @@ def test_add_node_is_planned_or_adopt_names_the_obstacle(start: Any, tmp_path: P
         command = found["commands"][name]
         assert command["why"] == naming(*words) if words else command["obstacles"] == []
         assert all(each["next"] for each in command["obstacles"])
-    assert [found["commands"][name]["works"] for name in ("add-node", "add-master")] == [row.joins, not row.add_master]
+    assert [found["commands"][name]["works"] for name in ("add-node", "add-master")] == [True, not row.add_master]
     values = {name: each["value"] for name, each in found["variables"].items()}
     assert (values["pod_cidr"], values["service_cidr"]) == (guide.proxy_cidr or guide.pods, guide.services)
     assert values["cni"] == next((each for each in ("calico", "flannel", "cilium") if each in guide.network), "none")
     if row.add_node:
         refusal = plan_add_node(tmp_path, exit_code=4)["message"]
         assert found["commands"]["add-node"]["obstacles"][0]["message"] in refusal
-    if row.joins:
-        by_hand = {"node_pod_cidr": guide.pod_cidrs("n3")[0]} if row.add_node else {}
-        model = plan_add_node(tmp_path, 0, **by_hand)["plan"]["from_model"]["model"]
-        assert model["files"].keys() >= {*guide.files, *[CNI_KEY] * bool(guide.cni_key)}
+    by_hand = {"node_pod_cidr": guide.pod_cidrs("n3")[0]} if row.add_node else {}
+    model = plan_add_node(tmp_path, 0, **by_hand)["plan"]["from_model"]["model"]
+    assert model["files"].keys() >= {*guide.files, *[CNI_KEY] * bool(guide.cni_key)}
 
 
 @pytest.mark.parametrize(
@@ -141,7 +149,7 @@ def test_add_node_is_planned_or_adopt_names_the_obstacle(start: Any, tmp_path: P
         (replace(KUBEASZ, balancers=WORKERS, server="127.0.0.1:8443"), "add-master", ("m1", "external")),
         (replace(KUBE_INSTALL, files={}), "add-node", ("10.254.0.3:6443", "worker model")),
         (replace(QIST, files={}), "add-node", ("127.0.0.1:6443", "worker model")),
-        (replace(QIST, server="api:6443", hosts=f"{LB} api"), "add-node", ("/etc/hosts", f"{LB} api")),
+        (replace(GITHUBIXX, has_ca_key=False), "add-node", ("/ssl/ca.pem", "ca.key")),
         (replace(KUBEASZ, reload=""), "remove-master", ("ExecReload", "n1")),
         (replace(KUBEASZ, cni_key="key of {}"), "add-node", (CNI_KEY,)),
         (KUBEASZ, "add-etcd", ("masters",)),
@@ -251,3 +259,75 @@ def test_the_plan_names_the_template_of_cloud_init(start: Any, tmp_path: Path) -
     start(replace(KUBEASZ, cloud_init=True))
     adopt()
     assert naming("cloud-init", "/hosts.tmpl") in plan_add_node(tmp_path)["plan"]["warnings"]
+
+
+@pytest.mark.parametrize(
+    ("guide", "name"),
+    [
+        (HARD_WAY_2025, API_NAME),
+        (replace(KUBEASZ, certified=("127.0.0.1",)), "kubernetes"),
+        (replace(SINGLE, certified=(), server_name="kubernetes"), "kubernetes"),
+        (replace(QIST, server="api:6443", hosts=f"{LB} api"), ""),
+        (replace(QIST, server="api:6443", hosts="127.0.0.1 api"), ""),
+    ],
+)
+def test_the_api_server_is_verified_by_a_name_if_its_certificate_lacks_the_address(
+    start: Any, tmp_path: Path, guide: Guide, name: str
+) -> None:
+    start(guide)
+    assert adopt()["commands"]["add-node"]["obstacles"] == []
+    assert kubeconfig.read(tmp_path / "prod/admin.kubeconfig").server_name == name
+    kubelet = plan_add_node(tmp_path)["plan"]["from_model"]["model"]["kubelet"]
+    assert kubelet.get("server_name", "") == guide.server_name
+    assert scaler("adopt", "--refresh", "--name=prod")["differences"] == []
+
+
+@pytest.mark.parametrize(
+    ("nodes", "routed"), [(WORKERS, ("m1", *WORKERS)), (WORKERS, WORKERS), (("n1",), ("m1", "n1"))]
+)
+def test_hosts_with_routes_that_were_typed_in_get_the_new_route(
+    start: Any, tmp_path: Path, nodes: tuple[str, ...], routed: tuple[str, ...]
+) -> None:
+    guide = replace(HARD_WAY, nodes=nodes, routed_by_hand=routed)
+    start(guide)
+    adopt()
+    plan = plan_add_node(tmp_path)["plan"]
+    assert set(plan["entries"]["routes_on"]) == set(routed)
+    assert list(plan["from_model"]["routes"].values()) == [guide.pod_cidrs(node)[0] for node in nodes]
+
+
+def test_a_worker_that_has_lost_its_routes_is_not_copied(start: Any, tmp_path: Path) -> None:
+    start(replace(HARD_WAY, routed_by_hand=("m1", "n2")))
+    adopt()
+    assert plan_add_node(tmp_path, 4, node_pod_cidr="10.200.9.0/24")["message"] == naming("n1", "no route", "n2")
+
+
+@pytest.mark.parametrize(
+    ("flags", "place"),
+    [
+        ("--cluster-signing-cert-file=", "m1"),
+        ("--cluster-signing-cert-file=/ssl/api.pem", "m1"),
+        ("--cluster-signing-cert-file=/ssl/etcd-ca.pem", "m1"),
+        ("--controllers=*,-csrsigning", "m1"),
+        ("--controllers=*,bootstrapsigner", None),
+    ],
+)
+def test_the_plan_decides_who_signs(start: Any, tmp_path: Path, flags: str, place: str | None) -> None:
+    start(SINGLE)
+    adopt()
+    start(replace(SINGLE, manager_flags=flags))
+    plan = plan_add_node(tmp_path)["plan"]
+    assert plan["from_model"].get("ca_key_from") == place
+    assert "PRIVATE KEY" not in json.dumps(plan)
+
+
+def test_a_join_is_refused_until_the_key_of_the_ca_is_there(start: Any, tmp_path: Path) -> None:
+    start(replace(GITHUBIXX, has_ca_key=False))
+    adopt()
+    key = inventory.read(tmp_path / "prod").settings.pki_dir / "ca.key"
+    error = plan_add_node(tmp_path, exit_code=4)
+    assert (error["message"], error["hint"]) == (naming("m1", "/ssl/api.pem", "/ssl/ca.pem"), naming(str(key)))
+    key.parent.mkdir()
+    key.touch(mode=0o600)
+    key.write_bytes(b"\xef\xbb\xbf" + CA.key.replace(b"\n", b"\r\n"))
+    assert plan_add_node(tmp_path)["plan"]["from_model"]["ca_key_from"] == str(key)

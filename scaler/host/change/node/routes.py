@@ -1,6 +1,11 @@
 """Change the routes to the pods of other nodes."""
 
+import os
+
+from scaler.host.change import files, written
+from scaler.host.common import RECORDS, digest
 from scaler.host.programs import run_checked
+from scaler.host.static_routes import UNIT, UNIT_PATH
 
 
 def replace(cidr: str, via: str) -> None:
@@ -11,6 +16,24 @@ def replace(cidr: str, via: str) -> None:
 def delete(cidr: str, via: str) -> None:
     """Delete all routes within ``cidr`` via the address of a node."""
     _change_route(via, "flush", "root", cidr)
+
+
+def write_unit(text: str) -> None:
+    """Write the unit that sets scaler's routes at boot, and enable it."""
+    old_sha256 = digest(UNIT_PATH)
+    files.write(UNIT_PATH, text.encode("latin-1"), mode=0o644)
+    written.replace_digest(UNIT_PATH, old_sha256, digest(UNIT_PATH), RECORDS)
+    run_checked("systemctl", "enable", UNIT)
+    files.flush_directory(os.path.join(os.path.dirname(UNIT_PATH), "multi-user.target.wants"))
+
+
+def delete_unit() -> None:
+    """Delete that unit if it exists; its routes stay in the kernel."""
+    if os.path.exists(UNIT_PATH):
+        run_checked("systemctl", "disable", "--now", UNIT)
+        files.remove(UNIT_PATH)
+        files.flush_directory(os.path.dirname(UNIT_PATH))
+        run_checked("systemctl", "daemon-reload")
 
 
 def _change_route(via: str, *words: str) -> None:
