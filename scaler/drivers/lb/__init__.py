@@ -8,6 +8,7 @@ from typing import Any, NamedTuple, Protocol
 
 from scaler.discovery import find_modules
 from scaler.errors import InputError, StepError
+from scaler.gateways.kube import kubeconfig
 from scaler.gateways.ssh import Ssh
 from scaler.model.inventory import Cluster, Host, Settings
 
@@ -50,6 +51,12 @@ class BalancerClients:
     ssh: Ssh
     play: Play
     ca: str
+
+    @property
+    def server_name(self) -> str:
+        """Return the name by which to verify the API servers; empty if their certificates have their addresses."""
+        path = self.cluster.settings.admin_kubeconfig
+        return kubeconfig.read(path).server_name if path.exists() else ""
 
     @property
     def masters_by_name(self) -> dict[str, str]:

@@ -76,13 +76,12 @@ def test_settings_of_etcd_may_be_in_its_environment_only() -> None:
     assert client == {"ca": "/ssl/ca.pem", "certificate": "/ssl/a.pem", "key": "/ssl/a-key.pem", "loopback": True}
 
 
-def test_etcd_without_tls_cannot_be_queried_and_the_reason_is_given() -> None:
+def test_etcd_without_tls_is_queried_but_not_changed() -> None:
     snapshot = readings.cluster(etcd="/usr/local/bin/etcd --listen-client-urls=http://127.0.0.1:2379")
-    assert "etcd_client" not in found(snapshot)
-    can = {each.name: each for each in commands.judge(snapshot, etcd=False)}
-    assert not can["snapshot"].supported
-    assert can["status"].supported
-    assert "etcd" in can["status"].why
+    assert value(snapshot, "etcd_client") == {"plain_http": True, "loopback": True}
+    can = {each.name: each for each in commands.judge(snapshot, etcd=True)}
+    assert can["snapshot"].supported
+    assert can["add-master"].why == naming("m1", "TLS", "--cert-file")
 
 
 @pytest.mark.parametrize(("daemonset", "cni"), [("calico-node", "calico"), ("kube-flannel-ds", "flannel")])
@@ -118,12 +117,12 @@ def test_any_flag_gives_a_value_or_a_clear_error(flag: str, text: str) -> None:
     assert error is None or (isinstance(error, PreflightError) and error.hint)
 
 
-def test_an_api_server_whose_certificate_lacks_its_address_is_read_by_name_and_gets_no_nodes() -> None:
+def test_an_api_server_whose_certificate_lacks_its_address_gets_no_nodes_without_a_model() -> None:
     pem = trustme.CA().issue_cert("server.kubernetes.local").cert_chain_pems[0].bytes().decode()
     apiserver = f"{readings.APISERVER} --enable-bootstrap-token-auth --tls-cert-file=/api.crt"
     snapshot = readings.cluster(apiserver=apiserver, master={"certificates": {"/api.crt": [pem]}})
     can = {each.name: each for each in commands.judge(snapshot, etcd=False)}
-    assert can["add-node"].why == naming("server.kubernetes.local")
+    assert can["add-node"].why == naming("m1", "certificate", "10.0.0.1")
     assert [name for name in can if can[name].supported] == ["status", "lint", "verify", "kubectl", "remove-node"]
 
 

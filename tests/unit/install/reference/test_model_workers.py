@@ -12,10 +12,12 @@ from scaler.errors import PreflightError
 from scaler.gateways.ssh import LoginError
 from scaler.install.installer import choose, node_installer
 from scaler.install.node_access import RENEWAL_BINDING
-from scaler.install.reference import binaries, bundle
+from scaler.install.reference import binaries, bundle, node_signer
 from scaler.install.reference.workers import AdoptedWorkers, ModelWorkers
 from scaler.install.workers import TemplateWorkers
 from scaler.model.worker_model import Program
+from scaler.pki import alike
+from scaler.pki.certificates import new_ca
 from scaler.plan.plan import NodeEntries
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import MODEL_STEPS
@@ -74,6 +76,32 @@ def test_a_node_from_a_model_gets_certificates_and_files_but_no_token(tmp_path: 
     assert RENEWAL_BINDING in fakes.kube.of("ClusterRoleBinding")
     assert not fakes.kube.of("Secret")
     assert not fakes.kube.of("CertificateSigningRequest")
+
+
+def test_certificates_come_from_the_ca_if_the_plan_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    fakes = joining(tmp_path, ca_key_from="m1")
+    ca = new_ca("cluster", fakes.context.clock.now())
+    monkeypatch.setattr(node_signer, "find_ca", lambda *_: node_signer.NodeCa(ca, "", "m1"))
+    assert steps.find("certificates_issued").apply(fakes.context, fakes.hosts) == {}
+    files = {path.name: path.read_text() for path in fakes.context.secrets("n1").iterdir()}
+    assert alike.issued_by(files["kubelet.pem"], ca.certificate.decode())
+    assert alike.identity(files["kubelet.pem"]) == ("system:node:n1", ["system:nodes"])
+    assert not alike.key_of(ca.certificate.decode(), files.values())
+    assert RENEWAL_BINDING not in fakes.kube.of("ClusterRoleBinding")
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("rotateCertificates: true", "rotateCertificates: false"),
+        ("--rotate-certificates --v=2", "--rotate-certificates=false --v=2"),
+        ("--rotate-certificates=true", "--rotate-certificates=false"),
+        ("--rotate-certificates=false", "--rotate-certificates=false"),
+    ],
+)
+def test_rotation_is_turned_off_where_the_cluster_cannot_sign(text: str, expected: str) -> None:
+    model = source().model.model_copy(update={"texts": {"/file": text}})
+    assert bundle.without_renewal(model).texts == {"/file": expected}
 
 
 def test_a_node_gets_the_models_labels_and_the_chosen_pod_cidr(tmp_path: Path) -> None:
