@@ -20,7 +20,7 @@
     # this receipt would start the API server again.
     - name: Delete the records of changes to --etcd-servers
       scaler_command:
-        argv: [rm, -rf, "{{ item }}"]
+        argv: [sh, -c, 'rm -rf "$0" && sync "${0%/*}"', "{{ item }}"]
         unless: [test, "!", -e, "{{ item }}"]
       loop:
         - /var/lib/scaler/apiserver-lists.json

@@ -106,13 +106,15 @@ from scaler_receipts import (
     restore_files,
     write_receipt,
 )
+from scaler_recovery import clean_up_staging, discard_unflushed
 from scaler_rules import remove_chains
 from scaler_staging import Staging, remove_accounts
 from scaler_units import run_loaders, run_units, start_again, stop_units, units_differ, without_loaders
 
-from scaler.host import zstd
+from scaler.host import disk, zstd
 from scaler.host.change.files import remove
 from scaler.host.change.loaders import override_warnings
+from scaler.host.change.node import joining
 from scaler.host.digests import KNOWN, digest_of
 from scaler.host.programs import run, systemctl
 from scaler.host.read.records import kept_name
@@ -183,6 +185,9 @@ class Bundle(Staging):
         if missing:
             self.module.exit_json(changed=False, zstd=bool(zstd.library()), **answer)
         self.operation.outlive()
+        # Only a node's bundle has kernel settings, and only a join has a claim.
+        joins = self.module.params["kernel"] and self.module.params["claim"]
+        begins_join = joins and (not self.receipt.exists() or self.recover_join())
         if not changed:
             self.remove_archives()
         else:
@@ -190,20 +195,34 @@ class Bundle(Staging):
                 self.refuse_dangling_link(Path(directory))
             # Read the state now. Later the directories have files of the units.
             before = {} if self.receipt.exists() else self.read_host_state()
+            self.record_intent(changed)
             self.create_accounts()
             answer["payload_bytes"] = self.stage(changed, installed)
             self.validate(changed)
             self.make_empty_directories()
             self.keep_copies(changed, written)
             self.update_receipt(changed, before)
-            self.rename_into_place(changed)
+        if begins_join:
+            joining.begin(str(self.receipt.parent))
+        self.rename_into_place(changed)
         written.record(self.files, names)
+        remove(self.intent)
         restart = {unit for file in changed for unit in file["units"]}
         self.notices += run_loaders(self.running, [file["dest"] for file in self.files], self.fail)
         self.notices += override_warnings(names)
         started = run_units(self.units, services, restart, names, self.fail)
         answer["notices"] = self.notices
         self.module.exit_json(changed=bool(changed or started), units=started, **{**answer, "missing": []})
+
+    def recover_join(self) -> bool:
+        """Return whether the host has booted during its join; if so, discard what it may not have flushed."""
+        records = str(self.receipt.parent)
+        receipt = read_receipt(self.receipt)
+        since = joining.interrupted_since(records)
+        if receipt and since:
+            use_clients_among(receipt["files"])
+            discard_unflushed(receipt, records, since)
+        return bool(since)
 
     def installed(self, digests: Collection[str]) -> Dict[str, Path]:
         """Return a destination that has the content already, for each of ``digests`` that has one."""
@@ -313,8 +332,10 @@ class Bundle(Staging):
         foreign = foreign_units(receipt)
         own_units = [unit for unit in without_loaders(receipt["units"]) if unit["name"] not in foreign]
         units = [unit["name"] for unit in own_units]
-        beside = [os.path.dirname(name) for name in files if name.endswith(("/ctr", "/docker"))]
-        os.environ["PATH"] = os.pathsep.join([*beside, os.environ.get("PATH", os.defpath)])
+        use_clients_among(files)
+        if self.module.params["kernel"]:
+            # The images stay on the host, and a later join would use them.
+            self.recover_join()
         containers = stop_units(own_units, pods=self.module.params["pods"])
         for command in self.module.params["before"]:
             # Continue after an error: the next preflight finds what a command has left.
@@ -330,7 +351,8 @@ class Bundle(Staging):
         stays += restore_kernel(before.get("kernel")) if self.module.params["kernel"] else []
         # Receipts of older versions do not have the state of the directories that pods fill.
         known = [each for each in self.module.params["filled_by_pods"] if each in before.get("filled_by_pods", ())]
-        for directory in dict.fromkeys((*self.module.params["wipe"], *before.get("wipe", ()), *known)):
+        filled = dict.fromkeys((*self.module.params["wipe"], *before.get("wipe", ()), *known))
+        for directory in filled:
             if directory not in self.module.params["keep"]:
                 self.wipe(directory, before)
         restore_owners(before["paths"])
@@ -339,12 +361,20 @@ class Bundle(Staging):
         systemctl("reset-failed", *units)
         notices += start_again(own_units, foreign)
         remove_accounts(receipt.get("users", []), receipt.get("groups", []))
-        self.receipt.unlink()
-        written.forget(sorted(files))
+        # Without the receipt, nothing could remove what a power cut brings back.
+        disk.flush_file_systems([*filled, *map(os.path.dirname, (*filled, *files))])
+        self.remove_records(written, sorted(files))
+        self.module.exit_json(changed=True, changed_files=sorted(files), units=units, notices=notices, stays=stays)
+
+    def remove_records(self, written: Written, names: List[str]) -> None:
+        """Remove the receipt, and all else that is recorded about the bundle and its files ``names``."""
+        if self.module.params["kernel"]:
+            joining.forget(str(self.receipt.parent))
+        remove(self.receipt)
+        written.forget(names)
         with contextlib.suppress(OSError):
             # Another bundle's receipt may be in it.
             self.receipt.parent.rmdir()
-        self.module.exit_json(changed=True, changed_files=sorted(files), units=units, notices=notices, stays=stays)
 
     def wipe(self, directory: str, before: Dict[str, Any]) -> None:
         """Reset ``directory`` to its state ``before``; fail if a mount below it cannot be unmounted."""
@@ -354,6 +384,12 @@ class Bundle(Staging):
                 f"{', '.join(mounted)} cannot be unmounted; {directory} was not emptied, since that would empty it too"
             )
             self.module.fail_json(msg=why)
+
+
+def use_clients_among(files: Collection[str]) -> None:
+    """Put the directories of the bundle's ctr and docker first in PATH."""
+    beside = [os.path.dirname(name) for name in files if name.endswith(("/ctr", "/docker"))]
+    os.environ["PATH"] = os.pathsep.join([*beside, os.environ.get("PATH", os.defpath)])
 
 
 def remove_docker_bridge(files: Dict[str, Optional[str]]) -> List[str]:
@@ -393,6 +429,7 @@ def main(module: Module) -> None:
     try:
         if not module.check_mode:
             operation.begin()
+            clean_up_staging(bundle.intent, bundle.receipt)
         {"present": bundle.present, "absent": bundle.absent, "cached": bundle.cached}[module.params["state"]]()
     except BaseException as e:
         if operation.detached:

@@ -48,6 +48,7 @@ from scaler_pods import (
 )
 from scaler_rules import remove_chains
 
+from scaler.host.change.files import remove
 from scaler.host.programs import run
 
 # kube-proxy removes its rules in any mode, if it is on the host at all.
@@ -89,6 +90,6 @@ def main(module: Module) -> None:
         detach(module)
         stays = restore_kernel(None)
         for path in there:
-            Path(path).unlink()
+            remove(path)
     left = [path for path in module.params["leftovers"] if is_left(Path(path))]
     module.exit_json(changed=True, changed_files=there, leftovers=left, routes=routes(), stays=stays)

@@ -5,6 +5,7 @@ import re
 from pathlib import Path
 from typing import Any, Dict, List, Optional
 
+from scaler.host import disk
 from scaler.host.change import written
 from scaler.host.change.files import write
 from scaler.host.digests import BLOCK, digest_of
@@ -146,7 +147,7 @@ def _is_packaged(path: Path) -> bool:
 
 def _save(path: Path, directory: Path) -> Path:
     """Copy ``path`` into ``directory``, for root only; each version has a name of its own."""
-    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    disk.make_directories(directory, 0o700)
     copy = directory / f"{str(path).strip('/').replace('/', '_')[-200:]}.{str(digest_of(path))[:8]}"
     write(str(copy), path.read_bytes())
     return copy

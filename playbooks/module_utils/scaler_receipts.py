@@ -10,6 +10,7 @@ from typing import Any, Dict, List, Optional
 from scaler_module import Module
 from scaler_units import unit_states
 
+from scaler.host import disk
 from scaler.host.change.files import copy, remove, write
 from scaler.host.read.records import kept_name
 
@@ -43,7 +44,7 @@ def record_files(receipt: Dict[str, Any], changed: List[Dict[str, Any]], kept: P
         name = None
         if os.path.lexists(dest):
             name = kept_name(file["dest"])
-            kept.mkdir(parents=True, exist_ok=True, mode=0o700)
+            disk.make_directories(kept, 0o700)
             copy(str(dest), str(kept / name))
         receipt["files"][file["dest"]] = name
 
@@ -69,7 +70,7 @@ def foreign_units(receipt: Dict[str, Any]) -> List[str]:
 
 def write_receipt(path: Path, receipt: Dict[str, Any]) -> None:
     """Replace the receipt at ``path`` atomically."""
-    path.parent.mkdir(parents=True, exist_ok=True)
+    disk.make_directories(path.parent)
     # The keys are not sorted: sysctls are restored in their order.
     write(str(path), json.dumps(receipt, indent=1).encode(), mode=0o644)
 
@@ -81,7 +82,7 @@ def restore_files(files: Dict[str, Optional[str]], kept: Path, directories: List
         if before is None:
             remove(path)
         elif os.path.lexists(kept / before):
-            path.parent.mkdir(parents=True, exist_ok=True)
+            disk.make_directories(path.parent)
             copy(str(kept / before), name)
     shutil.rmtree(kept, ignore_errors=True)
     for directory in reversed(directories):

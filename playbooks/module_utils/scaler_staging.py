@@ -13,19 +13,19 @@ from typing import Any, Callable, Dict, Iterable, List, NoReturn, Set, Tuple
 
 from scaler_archives import Member, members_of, unpack
 from scaler_files import target_of
-from scaler_module import Module, read
+from scaler_module import Module
 
+from scaler.host import disk
 from scaler.host.change.files import (
     FLUSH_BYTES,
     FLUSH_BYTES_BESIDE_ETCD,
     StagedFile,
     blocks_of,
-    flush_directory,
     remove,
+    write_record,
 )
 from scaler.host.programs import NOT_FOUND, TIMED_OUT, run, runs_etcd
 
-BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 # Unpacking, SHA-256 and writes run without Python's lock. Beside an etcd member there is only one thread.
 THREADS = 4
 
@@ -38,6 +38,7 @@ class Staging:
         self.cache = cache
         self.processes = processes
         self.owner_of = owner_of
+        self.intent = Path(module.params["receipt"]).with_suffix(".staging")
         self.staged: Dict[str, StagedFile] = {}
         # Digests of the binaries that are on this host already and need not be sent.
         self.local_digests: Set[str] = set()
@@ -50,6 +51,8 @@ class Staging:
         """Remove the staged files with their new directories and accounts, and fail with ``message``."""
         for staged in self.staged.values():
             staged.discard()
+        if not self.module.check_mode and self.intent.exists():
+            remove(self.intent)
         for directory in reversed(self.new_directories):
             with contextlib.suppress(OSError):
                 Path(directory).rmdir()
@@ -62,7 +65,7 @@ class Staging:
         """Return the binaries that have arrived on this host, by digest."""
         sent = self.module.params["sent"]
         # Files that were sent ahead are not flushed, so they count only until the next boot.
-        return members_of(self.module.params["payload"], sent and os.path.join(sent, read(BOOT_ID).strip()))
+        return members_of(self.module.params["payload"], sent and os.path.join(sent, disk.boot_id()))
 
     def remove_archives(self) -> None:
         """Remove the archive, and all that was sent ahead."""
@@ -77,26 +80,48 @@ class Staging:
             return []
         return sorted(set(digests) - self.local_digests - set(self.members()))
 
+    def record_intent(self, changed: List[Dict[str, Any]]) -> None:
+        """Record what is about to be created: after a power cut, the receipt may not have it yet."""
+        params = self.module.params
+        targets = [target_of(file) for file in changed]
+        directories = {Path(name) for name in (*params["directories"], *params["private_directories"])}
+        for path in (self.intent, *targets, *directories):
+            directories.update(path.parents)
+        intent = {
+            "version": 1,
+            "targets": [str(target) for target in targets],
+            "digests": {
+                file["dest"]: file["sha256"] for file in changed if "link" not in file and not file.get("edit")
+            },
+            "directories": [str(directory) for directory in directories if not os.path.lexists(directory)],
+            "users": [user["name"] for user in params["users"] if not _exists(pwd.getpwnam, user["name"])],
+            "groups": [name for name in params["groups"] if not _exists(grp.getgrnam, name)],
+        }
+        try:
+            self.make_directories(self.intent.parent)
+            write_record(str(self.intent), intent)
+        except OSError as e:
+            self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
+
     def create_accounts(self) -> None:
         """Create the missing system groups and users."""
         for name in self.module.params["groups"]:
-            try:
-                grp.getgrnam(name)
-            except KeyError:
+            if not _exists(grp.getgrnam, name):
                 self.new_groups.append(name)
                 done = run(["groupadd", "--system", name])
                 if done.returncode != 0:
                     self.fail(f"group {name} cannot be created: {done.stderr.strip()}")
         for user in self.module.params["users"]:
-            try:
-                pwd.getpwnam(user["name"])
-            except KeyError:
+            if not _exists(pwd.getpwnam, user["name"]):
                 line = f"u {user['name']} - - {user['home']}"
                 self.new_users.append(user["name"])
                 # From standard input, since systemd has --inline only from 238 on.
                 done = run(["systemd-sysusers", "-"], stdin=f"{line}\n")
                 if done.returncode != 0:
                     self.fail(f"user {user['name']} cannot be created: {done.stderr.strip()}")
+        if self.new_users or self.new_groups:
+            for path in ("/etc/passwd", "/etc/shadow", "/etc/group", "/etc/gshadow", "/etc"):
+                disk.flush(path)
 
     def stage(self, changed: List[Dict[str, Any]], installed: Dict[str, Path]) -> int:
         """Write every changed file beside its place, verified and flushed; return the archive's size in bytes."""
@@ -191,15 +216,17 @@ class Staging:
         # An existing directory, such as a mount point, is changed only if "wipe" restores its mode later.
         for directory in {str(Path(each)) for each in private} & {*self.new_directories, *self.module.params["wipe"]}:
             os.chmod(directory, 0o700)
+            disk.flush(directory)
 
     def make_directories(self, path: Path) -> None:
         """Create ``path`` and its parents, and record the new directories for the receipt."""
         for directory in reversed([p for p in (path, *path.parents) if not p.exists()]):
             self.refuse_dangling_link(directory)
-            directory.mkdir(mode=0o755)
+            disk.make_directories(directory, 0o755)
             self.new_directories.append(str(directory))
             if str(directory) in self.module.params["owners"]:
                 os.chown(str(directory), *self.owner_of(self.module.params["owners"][str(directory)]))
+                disk.flush(directory)
 
     def refuse_dangling_link(self, path: Path) -> None:
         """Fail if ``path`` is a dangling symlink."""
@@ -215,7 +242,15 @@ class Staging:
             remove_manifest_link(Path(file["dest"]))
             self.staged.pop(file["dest"]).rename()
         for directory in {target_of(file).parent for file in changed}:
-            flush_directory(str(directory))
+            disk.flush(directory)
+
+
+def _exists(look_up: Callable[[str], object], account: str) -> bool:
+    try:
+        look_up(account)
+    except KeyError:
+        return False
+    return True
 
 
 def remove_accounts(users: List[str], groups: List[str]) -> None:

@@ -10,6 +10,7 @@ from scaler.engine.runner import new_run_id
 from scaler.errors import InputError
 from scaler.facts import snapshots
 from scaler.gateways.local.files import sha256
+from scaler.host import disk
 from scaler.steps.etcd.snapshot import save
 
 if TYPE_CHECKING:
@@ -43,7 +44,7 @@ def take(session: Session, directory: Path | None, *, keep: int, progress: Calla
     """
     place = directory or state_dir() / session.name / "snapshots"
     try:
-        place.mkdir(parents=True, exist_ok=True, mode=0o700)
+        disk.make_directories(place, 0o700)
     except OSError as e:
         raise InputError(f"{place} cannot be created: {e.strerror}") from e
     now = session.clock.now()

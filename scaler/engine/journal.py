@@ -14,8 +14,8 @@ import platformdirs
 
 from scaler.engine.events import Event
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.local.files import fsync_directory
 from scaler.gateways.local.scaler_process import JOB_VARIABLE
+from scaler.host import disk
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -37,7 +37,7 @@ def state_dir() -> Path:
 def make_writable_dir(directory: Path) -> Path:
     """Return a directory below the state directory, which is created if needed; raises InputError if that fails."""
     try:
-        directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        disk.make_directories(directory, 0o700)
         why = "" if os.access(directory, os.W_OK | os.X_OK) else os.strerror(errno.EACCES)
     except OSError as e:
         why = str(e.strerror)
@@ -175,7 +175,7 @@ class Journal:
         self._written_bytes = 0
         # This lock tells readers that the run is still in progress.
         fcntl.flock(self._descriptor, fcntl.LOCK_EX)
-        fsync_directory(self.path.parent)
+        disk.flush_parent(self.path)
 
     def on_event(self, event: Event) -> None:
         """Write one event; progress messages and notices are not written."""

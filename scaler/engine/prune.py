@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.engine.history import History, OpenRunTracker
 from scaler.errors import ScalerError
-from scaler.gateways.local.files import fsync_directory
+from scaler.host import disk
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -124,4 +124,4 @@ def delete(runs: Sequence[Run]) -> None:
                 hint="check who may write to its directory, then run the same command again",
             ) from e
     if runs:
-        fsync_directory(runs[0].path.parent)
+        disk.flush_parent(runs[0].path)

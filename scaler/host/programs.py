@@ -6,10 +6,12 @@ import os
 import subprocess
 from typing import Optional, Sequence
 
+from scaler.host import disk
 from scaler.host.timeouts import limit_text, scaled
 
 NOT_FOUND = 127
 TIMED_OUT = 124
+_UNITS = "/etc/systemd/system"
 
 
 def run(argv: Sequence[str], *, timeout: Optional[float] = None, stdin: str = "") -> "subprocess.CompletedProcess[str]":
@@ -32,8 +34,12 @@ def run(argv: Sequence[str], *, timeout: Optional[float] = None, stdin: str = ""
 
 
 def systemctl(*argv: str) -> "subprocess.CompletedProcess[str]":
-    """Run systemctl; the caller checks the result."""
-    return run(["systemctl", *argv])
+    """Run systemctl; the caller checks the result. The links that enable units are flushed."""
+    done = run(["systemctl", *argv])
+    if argv[0] in ("enable", "disable"):
+        for directory, _, _ in os.walk(_UNITS):
+            disk.flush(directory)
+    return done
 
 
 def printable(output: str) -> str:

@@ -128,6 +128,8 @@ class FakeSsh:
             case [_, "-", "units.start"]:
                 machine.running |= set(request_of(stdin)["units"])
                 return returned()
+            case [_, "-", "node.joining.flush"]:
+                return returned()
             case [_, "-", "node.pods.terminate"]:
                 return returned(ended=list(request_of(stdin)["signals"]))
             case ["containerd", "--version"] | ["find", *_]:

@@ -11,6 +11,7 @@ from scaler.gateways.local.files import sha256
 from scaler.gateways.local.releases import RELEASES
 from scaler.gateways.local.store import Binary, Store, add_digests, read_manifest
 from scaler.gateways.parallel import run_each
+from scaler.host import disk
 from scaler.install.binaries import needed_binaries
 
 if TYPE_CHECKING:
@@ -122,6 +123,6 @@ def _unpack(root: Path, binaries: Sequence[Binary], progress: Callable[[str], No
                 )
         for binary in binaries:
             place = root / binary.path
-            place.parent.mkdir(parents=True, exist_ok=True)
-            (fresh / binary.name).replace(place)
+            disk.make_directories(place.parent)
+            disk.move(fresh / binary.name, place)
     return {binary.path: digest for binary, digest in digests.items()}

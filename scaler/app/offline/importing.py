@@ -21,6 +21,7 @@ from scaler.gateways.local.files import locked_directory, sha256
 from scaler.gateways.local.offline_archive import ArchiveReader
 from scaler.gateways.local.store import CACHE_VARIABLE, Store, add_digests
 from scaler.gateways.meter import Meter
+from scaler.host import disk
 from scaler.model import imported_images
 
 if TYPE_CHECKING:
@@ -138,7 +139,7 @@ def _commit(root: Path, files: Mapping[str, IO[bytes]], manifest: Path, digests:
             target = root / path
             for directory in reversed(target.parents):
                 if not directory.is_dir():
-                    directory.mkdir(exist_ok=True)
+                    disk.make_directories(directory)
                     undo.callback(_remove_if_empty, directory)
             undo.callback(target.unlink, missing_ok=True)
             unnamed_files.publish(file, target, 0o644 if target.suffix == ".tar" else 0o755)

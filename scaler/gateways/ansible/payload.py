@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import IntegrityError
 from scaler.gateways.local.places import cache_dir
-from scaler.host import zstd
+from scaler.host import disk, zstd
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -67,11 +67,11 @@ def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
 def _compressed(path: Path, digest: str, suffix: str) -> Path:
     """Return ``path`` compressed, out of scaler's cache, made once a digest."""
     target = cache_dir() / "packed" / f"{digest}{suffix}"
-    if target.exists():
+    if target.exists() and target.stat().st_size:
         return target
     if not path.is_file():
         raise IntegrityError(f"{path} is neither on the host nor on this machine; run the same command again")
-    target.parent.mkdir(parents=True, exist_ok=True)
+    disk.make_directories(target.parent)
     found = hashlib.sha256()
     descriptor, temporary = tempfile.mkstemp(dir=target.parent, prefix=".new.")
     try:
@@ -83,7 +83,7 @@ def _compressed(path: Path, digest: str, suffix: str) -> Path:
             out.write(b"" if suffix == ".zst" else deflater.flush())
         if found.hexdigest() != digest:
             raise IntegrityError(f"{path} has SHA-256 {found.hexdigest()}, the manifest says {digest}")
-        Path(temporary).replace(target)
+        disk.move(temporary, target)
     finally:
         Path(temporary).unlink(missing_ok=True)
     return target

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
+from scaler.host import disk
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -31,7 +32,7 @@ def replace(path: Path, content: bytes) -> None:
 
 def write_atomically(path: Path, content: bytes, *, mode: int = 0o644, owner: tuple[int, int] | None = None) -> None:
     """Write ``content`` to ``path``: temporary file in the same directory, fsync, rename, fsync of the directory."""
-    path.parent.mkdir(parents=True, exist_ok=True)
+    disk.make_directories(path.parent)
     descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
     try:
         with os.fdopen(descriptor, "wb") as file:
@@ -47,16 +48,18 @@ def write_atomically(path: Path, content: bytes, *, mode: int = 0o644, owner: tu
     except BaseException:
         Path(temporary).unlink(missing_ok=True)
         raise
-    fsync_directory(path.parent)
+    disk.flush_parent(path)
 
 
 def create_private(path: Path, content: bytes) -> None:
     """Create ``path`` with mode 0600; raises FileExistsError if it exists, also as a symbolic link."""
-    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    disk.make_directories(path.parent, 0o700)
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     try:
         with os.fdopen(descriptor, "wb") as file:
             file.write(content)
+        disk.flush(path)
+        disk.flush_parent(path)
     except BaseException:
         path.unlink()
         raise
@@ -66,28 +69,19 @@ def create_private(path: Path, content: bytes) -> None:
 def new_directory(target: Path) -> Iterator[Path]:
     """Yield a private directory that becomes ``target`` at the end, or is removed after an error."""
     try:
-        target.parent.mkdir(parents=True, exist_ok=True)
+        disk.make_directories(target.parent)
         partial = Path(tempfile.mkdtemp(prefix=f".{target.name}.", dir=target.parent))
     except OSError as e:
         raise InputError(f"{target} cannot be created: {e.strerror or e}") from e
     try:
         yield partial
         partial.chmod(0o755)
-        partial.rename(target)
-        fsync_directory(target.parent)
+        disk.flush_tree(partial)
+        disk.move(partial, target)
     except OSError as e:
         raise InputError(f"{target} cannot be written: {e.strerror or e}") from e
     finally:
         shutil.rmtree(partial, ignore_errors=True)
-
-
-def fsync_directory(path: Path) -> None:
-    """Make a rename or a new file in ``path`` survive a power cut."""
-    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 @contextmanager

@@ -24,6 +24,7 @@ from scaler.gateways.clock import SystemClock, retry
 from scaler.gateways.local.files import BLOCK
 from scaler.gateways.meter import Meter
 from scaler.gateways.timeouts import limit_text, scaled
+from scaler.host import disk
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping
@@ -67,7 +68,7 @@ def download(url: str, path: Path, wanted: str, progress: Callable[[str], None] 
 
 
 def _download(url: str, path: Path, wanted: str, meter: Meter) -> None:
-    path.parent.mkdir(parents=True, exist_ok=True)
+    disk.make_directories(path.parent)
     descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
     found = hashlib.sha256()
     try:
@@ -85,7 +86,7 @@ def _download(url: str, path: Path, wanted: str, meter: Meter) -> None:
                 meter.add(response.num_bytes_downloaded - meter.done)
         if found.hexdigest() != wanted:
             raise IntegrityError(f"{url} has SHA-256 {found.hexdigest()}, expected {wanted}")
-        Path(temporary).replace(path)
+        disk.move(temporary, path)
     finally:
         Path(temporary).unlink(missing_ok=True)
 

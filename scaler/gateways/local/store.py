@@ -19,6 +19,7 @@ from scaler.errors import InputError, IntegrityError, ScalerError
 from scaler.gateways.local import releases, text
 from scaler.gateways.local.files import replace, sha256, write_atomically
 from scaler.gateways.local.places import CACHE_VARIABLE, cache_dir
+from scaler.host import disk
 from scaler.host.digests import digest_of
 from scaler.model import imported_images
 from scaler.model.base import Detail
@@ -174,11 +175,11 @@ class Store:
                 raise IntegrityError(
                     f"the published {binary.path} has SHA-256 {found}, but {self._manifest_file} has {wanted}"
                 )
-            path.parent.mkdir(parents=True, exist_ok=True)
+            disk.make_directories(path.parent)
             for file in list(fresh.iterdir()):
                 place, digest = path.with_name(file.name), self._digests.get(binary._replace(name=file.name).path)
                 if digest and not place.exists() and sha256(file) == digest:
-                    file.replace(place)
+                    disk.move(file, place)
 
     def verify(self, binaries: Iterable[Binary], progress: Callable[[str], None]) -> None:
         """Ensure that all ``binaries`` are on this machine and match their digests."""

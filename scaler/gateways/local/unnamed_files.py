@@ -8,7 +8,8 @@ import shutil
 import tempfile
 from typing import IO, TYPE_CHECKING
 
-from scaler.gateways.local.files import BLOCK, fsync_directory
+from scaler.gateways.local.files import BLOCK
+from scaler.host import disk
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -48,4 +49,4 @@ def publish(file: IO[bytes], path: Path, mode: int) -> None:
         temporary.replace(path)
     finally:
         temporary.unlink(missing_ok=True)
-    fsync_directory(path.parent)
+    disk.flush_parent(path)

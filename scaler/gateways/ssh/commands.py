@@ -28,6 +28,7 @@ from scaler.gateways.ssh.login import (
 from scaler.gateways.ssh.stream import ChannelStream
 from scaler.gateways.ssh.sudo import BEGIN, as_root, must_have_become_root
 from scaler.gateways.timeouts import limit_text, scaled, seconds_for
+from scaler.host import disk
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable, Iterator, Sequence
@@ -177,11 +178,9 @@ class ParamikoSsh(SshConnections):
                     file.write(block)
                     if meter:
                         meter.add(len(block))
-                file.flush()
-                os.fsync(file.fileno())
             if found.hexdigest() != output.out.split()[0].lstrip("\\"):
                 raise IntegrityError(f"{host.name}: {path} did not arrive whole", hint="run the same command again")
-            partial.replace(target)
+            disk.move(partial, target)
         except LostError as e:
             # Reading has changed nothing on the host.
             raise UnreachableError(e.message, hint=e.hint) from e

@@ -31,6 +31,7 @@ cat > "$new"
 [ "$(sha256sum < "$new")" = "$1  -" ] || exit {_WRONG_DIGEST}
 sync "$new"
 mv "$new" "$0"
+sync "$(dirname "$0")"
 """
 
 

@@ -6,6 +6,7 @@ import resource
 import signal
 from typing import List
 
+from scaler.host import disk
 from scaler.host.change import files, written
 from scaler.host.common import RECORDS, Json, digest
 from scaler.host.programs import error_of, printable, run, use_locale_of_login
@@ -41,7 +42,7 @@ def replace(path: str, old_sha256: str, text: str, check: List[str], reload: Lis
 
 def save(path: str, copy: str) -> None:
     """Copy a file to a directory that only root can read."""
-    os.makedirs(os.path.dirname(copy), exist_ok=True)
+    disk.make_directories(os.path.dirname(copy), 0o700)
     os.chmod(os.path.dirname(copy), 0o700)
     files.write(copy, b"".join(files.blocks_of(path)))
 

@@ -1,13 +1,15 @@
 """Write files atomically: each is staged beside its place, flushed, and then renamed."""
 
 import contextlib
+import glob
 import hashlib
 import json
 import os
 import shutil
 import tempfile
-from typing import Any, BinaryIO, Dict, Iterable, Iterator, Optional, Tuple, Union
+from typing import Any, BinaryIO, Dict, Iterable, Iterator, List, Optional, Tuple
 
+from scaler.host import disk
 from scaler.host.programs import runs_etcd
 
 # Large files are flushed piece by piece: what else uses the disk waits behind all that is flushed at once. An etcd
@@ -21,8 +23,12 @@ class StagedFile:
 
     def __init__(self, path: str) -> None:
         self.path = path
-        directory, name = os.path.split(path)
-        descriptor, self.temporary = tempfile.mkstemp(dir=directory, prefix=".%s." % name[:200])
+        suffix = "." + disk.boot_id()[:8] + disk.STAGED
+        for other in staged_versions(path):
+            # A power cut has left it; one of this boot may still be written.
+            if not other.endswith(suffix):
+                remove(other)
+        descriptor, self.temporary = tempfile.mkstemp(suffix, _prefix_of(path), os.path.dirname(path))
         os.close(descriptor)
 
     def __enter__(self) -> "StagedFile":  # noqa: PYI034 - Python 3.6 has no Self
@@ -81,10 +87,21 @@ class StagedFile:
     def commit(self) -> None:
         """Put the file in its place, so that it survives a power cut."""
         self.rename()
-        flush_directory(os.path.dirname(self.temporary))
+        disk.flush_parent(self.temporary)
 
     def discard(self) -> None:
-        remove(self.temporary)
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(self.temporary)
+
+
+def _prefix_of(path: str) -> str:
+    return ".%s." % os.path.basename(path)[:200]
+
+
+def staged_versions(path: str) -> List[str]:
+    """Return the temporary files that were staged for ``path``."""
+    prefix = os.path.join(os.path.dirname(path), _prefix_of(path))
+    return glob.glob(glob.escape(prefix) + "*" + disk.STAGED)
 
 
 @contextlib.contextmanager
@@ -111,15 +128,6 @@ def _write_in_pieces(file: BinaryIO, blocks: Iterable[bytes], piece: int) -> str
     return sha256.hexdigest()
 
 
-def flush_directory(path: str) -> None:
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        with _naming(path):
-            os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
-
-
 def blocks_of(path: str) -> Iterator[bytes]:
     with open(path, "rb") as file:
         yield from iter(lambda: file.read(FLUSH_BYTES_BESIDE_ETCD), b"")
@@ -142,7 +150,7 @@ def write(path: str, content: bytes, *, mode: Optional[int] = None, keep_time: b
 
 def write_record(path: str, record: Dict[str, Any], *, keep_time: bool = False) -> None:
     """Write ``record`` as JSON with sorted keys, and create its directory."""
-    os.makedirs(os.path.dirname(path), exist_ok=True)
+    disk.make_directories(os.path.dirname(path))
     write(path, json.dumps(record, indent=1, sort_keys=True).encode(), keep_time=keep_time)
 
 
@@ -169,10 +177,11 @@ def link_or_copy(source: str, target: str) -> None:
         staged.commit()
 
 
-def remove(path: "Union[str, os.PathLike[str]]") -> None:
+def remove(path: disk.AnyPath) -> None:
     """Remove a file if it exists."""
     with contextlib.suppress(FileNotFoundError):
         os.unlink(path)
+        disk.flush_parent(path)
 
 
 def install_program(source: str, target: str) -> None:
@@ -189,5 +198,6 @@ def remove_directory(path: str) -> None:
     """Remove a directory with its content, if it exists; a symlink is not followed."""
     if os.path.isdir(path) and not os.path.islink(path):
         shutil.rmtree(path)
+        disk.flush_parent(path)
     else:
         remove(path)

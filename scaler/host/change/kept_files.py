@@ -7,11 +7,11 @@ and a file ``record``. A file that the record lists without a copy did not exist
 import contextlib
 import glob
 import os
-import shutil
 from typing import Callable
 
+from scaler.host import disk
 from scaler.host.change import written
-from scaler.host.change.files import remove
+from scaler.host.change.files import remove, remove_directory
 from scaler.host.common import Json, digest
 from scaler.host.read.records import copy_of, unedited_names, written_entries
 
@@ -22,7 +22,7 @@ Copier = Callable[[str, str], None]
 def create_directory(directory: str) -> None:
     """Create the directory for kept files, for root only."""
     for path in (os.path.dirname(directory), directory):
-        os.makedirs(path, mode=0o700, exist_ok=True)
+        disk.make_directories(path, 0o700)
 
 
 def keep_file(path: str, directory: str, copy: Copier, records: str) -> Json:
@@ -49,6 +49,6 @@ def delete_directory(name: str, records: str) -> None:
     for directory in glob.glob(os.path.join(glob.escape(records), "*.kept", name)):
         # The record first: without its copy, a file would be deleted by a restore.
         remove(os.path.join(directory, "record"))
-        shutil.rmtree(directory)
+        remove_directory(directory)
         with contextlib.suppress(OSError):
             os.rmdir(os.path.dirname(directory))

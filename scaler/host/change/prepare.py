@@ -9,6 +9,7 @@ import time
 from itertools import chain
 from typing import Iterator, List, NamedTuple, Optional
 
+from scaler.host import disk
 from scaler.host.change import files
 from scaler.host.common import SYSTEM_PATH, Json, read_bytes
 from scaler.host.distribution import choose_family
@@ -43,6 +44,10 @@ LOCKED = re.compile(
     "|transaction lock on .*Resource temporarily unavailable"  # rpm
 )
 REPORTED_LINES = 8
+# After a power cut during an installation, apt does nothing until this command has run.
+FINISH_DPKG = "dpkg --configure -a"
+# rpm and the scripts of packages do not flush their files.
+SYSTEM_DIRECTORIES = ("/etc", "/usr", "/var/lib")
 
 
 class _Result(NamedTuple):
@@ -103,13 +108,20 @@ def install(manager: str, packages: List[str]) -> Iterator[Json]:
     unused = [unit for unit in DAEMONS if not any(state(unit))]
     deadline = time.monotonic() + scaled(LOCK_SECONDS)
     update = retry_while_locked(["apt-get", "-qq", "update"], deadline) if manager == "apt-get" else None
-    failure = failure_of(retry_while_locked([manager, *INSTALL[manager].split(), *packages], deadline))
+    argv = [manager, *INSTALL[manager].split(), *packages]
+    result = retry_while_locked(argv, deadline)
+    if result.status and FINISH_DPKG in result.output:
+        # It fails for a package that is half unpacked, which apt then installs again.
+        retry_while_locked([*FINISH_DPKG.split(), "--force-confold"], deadline)
+        result = retry_while_locked(argv, deadline)
+    failure = failure_of(result)
     # A broken source matters only if the installation fails too. For one that is unreachable, apt exits with 0.
     if failure and update and update.output:
         failure["output"] += "; before that, apt-get update reported: " + last_lines(update.output)
         failure["command"] = "%s; %s" % (update.command, failure["command"])
     yield failure
     yield from (run(["systemctl", "disable", "--now", unit]) for unit in unused if any(state(unit)))
+    disk.flush_file_systems(SYSTEM_DIRECTORIES)
 
 
 def turn_swap_off() -> Iterator[Json]:
@@ -119,6 +131,7 @@ def turn_swap_off() -> Iterator[Json]:
     if count:
         files.write(os.path.realpath(FSTAB), fstab)
     yield from map(run, swap_commands())
+    disk.flush_file_systems([os.path.dirname(FSTAB)])
 
 
 def apply(*, packages: List[str], swap_off: bool, systems: Optional[Json] = None, operating_system: str = "") -> Json:

@@ -111,7 +111,7 @@ def forget(runs: Optional[List[str]] = None, records: str = RECORDS, name: str =
     if others:
         files.write_record(path, dict(record, changes=others))
     elif record:
-        os.unlink(path)
+        files.remove(path)
         with contextlib.suppress(OSError):
             os.rmdir(records)
     return {}

@@ -23,6 +23,7 @@ from scaler.host.common import (
     read_text,
     server_version,
 )
+from scaler.host.disk import STAGED
 from scaler.host.interfaces import SERVICE_INTERFACES
 from scaler.host.read.boot import read as read_boot
 from scaler.host.read.node.setup import read_new as read_setup
@@ -168,7 +169,8 @@ def has_data(path: str) -> bool:
     """Return whether ``path`` is a file or contains data; placeholders of file systems and packages do not count."""
     for _, directories, files in os.walk(path):
         directories[:] = [name for name in directories if name not in NO_DATA]
-        if set(files) - NO_DATA or "member" in directories:
+        in_place = {name for name in files if not name.endswith(STAGED)}
+        if in_place - NO_DATA or "member" in directories:
             return True
     return os.path.isfile(path)
 

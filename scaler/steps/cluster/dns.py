@@ -10,6 +10,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes
 from scaler.gateways.timeouts import limit_text
 from scaler.steps.base import FixedDescription, NoUndo
+from scaler.steps.workers.flush import flush_nodes
 from scaler.verify import dns_placement
 
 if TYPE_CHECKING:
@@ -41,6 +42,8 @@ class SpreadDns(FixedDescription, NoUndo):
             if placement and len(placement.nodes) == 1:
                 all_nodes = nodes(context.kube)
                 placement = _spread(context, placement, all_nodes)
+                # These have just unpacked the image of CoreDNS.
+                flush_nodes(context, [host for host in hosts if host.name in placement.nodes])
                 if problem := placement.on_one_node(all_nodes):
                     when = "once the nodes are verified, " if context.untested else ""
                     context.warn(f"{problem.message}; {when}run: {problem.next}")

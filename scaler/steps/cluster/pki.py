@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import InputError
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.local.files import write_atomically
+from scaler.host import disk
 from scaler.install.credentials import CA_NAMES, must_be_private, read_pair, render_kubeconfig
 from scaler.pki import bundles
 from scaler.pki.certificates import (
@@ -62,19 +63,21 @@ class CreatePki(NoUndo):
         del hosts
         settings, now = context.cluster.settings, context.clock.now()
         pki = settings.pki_dir
-        pki.mkdir(parents=True, exist_ok=True, mode=0o700)
+        disk.make_directories(pki, 0o700)
         for name in CA_NAMES:
             if not (pki / f"{name}.crt").exists() and not (pki / f"{name}.key").exists():
-                _write_pair(pki, f"{name}.crt", f"{name}.key", new_ca(f"{context.cluster.name}-{name}", now))
+                _begin_pair(pki, f"{name}.crt", f"{name}.key", new_ca(f"{context.cluster.name}-{name}", now))
+            _finish_pair(pki, f"{name}.crt")
             for file in (f"{name}.crt", f"{name}.key"):
                 _must_exist(pki / file)
             must_be_private(pki / f"{name}.key")
             check_ca(str(pki / name), read_pair(pki, name), now)
         if not (pki / "sa.key").exists() and not (pki / "sa.pub").exists():
-            _write_pair(pki, "sa.pub", "sa.key", new_service_account_key())
+            _begin_pair(pki, "sa.pub", "sa.key", new_service_account_key())
+        _finish_pair(pki, "sa.pub")
         _must_exist(pki / "sa.key")
         if not (pki / "sa.pub").exists():
-            # An earlier run ended between the two files.
+            # The public key can be derived again.
             write_atomically(pki / "sa.pub", public_key((pki / "sa.key").read_bytes()))
         if not (pki / "encryption.yaml").exists():
             text = render("kube-apiserver/encryption.yaml.j2", secret=base64.b64encode(os.urandom(32)).decode())
@@ -94,9 +97,16 @@ def _must_exist(path: Path) -> None:
         raise InputError(f"{path} is missing", hint="restore it from a backup; it cannot be created again")
 
 
-def _write_pair(directory: Path, public: str, private: str, pair: Pair) -> None:
+def _begin_pair(directory: Path, public: str, private: str, pair: Pair) -> None:
+    """Stage the public part before the key is written, so that no interruption leaves a key alone."""
+    write_atomically(directory / f"{public}{disk.STAGED}", pair.certificate)
     write_atomically(directory / private, pair.key, mode=0o600)
-    write_atomically(directory / public, pair.certificate)
+
+
+def _finish_pair(directory: Path, public: str) -> None:
+    staged = directory / f"{public}{disk.STAGED}"
+    if staged.exists() and not (directory / public).exists():
+        disk.move(staged, directory / public)
 
 
 CREATE_PKI = CreatePki()

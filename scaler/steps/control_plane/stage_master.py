@@ -15,6 +15,7 @@ from scaler.pki import names
 from scaler.steps import send_ahead
 from scaler.steps.base import failures_on, hosts_except, run_checked
 from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts, joined_group, reset_host
+from scaler.steps.etcd.learner import has_lost_its_member
 
 if TYPE_CHECKING:
     from collections.abc import Container, Sequence
@@ -44,6 +45,10 @@ class MasterStaged:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the files, check the names in the certificates, and test TLS connections to and from each member."""
+        for host in hosts:
+            # A host that was off during its rollback still has that member's data, with which no new member starts.
+            if has_lost_its_member(context, host):
+                reset_host(context, host)
         failures = install_hosts(context, hosts, units_to_start=[], send_binaries_ahead=True)
         members = _etcd_hosts_after_join(context, failed_names=failures.keys())
         running_members = hosts_except(members, {host.name for host in hosts})

@@ -12,6 +12,7 @@ from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.host_identity import LEAVING_ANNOTATION, is_same, not_planned
 from scaler.steps.workers import daemon_pods, kept_marks, startup_taint
+from scaler.steps.workers.flush import flush_nodes
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -74,6 +75,7 @@ class UncordonNodes(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Uncordon the hosts' nodes, delete the records that the join needed, and warn of failing DaemonSets."""
+        flush_nodes(context, hosts)
         names = [host.name for host in hosts]
         context.step_result = _uncordon_and_summarize(context, names)
         # Remove the annotations that name the run and hold the node's state before the join.

@@ -45,6 +45,12 @@ _REQUESTED_PEER_URLS = RunState[set[str]](
 )
 
 
+def has_lost_its_member(context: StepContext, host: Host) -> bool:
+    """Return whether an unfinished run has added a member for ``host`` that etcd no longer has."""
+    url = peer_url(host)
+    return url in context[_REQUESTED_PEER_URLS] and _find_member(context, url) is None
+
+
 def restore_start_timeout(context: StepContext, host: Host) -> None:
     """Restore the timeout of etcd's starts on ``host``; raises StepError if that fails.
 

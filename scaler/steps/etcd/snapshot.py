@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.facts import snapshots
 from scaler.gateways.local.files import sha256
+from scaler.host import disk
 from scaler.model.etcd import MemberStatus
 from scaler.steps.base import NoUndo
 
@@ -79,7 +80,7 @@ class SnapshotSaved(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Save, verify and copy a snapshot; keep only the newest ones."""
         directory = context.snapshots
-        directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        disk.make_directories(directory, 0o700)
         target = directory / f"etcd-{context.run}-{hosts[0].name}.db"
         versions_before_upgrade = _versions_before_upgrade(context)
         saved = save(

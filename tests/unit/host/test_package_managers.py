@@ -70,6 +70,15 @@ def test_apt_waits_for_each_lock(root: Path, monkeypatch: pytest.MonkeyPatch, lo
     assert "sample.deb" in (root / "dpkg.log").read_text()
 
 
+def test_an_interrupted_installation_is_finished_first(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (root / "var/lib/dpkg/updates").mkdir()
+    (root / "var/lib/dpkg/updates/0000").touch()
+    write_program(root / "dpkg", 'echo "$@" >> dpkg.log; [ "$1" != --configure ] || rm var/lib/dpkg/updates/0000')
+    monkeypatch.setattr(prepare, "SYSTEM_PATH", f"{root}:/usr/bin:/bin")
+    assert prepare.apply(packages=["sample"], swap_off=False) == {}
+    assert "sample.deb" in (root / "dpkg.log").read_text()
+
+
 def test_a_lock_that_stays_is_reported_with_the_timeout(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(prepare, "LOCK_SECONDS", 0)
     with (root / LOCKS[0]).open("w") as file:

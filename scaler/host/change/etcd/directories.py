@@ -3,6 +3,7 @@
 import os
 import shutil
 
+from scaler.host import disk
 from scaler.host.read.etcd.directories import PARTIAL, Swap, files_in
 
 
@@ -12,7 +13,8 @@ def move_to_its_disk(swap: Swap) -> None:
         return
     if not os.path.isdir(swap.staged):
         _move_files(swap.restored, swap.staged + PARTIAL)
-        os.rename(swap.staged + PARTIAL, swap.staged)
+        disk.flush_tree(swap.staged + PARTIAL)
+        disk.move(swap.staged + PARTIAL, swap.staged)
     shutil.rmtree(swap.restored)
 
 

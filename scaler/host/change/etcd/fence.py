@@ -44,7 +44,7 @@ def block(addresses: List[str]) -> Json:
     if read_text(_PATH) != text:
         if os.path.exists(_PATH):
             _systemctl("disable --now", UNIT)
-            os.remove(_PATH)
+            files.remove(_PATH)
         if text:
             files.write(_PATH, text.encode(), mode=0o644)
         _systemctl("daemon-reload")

@@ -10,6 +10,7 @@ import tarfile
 import time
 from typing import Callable, Iterator, List, Optional
 
+from scaler.host import disk
 from scaler.host.change import files
 from scaler.host.change.etcd.data_files import commit_all, raise_revision, set_authentication
 from scaler.host.change.etcd.directories import move_to_its_disk, replace
@@ -66,7 +67,7 @@ def _alone() -> Iterator[None]:
 
 def _write_record(place: Place, record: Json) -> None:
     files.write(work(place, "record"), json.dumps(record).encode())
-    output("sync", "--file-system", place["data"], seconds=PROGRAM_SECONDS)
+    disk.flush_file_systems([place["data"]])
 
 
 def begin(place: Place) -> Json:
@@ -259,7 +260,7 @@ def _hand_over(place: Place) -> None:
             _run("chown", "-R", owner, directory.staged)
         if directory.by_file:
             _run("chown", owner, directory.current)
-            output("sync", "--file-system", directory.current, seconds=PROGRAM_SECONDS)
+            disk.flush_file_systems([directory.current])
 
 
 def record_stop(place: Place) -> Json:
@@ -287,7 +288,8 @@ def swap(place: Place, suffix: str) -> Json:
         for directory in swaps(place):
             replace(directory, suffix)
             output("restorecon", "-R", os.path.realpath(directory.current))
-            output("sync", directory.current, os.path.dirname(directory.current))
+            disk.flush(directory.current)
+            disk.flush_parent(directory.current)
         record.pop("stopped_at", None)
         _write_record(place, dict(record, phase="swapped"))
     return {}

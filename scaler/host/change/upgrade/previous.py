@@ -16,7 +16,7 @@ def keep(files: Dict[str, List[str]], versions: Dict[str, str], records: str = R
         directory = directory_of(component, records)
         record = load(os.path.join(directory, "record"))
         if record.get("to") != versions[component]:
-            shutil.rmtree(directory, ignore_errors=True)
+            kept_files.delete_directory(os.path.basename(directory), records)
             record = {"version": 1, "to": versions[component], "files": {}}
         kept_files.create_directory(directory)
         for path in [path for path in paths if path not in record["files"]]:

@@ -48,7 +48,8 @@ def test_a_file_has_its_mode_from_its_first_byte_on_whatever_the_umask(
     fsync = os.fsync
 
     def inspect(descriptor: int) -> None:
-        seen.append(stat.S_IMODE(os.fstat(descriptor).st_mode))
+        if stat.S_ISREG(os.fstat(descriptor).st_mode):
+            seen.append(stat.S_IMODE(os.fstat(descriptor).st_mode))
         fsync(descriptor)
 
     monkeypatch.setattr(os, "fsync", inspect)

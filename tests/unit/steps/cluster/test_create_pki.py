@@ -10,6 +10,7 @@ from ruamel.yaml import YAML
 
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig
+from scaler.gateways.local.files import write_atomically
 from scaler.pki.certificates import new_ca, new_service_account_key
 from scaler.steps.cluster.pki import CREATE_PKI as STEP
 from tests.fakes.clock import BEGIN
@@ -41,6 +42,19 @@ def test_only_the_owner_can_read_the_keys(fakes: Fakes) -> None:
     assert {modes[name] for name in KEYS} == {0o600}
     assert pki.stat().st_mode & 0o777 == 0o700
     assert fakes.context.cluster.settings.admin_kubeconfig.stat().st_mode & 0o777 == 0o600
+
+
+def test_a_run_that_ended_after_the_key_of_a_ca_is_finished(fakes: Fakes) -> None:
+    def write_until_key(path: Path, content: bytes, mode: int = 0o644) -> None:
+        write_atomically(path, content, mode=mode)
+        if path.name == "ca.key":
+            raise KeyboardInterrupt
+
+    with pytest.MonkeyPatch.context() as patched:
+        patched.setattr("scaler.steps.cluster.pki.write_atomically", write_until_key)
+        with pytest.raises(KeyboardInterrupt):
+            make(fakes)
+    assert {path.name for path in make(fakes).glob("ca.*")} == {"ca.crt", "ca.key"}
 
 
 def test_the_cas_are_distinct(fakes: Fakes) -> None:

@@ -46,6 +46,17 @@ def test_all_files_are_installed_and_nothing_runs(plane: FakeControlPlane) -> No
     assert {"/etc/etcd/pki/peer.crt", "/etc/kubernetes/pki/apiserver.crt"} <= set(machine.files)
 
 
+@pytest.mark.parametrize("is_member", [False, True])
+def test_only_the_data_of_a_removed_learner_is_deleted(plane: FakeControlPlane, *, is_member: bool) -> None:
+    url = "https://10.0.0.2:2380"
+    plane.context.earlier_facts.append({"peer_url": url})
+    if is_member:
+        plane.etcd.add_learner(url)
+    plane.machines["m2"].files["/var/lib/etcd/data"] = "old"
+    assert STEP.apply(plane.context, [M2]) == {}
+    assert ("/var/lib/etcd/data" in plane.machines["m2"].files) is is_member
+
+
 def test_what_etcd_starts_with_is_not_written_yet(plane: FakeControlPlane) -> None:
     STEP.apply(plane.context, [M2])
     assert "/etc/etcd/etcd.yaml" not in plane.machines["m2"].files

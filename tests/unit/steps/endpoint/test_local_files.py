@@ -13,8 +13,8 @@ import pytest
 from scaler.app.runs.commit import Committer
 from scaler.errors import InputError
 from scaler.gateways import inventory
-from scaler.gateways.local import files as local
 from scaler.gateways.local.process import run
+from scaler.host import disk
 from scaler.install.reference import stored
 from scaler.maintenance.endpoint.steps.local_files import WRITE_ENDPOINT, changed_files
 from scaler.plan.endpoint_change import EndpointChange
@@ -151,7 +151,7 @@ def test_a_step_that_is_killed_after_any_write_finishes(tmp_path: Path, monkeypa
             if next(writes) == 0:  # noqa: B023
                 raise SystemExit
 
-        monkeypatch.setattr(local, "fsync_directory", kill)
+        monkeypatch.setattr(disk, "flush_parent", kill)
         with pytest.raises(SystemExit):
             WRITE_ENDPOINT.apply(context, ())
         finish(context)

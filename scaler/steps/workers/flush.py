@@ -1,0 +1,24 @@
+"""Let new nodes survive a power cut right after their join."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.gateways.ssh import host_script
+from scaler.steps.base import failures_on
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import StepContext
+
+
+def flush_nodes(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Flush the certificates and images of ``hosts``; a failure is a warning, since the kernel soon does it too."""
+
+    def flush(host: Host) -> None:
+        host_script.must_change(context.ssh, host, "node.joining.flush", {}, failed="the flush failed")
+
+    for name, reason in failures_on(hosts, flush).items():
+        context.warn(f"the newest files of {name} may not be on its disk yet: {reason}")
