@@ -106,7 +106,7 @@ def up(
         list[str] | None,
         typer.Option(
             metavar="HOST,…",
-            help="Workers that are virtual machines with Debian's kernel, like n1,n2. Without KVM they are emulated, "
+            help="Nodes that are virtual machines with Debian's kernel, like m2,n1. Without KVM they are emulated, "
             "and each needs a free processor.",
         ),
     ] = None,
@@ -201,7 +201,7 @@ def up(
             raise InputError("--ssh-network and --subnets 2 do not go together", hint="make a lab for each")
         wanted = shape.names()
         interpreters = pythons.requested(python or (), wanted)
-        vms = shape.virtual_machines(vm or ())
+        vms = shape.virtual_machines(vm or (), with_layout=bool(installer))
         if both := [host for host in vms if host in interpreters]:
             raise InputError(
                 f"{', '.join(both)}: a virtual machine has Debian's Python",

@@ -56,15 +56,17 @@ class Shape:
         counts = (("lb", self.loadbalancers), ("m", self.masters), ("e", self.etcd), ("n", self.workers))
         return [f"{prefix}{number}" for prefix, count in counts for number in range(1, count + 1)]
 
-    def virtual_machines(self, lists: Iterable[str]) -> list[str]:
-        """Return the hosts that ``lists`` name, each with commas; raises InputError if one is no worker."""
+    def virtual_machines(self, lists: Iterable[str], *, with_layout: bool = False) -> list[str]:
+        """Return the hosts that ``lists`` name, each with commas; raises InputError if one is no node."""
         names = [name.strip().lower() for each in lists for name in each.split(",") if name.strip()]
-        workers = [name for name in self.names() if role_of(name) == WORKER]
-        if others := [name for name in names if name not in workers]:
+        nodes = [name for name in self.names() if role_of(name) in {MASTER, WORKER}]
+        if others := [name for name in names if name not in nodes]:
             raise InputError(
-                f"--vm {','.join(others)}: only workers can be virtual machines",
-                hint=f"the workers are: {', '.join(workers) or 'none'}; --workers sets their number",
+                f"--vm {','.join(others)}: only the lab's masters and workers can be virtual machines",
+                hint=f"it has {', '.join(nodes)}; --masters and --workers set their numbers",
             )
+        if with_layout and MASTER in map(role_of, names):
+            raise InputError("with --layout, only workers can be virtual machines", hint="name only workers in --vm")
         return names
 
 

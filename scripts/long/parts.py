@@ -21,7 +21,7 @@ MERGED = {
     "masters": "api_clients leader_leaves lost_load_balancer master_faults masters_grow",
 }
 # Emulated machines need the whole machine for over an hour. These parts run only with ALL=1, or by name.
-ON_REQUEST = ("ipvs_and_ipip", "machines")
+ON_REQUEST = ("ipvs_and_ipip", "machines", "power_cuts")
 
 
 class Part(NamedTuple):

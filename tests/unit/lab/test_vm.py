@@ -22,10 +22,12 @@ def test_kvm_needs_its_device_and_the_processor(tmp_path: Path, device: str, fla
     assert has_kvm(tmp_path / device, tmp_path / "cpuinfo") is kvm
 
 
-def test_only_workers_of_the_lab_can_be_virtual_machines() -> None:
-    assert Shape().virtual_machines(["n1, N2", "n3,"]) == ["n1", "n2", "n3"]
-    with pytest.raises(InputError, match="--vm m1,n4"):
-        Shape().virtual_machines(["m1,n1,n4"])
+def test_only_masters_and_workers_of_the_lab_can_be_virtual_machines() -> None:
+    assert Shape().virtual_machines(["n1, N2", "m1,"]) == ["n1", "n2", "m1"]
+    with pytest.raises(InputError, match="--vm lb1,n4"):
+        Shape().virtual_machines(["lb1,n1,n4"])
+    with pytest.raises(InputError, match="--layout"):
+        Shape().virtual_machines(["m1"], with_layout=True)
 
 
 def test_a_host_stays_what_it_was_created_as() -> None:
