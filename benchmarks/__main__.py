@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from benchmarks import bastion, database, large, masters, network, quiet, report, rolling, start, workers
+from benchmarks import adopted, bastion, database, large, masters, network, quiet, report, rolling, start, workers
 from benchmarks.bed import Bed
 from benchmarks.program import compile_sources
 from benchmarks.samples import MIN_ROUNDS, ROOT, WORK, Recorder, Results
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 PAGE = ROOT / "docs" / "benchmarks.md"
-PARTS = ("start", "workers", "large", "rolling", "masters", "network", "bastion", "database")
+PARTS = ("start", "workers", "large", "rolling", "masters", "adopted", "network", "bastion", "database")
 _LAB = "bench"
 
 
@@ -126,6 +126,7 @@ def run_parts(given: argparse.Namespace) -> bool:
         "large": measure_large,
         "rolling": lambda recorder: rolling.measure(recorder, rounds),
         "masters": lambda recorder: masters.measure(recorder, rounds, keep=given.keep),
+        "adopted": lambda recorder: adopted.measure(recorder, rounds),
         "network": lambda recorder: network.measure(recorder, rounds),
         "bastion": measure_bastion,
         "database": lambda recorder: database.measure(recorder, rounds, given.megabytes, keep=given.keep),

@@ -36,7 +36,7 @@ def measure(recorder: Recorder, rounds: int, *, keep: bool) -> None:
         for variant in _new_clusters(recorder, rounds, [SCALER, SLOW]):
             if variant == SLOW:
                 with slow_link(LAB) as link:
-                    _during_writes(recorder, "add-master", SLOW, partial(_change, *_ADD, prefix=link.prefix))
+                    _record(recorder, "add-master", SLOW, partial(change, Scaler(LAB, prefix=link.prefix), *_ADD))
             else:
                 _compare_with_floor(recorder)
     finally:
@@ -46,16 +46,16 @@ def measure(recorder: Recorder, rounds: int, *, keep: bool) -> None:
 
 def _compare_with_floor(recorder: Recorder) -> None:
     """Let scaler add two masters; the floor removes them and adds them again; then scaler removes the first."""
+    scaler = Scaler(LAB)
     with tempfile.TemporaryDirectory(prefix="scaler-bench-") as directory:
         raw = RawMasters(Lab(LAB), Path(directory))
-        _during_writes(recorder, "add-master", SCALER, partial(_change, *_ADD))
+        _record(recorder, "add-master", SCALER, partial(change, scaler, *_ADD))
         raw.collect()
-        _during_writes(recorder, "remove-master", FLOOR, raw.remove)
+        _record(recorder, "remove-master", FLOOR, raw.remove)
         raw.back_to_one()
-        _during_writes(recorder, "add-master", FLOOR, raw.add)
-    scaler = Scaler(LAB)
+        _record(recorder, "add-master", FLOOR, raw.add)
     scaler.run("status", "--cluster", scaler.inventory, "--wait", "3m")
-    _during_writes(recorder, "remove-master", SCALER, partial(_change, "remove-master", "m1", "--allow-even"))
+    _record(recorder, "remove-master", SCALER, partial(change, scaler, "remove-master", "m1", "--allow-even"))
 
 
 def _new_clusters(recorder: Recorder, rounds: int, variants: Sequence[str]) -> Iterator[str]:
@@ -76,19 +76,25 @@ def _new_clusters(recorder: Recorder, rounds: int, variants: Sequence[str]) -> I
         yield variant
 
 
-def _change(*argv: str, prefix: tuple[str, ...] = ()) -> Sample:
-    sample, _, events = Scaler(LAB, prefix=prefix).change(*argv)
+def change(scaler: Scaler, *argv: str) -> Sample:
+    """Change the masters, and add the time with two voting members to the sample."""
+    sample, _, events = scaler.change(*argv)
     if (seconds := journals.two_member_seconds(events)) is not None:
         sample.figures["two_members"] = seconds
     return sample
 
 
-def _during_writes(recorder: Recorder, case: str, variant: str, change: Callable[[], Sample]) -> None:
+def _record(recorder: Recorder, case: str, variant: str, act: Callable[[], Sample]) -> None:
+    recorder.add(case, variant, during_writes(Scaler(LAB), f"{variant}-{case}", act))
+
+
+def during_writes(scaler: Scaler, title: str, act: Callable[[], Sample], endpoint: str = "") -> Sample:
+    """Call ``act`` while a client writes through ``endpoint``, or that of the kubeconfig; add the client's figures."""
     wait_until_idle()
-    with writing(Lab(LAB), f"{variant}-{case}", pace=FULL) as written:
-        sample = change()
+    with writing(Lab(scaler.lab), title, pace=FULL, endpoint=endpoint, inventory=Path(scaler.inventory)) as written:
+        sample = act()
     if not written.figures:
-        raise LabError(f"{case} took {sample.seconds:.1f} s, but the writer ended without its figures; see above")
+        raise LabError(f"{title} took {sample.seconds:.1f} s, but the writer ended without its figures; see above")
     sample.figures |= {name: written.figures[name] for name in ("written", "gap")}
     sample.figures |= {name: len(written.figures[name]) for name in ("lost", "failures", "retried")}
-    recorder.add(case, variant, sample)
+    return sample

@@ -8,24 +8,24 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from benchmarks import journals
+from benchmarks.adopted import HOME, adopt
+from benchmarks.adopted import LAB as ADOPTED
 from benchmarks.bed import Bed
 from benchmarks.link import slow_link
 from benchmarks.program import Scaler
 from benchmarks.quiet import wait_until_idle
-from benchmarks.samples import DIRECT, SLOW, WORK
+from benchmarks.samples import DIRECT, SLOW
 from scaler.gateways.ansible.payload import compress
 from scaler.gateways.local.store import Store
 from scaler.install.binaries import worker_binaries
 from scaler.lab import lab
-from scaler.lab.layout import Lab
 
 if TYPE_CHECKING:
     from benchmarks.samples import Recorder, Sample
 
-LAB, ADOPTED = "bench", "bench-ad"
+LAB = "bench"
 MANY = 8
 _STATUS_RUNS = 3
-_HOME = WORK / "adopted"
 
 
 def measure(recorder: Recorder, rounds: int) -> None:
@@ -82,7 +82,7 @@ def _beside_a_worker(recorder: Recorder, rounds: int, bed: Bed) -> None:
             recorder.add(case, variant, add(1, variant))
         else:
             # As for the first worker after the adoption.
-            shutil.rmtree(_HOME / "cache" / "copied", ignore_errors=True)
+            shutil.rmtree(HOME / "cache" / "copied", ignore_errors=True)
             recorder.add(case, variant, _timed(adopted, variant, "add-node", new, "--name", "n2", "--yes"))
             adopted.change("remove-node", "n2")
     lab.down(ADOPTED)
@@ -92,19 +92,10 @@ def _beside_a_worker(recorder: Recorder, rounds: int, bed: Bed) -> None:
 
 def _adopt() -> tuple[Scaler, str]:
     """Adopt a cluster with one worker, with a cache of its own; return scaler for it, and the empty host's address."""
-    where = Lab(ADOPTED)
-    shutil.rmtree(_HOME, ignore_errors=True)
-    _HOME.mkdir(parents=True)
     lab.down(ADOPTED)
     Scaler(ADOPTED).run("lab", "up", "--name", ADOPTED, "--layout", "kubeasz", "--workers", "2")
-    variables = {"SCALER_INVENTORIES": str(_HOME), "SCALER_CACHE_DIR": str(_HOME / "cache")}
-    scaler = Scaler(ADOPTED, cluster=str(_HOME / ADOPTED), variables=variables)
-    scaler.forget()
     addresses = {host.name: str(host.address) for host in lab.find_hosts(ADOPTED)}
-    login = ("--key", str(where.client_key), "--known-hosts", str(where.known_hosts))
-    scaler.run("adopt", addresses["m1"], "--name", ADOPTED, *login)
-    shutil.copy(where.known_hosts, _HOME / ADOPTED)
-    return scaler, addresses["n2"]
+    return adopt(), addresses["n2"]
 
 
 def _timed(scaler: Scaler, variant: str, *argv: str) -> Sample:

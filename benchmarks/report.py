@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from benchmarks import chart, journals
 from benchmarks.chart import Bar, Bars
-from benchmarks.samples import BASTION, DIRECT, FLOOR, SCALER, SLOW
+from benchmarks.samples import ADOPTED, BASTION, DIRECT, FLOOR, OWN, SCALER, SLOW
 from scaler.errors import LabError
 
 if TYPE_CHECKING:
@@ -166,16 +166,6 @@ def _masters(results: Results) -> Report:
     def both(case: str, name: str = "") -> dict[str, Rounds]:
         return {variant: results.figure(case, variant, name) for variant in (FLOOR, SCALER)}
 
-    def writes(case: str) -> list[list[str]]:
-        cells = [
-            ("writes", "written", _count),
-            ("lost", "lost", _count),
-            ("not answered within 1 s", "failures", _count),
-            ("failed first tries", "retried", _count),
-            ("longest gap", "gap", _gap),
-        ]
-        return [[title, *map(show, both(case, name).values()), ""] for title, name, show in cells]
-
     added = both("add-master")
     two_members = both("add-master", "two_members")
     removed = both("remove-master")
@@ -183,9 +173,9 @@ def _masters(results: Results) -> Report:
         ["", FLOOR, SCALER, "ratio"],
         _compare("**`add-master m2 m3`**", _seconds, *added.values()),
         _compare("time with two voting members", _seconds, *two_members.values()),
-        *writes("add-master"),
+        *_writes(results, "add-master", FLOOR, SCALER),
         _compare("**`remove-master m1`**", _seconds, *removed.values()),
-        *writes("remove-master"),
+        *_writes(results, "remove-master", FLOOR, SCALER),
     ]
     slow_link = [
         ["", "no limit, as above", "slow link", "ratio"],
@@ -197,6 +187,37 @@ def _masters(results: Results) -> Report:
         _bars("Remove a master", removed, main=SCALER),
     ]
     return Report(rows, bars, [slow_link])
+
+
+def _adopted(results: Results) -> Report:
+    def row(title: str, name: str = "") -> list[str]:
+        return _compare(title, _seconds, *(results.figure("add-master", variant, name) for variant in (OWN, ADOPTED)))
+
+    planning = [_step_seconds(results, "add-master", variant, journals.PLANNING) for variant in (OWN, ADOPTED)]
+    rows = [
+        ["", "cluster built by scaler", "adopted cluster", "ratio"],
+        row("**`add-master`, from one to three**"),
+        _compare("planning", _seconds, *planning),
+        row("time with two voting members", "two_members"),
+        *_writes(results, "add-master", OWN, ADOPTED),
+    ]
+    return Report(rows)
+
+
+def _writes(results: Results, case: str, *variants: str) -> list[list[str]]:
+    """Return the rows with the figures of the writing client."""
+    cells = [
+        ("writes", "written", _count),
+        ("lost", "lost", _count),
+        ("not answered within 1 s", "failures", _count),
+        ("failed first tries", "retried", _count),
+        ("longest gap", "gap", _gap),
+    ]
+    rows = []
+    for title, name, show in cells:
+        figures = [show(results.figure(case, variant, name)) for variant in variants]
+        rows.append([title, *figures, ""])
+    return rows
 
 
 def _network(results: Results) -> Report:
@@ -269,6 +290,7 @@ _REPORTS = {
     "large": _large,
     "rolling": _rolling,
     "masters": _masters,
+    "adopted": _adopted,
     "network": _network,
     "bastion": _bastion,
     "database": _database,

@@ -306,7 +306,7 @@ class Session(Runner):
             self.ssh, self.cluster, plan, self.exempt_from_checks
         )
         if edited_balancers:
-            balancer_files.must_be_kept(self.context(plan), self.ssh, edited_balancers)
+            balancer_files.must_validate(self.context(plan), self.ssh, edited_balancers)
 
     def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
         """Run ``plan``, record its failed joins, and forget the cached dates of the certificates that it renews."""

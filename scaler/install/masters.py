@@ -163,10 +163,6 @@ class MasterInstaller(ABC):
         """Return the error in a ``response`` to an anonymous /readyz request; empty if the response is acceptable."""
 
     @abstractmethod
-    def health_endpoint(self, host: Host, controller: str) -> tuple[str, int]:
-        """Return the address and port at which ``controller`` serves /healthz on ``host``."""
-
-    @abstractmethod
     def end_test_start(self, ssh: Ssh, host: Host) -> None:
         """Begin to stop the API server after its test start, unless it is still needed; do not wait for the stop."""
 
@@ -322,10 +318,6 @@ class TemplateMasters(MasterInstaller):
     def readyz_error(self, response: https.HttpResponse) -> str:
         """Count a refused anonymous request as an error: scaler's load balancers check /readyz without credentials."""
         return response.error
-
-    def health_endpoint(self, host: Host, controller: str) -> tuple[str, int]:
-        """Return the default port, on loopback."""
-        return "127.0.0.1", CONTROLLER_PORTS[controller]
 
     def end_test_start(self, ssh: Ssh, host: Host) -> None:
         """Stop the API server without waiting; if the stop fails, the playbook restarts the unit later."""

@@ -47,8 +47,13 @@ def backends(text: str, known: Mapping[str, str], section: str = "") -> list[str
 
     If the ``section`` of the masters is given, only sections with the same servers count.
     """
-    found = (each for servers in _sections(text, known, section) for each in servers.values() if not each["aside"])
+    found = (each for _, servers in _sections(text, known, section) for each in servers.values() if not each["aside"])
     return list(dict.fromkeys(_address(each, known) for each in found))
+
+
+def section_names(text: str, known: Mapping[str, str]) -> set[str]:
+    """Return the names of the upstreams or backends that have one of the ``known`` hosts."""
+    return {name for name, _ in _sections(text, known, "")}
 
 
 def with_backends(
@@ -56,7 +61,7 @@ def with_backends(
 ) -> str:
     """Return ``text`` with exactly the ``wanted`` masters; the addresses in ``aside`` are commented out."""
     lines = [[line] for line in text.split("\n")]
-    for servers in _sections(text, known, section, to_edit=True):
+    for _, servers in _sections(text, known, section, to_edit=True):
         addresses = {at: _address(found, {**wanted, **known}) for at, found in servers.items()}
         for at, address in addresses.items():
             line = lines[at][0].removeprefix(ASIDE)
@@ -98,8 +103,10 @@ def _like(found: re.Match[str], known: Mapping[str, str], name: str, label: str,
     return head.removeprefix(ASIDE) + (f"[{address}]" if ":" in address else address) + options
 
 
-def _sections(text: str, known: Mapping[str, str], section: str, *, to_edit: bool = False) -> list[_Section]:
-    """Return the server lines of each section of this cluster, by their index."""
+def _sections(
+    text: str, known: Mapping[str, str], section: str, *, to_edit: bool = False
+) -> list[tuple[str, _Section]]:
+    """Return the name of each section of this cluster, with its server lines by their index."""
     names, sections = [""], [_Section()]
     for at, line in enumerate(text.split("\n")):
         if found := _SERVER.match(line):
@@ -124,4 +131,4 @@ def _sections(text: str, known: Mapping[str, str], section: str, *, to_edit: boo
             f"a load balancer has different lists of masters: {'; '.join(sorted(', '.join(sorted(e)) for e in ours))}",
             hint="make them equal, or use loadbalancer: external",
         )
-    return [servers for servers, each in zip(sections, lists, strict=True) if each in ours]
+    return [(name, servers) for name, servers, each in zip(names, sections, lists, strict=True) if each in ours]

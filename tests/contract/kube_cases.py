@@ -191,6 +191,11 @@ class Contract:
         kube.create([document(CONFIG_MAPS, "a", namespace)], dry_run=True, strict=True)
         assert kube.find(CONFIG_MAPS, "a", namespace=namespace) is None
 
+    def test_a_dry_run_deletes_nothing(self, kube: Kube, namespace: str) -> None:
+        kube.create([document(CONFIG_MAPS, "a", namespace)])
+        kube.delete(CONFIG_MAPS, ["a"], namespace=namespace, dry_run=True)
+        assert kube.find(CONFIG_MAPS, "a", namespace=namespace)
+
     def test_apply_creates_and_then_changes(self, kube: Kube, namespace: str) -> None:
         service = document(resources.SERVICES, "a", namespace, spec={"ports": [{"port": 80}]})
         for value in "12":

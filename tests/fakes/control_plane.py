@@ -676,7 +676,8 @@ class FakeControlPlane:
             **self.other_flags.get(machine.host.name, {}),
         }
         argv = ["kube-apiserver", *(f"--{name}={value}" for name, value in server.items())]
-        return {"components": {"kube-apiserver": argv} if APISERVER in machine.units else {}}
+        commands = {"kube-apiserver": argv, "kube-controller-manager": [], "kube-scheduler": []}
+        return {"components": {name: words for name, words in commands.items() if f"{name}.service" in machine.units}}
 
     def _settings_of_units(self, machine: Machine) -> Settings:
         """Return the settings from which the units of ``machine`` were written."""

@@ -272,6 +272,8 @@ class FakeKube(Kube):
     def _delete(self, stored: JsonObject, options: JsonObject) -> JsonObject:
         kind, meta = stored["kind"], stored["metadata"]
         self._must_match(meta, options.get("preconditions") or {})
+        if options.get("dryRun"):
+            return stored
         slow = kind == "Pod" and options.get("gracePeriodSeconds") != 0 and not self.pod_ends(meta["name"])
         if slow or (kind == "Node" and meta.get("finalizers")):
             meta.setdefault("deletionTimestamp", self.clock.now().isoformat())

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app import dns_spread, preflight
-from scaler.app.control_plane import addition, etcd_clients, promotion
+from scaler.app.control_plane import addition, etcd_clients, later_steps, promotion
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.control_plane.repair import plan_repair
 from scaler.app.load_balancers import checks as load_balancer_checks
@@ -43,8 +43,7 @@ def plan_masters(
         return plan_repair(session, "masters", hosts, progress)
     plan = plan_new_masters(session, hosts, allow_even=allow_even, progress=progress, drain=drain)
     plan = etcd_clients.add_to_plan(session, plan)
-    # Check the load balancers, and add their warnings and the files to edit to the plan.
-    return session.with_checked_balancers(plan)
+    return later_steps.check(session, plan)
 
 
 def plan_new_masters(
@@ -124,8 +123,7 @@ def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
     plan = plan.model_copy(update={"inherited_variables": snapshot.inherited_settings.inherited_variables})
     plan = preflight.with_fence(session, plan)
     plan = etcd_clients.add_to_plan(session, plan)
-    # Check the load balancers, and add their warnings and the files to edit to the plan.
-    return session.with_checked_balancers(plan)
+    return later_steps.check(session, plan)
 
 
 def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -18,6 +18,7 @@ from scaler.plan import etcd_versions
 from scaler.plan.catalog.changes import ADD_COMMANDS
 from scaler.plan.membership import RowKind, removal_advice
 from scaler.plan.recipes.add_master import MasterBuild
+from scaler.plan.recipes.add_node import must_have_free_cidrs
 from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
 from scaler.steps.etcd import health as etcd_health
@@ -195,6 +196,10 @@ def _inspect_cluster(
     build, preflight_findings = _prepare_build_and_probe(
         session, state, addition, network, lost_names=lost_names, progress=progress
     )
+    if becomes == "masters" and build.late_node:
+        # These nodes join only once their members vote.
+        must_have_free_cidrs(cluster, _without_nodes(state, lost_names), joining_names)
+        session.installer.workers.check_authentication(network.proxy.without_tokens)
     rejoin_finder = _find_rejoins(session, state, addition)
     findings = _drop_expected_findings(preflight_findings + rejoin_finder.findings, serving_names)
     warnings += [*build.warnings, *network.warnings]

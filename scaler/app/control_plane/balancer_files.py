@@ -60,14 +60,14 @@ def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:
     return plan.model_copy(update={"balancer_files": tuple(sorted(paths))})
 
 
-def must_be_kept(context: StepContext, ssh: Ssh, edited: Collection[str]) -> None:
-    """Raise PreflightError if a load balancer that was ``edited`` by hand is invalid with the planned backends."""
+def must_validate(context: StepContext, ssh: Ssh, names: Collection[str]) -> None:
+    """Raise PreflightError if one of the load balancers ``names`` is invalid with the planned backends."""
     plan = context.plan
     cluster = context.cluster
     driver = lb.driver_for(cluster.settings.loadbalancer)
     new_masters = [plan.host(name) for name in sorted(plan.hosts_of("validates-backends"))]
     backends = [host for host in (*cluster.masters, *new_masters) if host not in plan.leaving]
-    balancers = [balancer for balancer in driver.balancers(cluster) if balancer.name in edited]
+    balancers = [balancer for balancer in driver.balancers(cluster) if balancer.name in names]
     # Before init there is no CA, and a validation needs none.
     without_ca = lb.BalancerClients(cluster, ssh, playbook_runner(context), "")
     failures = driver.validate(without_ca, balancers, backends)

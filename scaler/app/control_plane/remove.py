@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane import etcd_clients, removal
+from scaler.app.control_plane import etcd_clients, later_steps, removal
 from scaler.app.inventory import running
 from scaler.errors import InputError
 from scaler.plan.plan import Drain
@@ -34,7 +34,7 @@ def plan_masters(
     if session.earlier_rounds.joining("loadbalancers"):
         # The load balancers that take over cannot be checked before they exist.
         return plan
-    return session.with_checked_balancers(plan)
+    return later_steps.check(session, plan)
 
 
 def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -61,7 +61,7 @@ def plan_members(
         )
     leaving = _inspect(session, names, group="etcd", drain=Drain(), dead=dead, progress=progress)
     plan = remove_etcd.plan(session.cluster, leaving, allow_even=allow_even)
-    return session.with_checked_balancers(etcd_clients.add_to_plan(session, plan))
+    return later_steps.check(session, etcd_clients.add_to_plan(session, plan))
 
 
 def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

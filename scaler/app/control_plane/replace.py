@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane import add, etcd_clients, removal, remove
+from scaler.app.control_plane import add, etcd_clients, later_steps, removal, remove
 from scaler.engine import history
 from scaler.errors import GuardError, InputError, PreflightError
 from scaler.plan.plan import Drain
@@ -58,7 +58,7 @@ def prepare(
             e.hint += f"; if {old} is the cause, add {new.name} after: scaler remove-master {old} --allow-even"
         raise
     plan = replace_master.plan(cluster, removed, added)
-    return session.with_checked_balancers(etcd_clients.add_to_plan(session, plan))
+    return later_steps.check(session, etcd_clients.add_to_plan(session, plan))
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

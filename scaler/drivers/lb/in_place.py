@@ -8,8 +8,10 @@ from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, BalancerClient
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.ansible.playbooks import Lost
 from scaler.gateways.ssh import host_files, host_script, https, on_each
-from scaler.model import backend_lines
+from scaler.model import backend_lines, frontends
 from scaler.model.base import Value
+from scaler.model.endpoints import join_host_port
+from scaler.model.frontends import Frontend
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -27,6 +29,10 @@ class RunningBalancer(Value):
     files: dict[str, str]
     check: tuple[str, ...]
     reload: str
+
+    def frontends_of(self, path: str, known: Mapping[str, str]) -> list[Frontend]:
+        """Return where it accepts connections for the ``known`` masters, which the file ``path`` lists."""
+        return frontends.find("\n".join(self.files.values()), backend_lines.section_names(self.files[path], known))
 
     def must_be_reloadable(self, host: Host) -> None:
         """Raise StepError if only a restart would apply a new configuration."""
@@ -99,13 +105,33 @@ class InPlace:
         _write(clients, host_of(balancer), masters)
 
     def probe(self, clients: BalancerClients, balancer: Balancer) -> str:
-        """Request /readyz through the load balancer, from its own host; it may listen only at the VIP."""
-        settings, host = clients.cluster.settings, host_of(balancer)
-        places = [("127.0.0.1", settings.local_api_port)]
-        if host in clients.cluster.loadbalancers:
-            places = [(address, settings.api_port) for address in (host.address, settings.vip) if address]
-        requests = [https.Request(address=address, port=port) for address, port in places]
-        return min(each.anonymous_error for each in https.send(clients.ssh, host, requests))
+        """Request /readyz through each load balancer of the host, from that host, where its configuration listens."""
+        host, known = host_of(balancer), clients.masters_by_name
+        assumed = _frontends_by_inventory(clients.cluster, host)
+        configured = [program.frontends_of(path, known) for program, path in find(clients.ssh, host, known)]
+        errors = [_probe(clients.ssh, host, places or assumed) for places in configured or [assumed]]
+        return "; ".join(filter(None, errors))
+
+
+def _frontends_by_inventory(cluster: Cluster, host: Host) -> list[Frontend]:
+    """Return where to probe a load balancer whose configuration does not show that; it may listen only at the VIP."""
+    settings = cluster.settings
+    if host in cluster.loadbalancers:
+        return [Frontend(address, settings.api_port) for address in (host.address, settings.vip) if address]
+    return [Frontend("127.0.0.1", settings.local_api_port)]
+
+
+def _probe(ssh: Ssh, host: Host, places: Sequence[Frontend]) -> str:
+    """Return the error of each place, unless the API answers at one: the others may admit only certain clients."""
+    wildcards = {frontends.ANY_IPV4: (host.address, "127.0.0.1"), frontends.ANY_IPV6: ("::1", host.address)}
+    errors = []
+    for place in places:
+        for address in wildcards.get(place.address, (place.address,)):
+            (response,) = https.send(ssh, host, [https.Request(address=address, port=place.port)])
+            if not response.anonymous_error:
+                return ""
+            errors.append(f"{join_host_port(address, place.port)}: {response.anonymous_error}")
+    return "; ".join(errors)
 
 
 def _must_find(clients: BalancerClients, host: Host) -> list[tuple[RunningBalancer, str]]:

@@ -302,12 +302,14 @@ class Kube:
         wait: bool = False,
         grace_seconds: int | None = None,
         preconditions: Mapping[str, str] | None = None,
+        dry_run: bool = False,
     ) -> None:
         """Delete objects, and their dependents in the background; a missing one is no error."""
         options = {
             "propagationPolicy": "Background",
             "gracePeriodSeconds": grace_seconds,
             "preconditions": preconditions and dict(preconditions),
+            "dryRun": ["All"] if dry_run else None,
         }
         uids: dict[str, str] = {}
 

@@ -5,9 +5,12 @@ from __future__ import annotations
 import json
 from contextlib import suppress
 from http import HTTPStatus
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from scaler.errors import CredentialsError, PreflightError, ScalerError, UnreachableError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 # The API server reports these as internal errors, with no reason or cause that tells them apart.
 _NO_ETCD = ("etcdserver: request timed out", "etcdserver: no leader", "etcdserver: leader changed")
@@ -155,6 +158,17 @@ _HINTS: dict[type[KubeError], str] = {
     EtcdFullError: "scaler defrag",
 }
 _MANAGED_HINTS = _HINTS | {EtcdFullError: "ask the cloud provider, which runs etcd, to free space in it"}
+
+
+def dry_run_denial(request: Callable[[], object]) -> str:
+    """Send a ``request`` that is a dry run; return why authorization or admission denies it, or an empty string."""
+    try:
+        request()
+    except KubeError as e:
+        # Other errors say nothing about the real request: a webhook need not support dry runs, for example.
+        if isinstance(e, ForbiddenError | InvalidError | WebhookError) or _DENIED in e.detail:
+            return e.detail
+    return ""
 
 
 def from_response(

@@ -21,7 +21,7 @@ def query(*argv: str) -> str:
 
 
 def describe(process: Process) -> Json:
-    """Return the files of a load balancer that name API servers, and the commands that validate and reload them."""
+    """Return a load balancer's files with API servers or frontends, and the commands that validate and reload them."""
     pid, unit, program, command = process.pid, process.unit(), process.program(), " ".join(process.argv)
     if command.startswith("nginx:"):
         options = [word for pair in re.findall(r" (-[cpe]) (\S+)", command) for word in pair]
@@ -42,7 +42,7 @@ def describe(process: Process) -> Json:
         workers = "grep -ls '^PPid:.%s$' /proc/[0-9]*/status || true" % pid
         reload = "old=$(%s); %s%s" % (workers, reload, wait % workers)
     texts = {os.path.realpath(path): read_bytes(path).decode("latin-1") for path in paths}
-    files = {path: text for path, text in texts.items() if ":6443" in text}
+    files = {path: text for path, text in texts.items() if re.search(":6443|listen|bind|proxy_pass", text)}
     return {"unit": unit, "files": files, "check": check, "reload": reload}
 
 

@@ -16,7 +16,7 @@ from scaler.gateways.local import text
 from scaler.gateways.ssh import on_each
 from scaler.install import etc_hosts, etcd_servers
 from scaler.install.credentials import must_be_private
-from scaler.install.masters import CONTROLLER_PORTS, MasterInstaller
+from scaler.install.masters import MasterInstaller
 from scaler.install.reference import (
     binaries,
     control_plane,
@@ -210,12 +210,6 @@ class ReferenceMasters(MasterInstaller):
     def readyz_error(self, response: https.HttpResponse) -> str:
         """Accept a refusal: the cluster may allow no anonymous requests."""
         return response.anonymous_error
-
-    def health_endpoint(self, host: Host, controller: str) -> tuple[str, int]:
-        """Return the address and port that ``controller`` gets from the reference's flags."""
-        part = self._reference.part(etcd=False)
-        address = host.address if part.setting("bind-address", controller) == part.host.address else "127.0.0.1"
-        return address, int(part.setting("secure-port", controller) or CONTROLLER_PORTS[controller])
 
     def end_test_start(self, ssh: Ssh, host: Host) -> None:
         """Leave the API server running: the host's kubelet, which joins first, may use it."""

@@ -32,7 +32,7 @@ class MasterBuild(NamedTuple):
     ``leftovers`` are paths that a new host must not have yet. The plan records the two sources and the ``entries``.
     """
 
-    before_start: tuple[str, ...] = ()
+    before_etcd: tuple[str, ...] = ()
     early_node: NodeBuild | None = None
     late_node: NodeBuild | None = add_node.BUILD_FROM_TEMPLATES
     source: FromMaster | None = None
@@ -45,7 +45,7 @@ class MasterBuild(NamedTuple):
 
 TEMPLATES = MasterBuild()
 # An adopted master without a kubelet still needs the other hosts in its /etc/hosts.
-WITHOUT_NODE = MasterBuild(before_start=("entries_added",), late_node=None)
+WITHOUT_NODE = MasterBuild(before_etcd=("entries_added",), late_node=None)
 JOIN_ETCD = ("learner_added", "learner_started", "learner_caught_up", "member_promoted")
 
 
@@ -80,6 +80,7 @@ def _runbook(
     if has_stacked_etcd and not postpones_snapshot:
         steps += together(targets.not_yet_serving, "etcd_snapshot")
     steps += _install_and_test_steps(targets)
+    steps += together(targets.masters, *build.before_etcd)
     # A new node stays cordoned until its etcd member votes, so part 3 uncordons it.
     steps += [spec for spec in node_join_before_etcd if not spec.has("uncordons-new-node")]
 
@@ -90,7 +91,6 @@ def _runbook(
         steps += member_by_member(targets.not_yet_serving, *JOIN_ETCD)
 
     # 3. Put the masters into service.
-    steps += together(targets.masters, *build.before_start)
     steps += [spec for spec in node_join_before_etcd if spec.has("uncordons-new-node")]
     steps += together(targets.masters, "control_plane_started", "balancers_updated")
     steps += node_join_after_control_plane

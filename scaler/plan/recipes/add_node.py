@@ -176,7 +176,7 @@ def plan(
     # An unlisted node is in the cluster but not in the inventory. It is only tested and written into the inventory.
     unlisted_hosts = [hosts_by_name[name] for name in names_to_add if host_states[name] is NodeState.UNLISTED]
     booting = [name for name in joining if name in to_boot]
-    _must_have_free_cidrs(cluster, state, joining)
+    must_have_free_cidrs(cluster, state, joining)
 
     steps: list[StepSpec] = []
     if booting:
@@ -222,7 +222,7 @@ def _describe_untouched(state: ClusterState, build: NodeBuild, rejoins: Mapping[
     return f"the {adjective} nodes ({len(untouched_nodes)}), the load balancers and etcd"
 
 
-def _must_have_free_cidrs(cluster: Cluster, state: ClusterState, joining: Sequence[str]) -> None:
+def must_have_free_cidrs(cluster: Cluster, state: ClusterState, joining: Sequence[str]) -> None:
     """Refuse the change if a pod network has too few free pod CIDRs for the ``joining`` hosts."""
     without_cidr = [name for name in joining if not _has_cidr(state, name)]
     allocated: list[str] = []

@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
+from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https
 from scaler.gateways.timeouts import limit_text
-from scaler.install.masters import COMPONENTS
+from scaler.install.masters import COMPONENTS, CONTROLLER_PORTS
+from scaler.model.frontends import ANY_IPV4, ANY_IPV6
 from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import must_be_ready
@@ -18,7 +20,7 @@ from scaler.steps.load_balancers.backends import disable, enable, read_backends
 from scaler.steps.units import log_excerpt
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from scaler.drivers.lb import Balancer
     from scaler.model.inventory import Host
@@ -99,14 +101,22 @@ def _start(context: StepContext, hosts: Sequence[Host], balancers_to_reenable: S
     return failures | failures_on(started_hosts, verify)
 
 
+def health_request(controller: str, flags: Mapping[str, str]) -> https.Request:
+    """Return the request for /healthz of a ``controller`` that runs with ``flags``."""
+    address = flags.get("bind-address", ANY_IPV4)
+    if address in {ANY_IPV4, ANY_IPV6}:
+        address = "127.0.0.1"
+    port = int(flags.get("secure-port", CONTROLLER_PORTS[controller]))
+    return https.Request(address=address, port=port, path="/healthz")
+
+
 def must_be_healthy(context: StepContext, host: Host, unit: str) -> None:
     """Wait until the controller in ``unit`` answers /healthz; raises StepError with its log."""
     controller = unit.removesuffix(".service")
-    address, port = context.installer.masters.health_endpoint(host, controller)
-    request = https.Request(address=address, port=port, path="/healthz")
 
     def probe() -> str:
-        return https.send(context.ssh, host, [request])[0].error
+        flags = running.read_flags(context.ssh, host).components.get(controller, {})
+        return https.send(context.ssh, host, [health_request(controller, flags)])[0].error
 
     if why := wait_while(context.clock, probe, timeout=HEALTHY_SECONDS, every=0.5):
         raise StepError(

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers import lb
-from scaler.errors import ScalerError, StepError
+from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.facts import running
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import host_script, https, on_each
@@ -97,13 +97,9 @@ def _must_answer_under_every_name(context: StepContext, host: Host) -> None:
 
 def _must_be_reachable(context: StepContext, host: Host, new_masters: Sequence[Host]) -> None:
     """Connect to the API server of ``host`` from each present and new master, and from each load balancer."""
-    driver = lb.driver_for(context.cluster.settings.loadbalancer)
-    client_hosts = [*context.masters, *new_masters]
-    # Load balancers that run on every worker are not tested.
-    runs_on_every_worker = driver.everywhere
-    if not runs_on_every_worker:
-        # balancer.host is None if scaler does not know where the load balancer runs.
-        client_hosts += [balancer.host for balancer in serving_balancers(context) if balancer.host]
+    # balancer.host is None if scaler does not know where the load balancer runs.
+    balancer_hosts = [balancer.host for balancer in serving_balancers(context) if balancer.host]
+    client_hosts = [*context.masters, *new_masters, *balancer_hosts]
     other_hosts_by_name = {client.name: client for client in client_hosts if client.name != host.name}
     request = https.Request(address=host.address, port=lb.API_SERVER_PORT, ca=ca_of(context))
 
@@ -115,8 +111,11 @@ def _must_be_reachable(context: StepContext, host: Host, new_masters: Sequence[H
                 hint=f"check firewalls for {host.address}:{lb.API_SERVER_PORT}",
             )
 
-    for failure in on_each(other_hosts_by_name.values(), connect_from).values():
-        if failure:
+    workers = {worker.name for worker in context.cluster.working()}
+    for name, failure in on_each(other_hosts_by_name.values(), connect_from).items():
+        # The update of the backends leaves out a worker that is down.
+        is_worker_down = name in workers and isinstance(failure, UnreachableError)
+        if failure and not is_worker_down:
             raise failure
 
 

@@ -218,6 +218,7 @@ def must_serve(
     down: Sequence[Host] = (),
     *,
     exactly: bool = True,
+    seconds: float = UP_SECONDS,
 ) -> None:
     """Wait until ``masters`` are backends of the load balancer, and the API answers through the load balancer.
 
@@ -241,9 +242,9 @@ def must_serve(
             return error.message or error.kind
         return why_api_does_not_answer
 
-    if why := wait_while(context.clock, why_not_serving, timeout=UP_SECONDS, every=0.25):
+    if why := wait_while(context.clock, why_not_serving, timeout=seconds, every=0.25):
         names = ", ".join(master.name for master in masters)
-        raise StepError(f"{balancer.name} does not serve {names}: {why}; waited {limit_text(UP_SECONDS)}")
+        raise StepError(f"{balancer.name} does not serve {names}: {why}; waited {limit_text(seconds)}")
 
 
 def _describe_mismatch(

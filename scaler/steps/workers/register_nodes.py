@@ -9,6 +9,7 @@ from scaler.drivers import cni
 from scaler.errors import StepError
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import WebhookError, csrs, nodes, resources
+from scaler.gateways.kube.errors import dry_run_denial
 from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.timeouts import limit_text
 from scaler.install import node_access
@@ -101,6 +102,13 @@ class RegisterNodes:
                     context.kube.uncordon([node.name])
                 context.kube.annotate([node.name], {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
         send_ahead.undo(context, host)
+
+
+def registration_denial(context: StepContext, host: Host) -> str:
+    """Create the Node of ``host`` as a dry run; return why the API denies that, or an empty string."""
+    why = dry_run_denial(partial(context.kube.create, [_build_node(context, host, tainted=False)], dry_run=True))
+    # The step deletes scaler's own denial of a removed node.
+    return "" if node_access.WEBHOOK in why else why
 
 
 def _claim_existing_nodes(context: StepContext, hosts: Sequence[Host], existing: Sequence[Node]) -> None:

@@ -29,7 +29,8 @@ def nginx(plane: FakeControlPlane, host: Host, argv: list[str], stdin: str) -> S
         case ["systemctl", "show", _, "nginx.service"] if not balancer.runs:
             return SshResult(0, "Id=nginx.service\nActiveState=inactive\nSubState=dead\n", "")
         case [_, "-", "balancer.read"]:
-            text = "".join(f"server {address}:6443;\n" for address in balancer.servers.values())
+            lines = "".join(f"server {address}:6443;\n" for address in balancer.servers.values())
+            text = f"upstream api {{\n{lines}}}\nserver {{ listen {balancer.port}; proxy_pass api; }}\n"
             program = {"unit": "nginx.service", "files": {"/etc/lb.conf": text}, "check": [], "reload": "reload"}
             return SshResult(0, json.dumps({"running": [program] * balancer.runs}), "")
         case [_, "-", "configuration.validate" | "configuration.replace" as operation]:

@@ -42,8 +42,8 @@ def test_a_lab_keeps_its_layout(tmp_path: Path) -> None:
     lab = Lab("x", tmp_path)
     assert build.choose_layout(lab, None, {"--vip": True}) is None
     assert build.choose_layout(lab, LabLayout.kubeasz, {"--vip": False}) is LabLayout.kubeasz
-    with pytest.raises(InputError, match=r"--vip .*kubeasz"):
-        build.choose_layout(lab, LabLayout.kubeasz, {"--vip": True, "--etcd": 0})
+    with pytest.raises(InputError, match=r"^--etcd .*kubeasz"):
+        build.choose_layout(lab, LabLayout.kubeasz, {"--vip": True, "--etcd": 3})
     (lab.inventory).mkdir(parents=True)
     (lab.inventory / "hosts.yml").touch()
     with pytest.raises(InputError, match=r"lab x .*inventory"):

@@ -139,9 +139,9 @@ JOIN = ("nodes_registered", "credentials_issued", "worker_installed", "kubelet_j
         (COPY, (), (*STAGED, *COPIED, *TESTED, "nodes_opened", *SERVICE)),
         (COPY, (node("n1", N1.address),), (*STAGED, *TESTED, *SERVICE)),
         (
-            add_master.MasterBuild(before_start=("entries_added",), late_node=None),
+            add_master.WITHOUT_NODE,
             (),
-            (*REHEARSAL, *MEMBER, "entries_added", *SERVICE),
+            (*REHEARSAL, "entries_added", *MEMBER, *SERVICE),
         ),
     ],
     ids=["templates", "reference", "reference, a node already", "reference that is no node"],

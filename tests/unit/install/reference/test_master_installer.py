@@ -51,12 +51,6 @@ def test_installs_the_references_files_with_the_new_address_and_members(fakes: F
     assert (variables["etcd_pki"] / "ca.crt").read_text() == CA
 
 
-def test_controllers_are_probed_where_those_of_the_reference_listen(fakes: Fakes) -> None:
-    installer = fakes.context.installer.masters
-    assert installer.health_endpoint(M2, "kube-controller-manager") == ("10.0.0.2", 10252)
-    assert installer.health_endpoint(M2, "kube-scheduler") == ("127.0.0.1", 10259)
-
-
 def test_a_member_is_named_like_the_references_or_else_like_its_host(fakes: Fakes) -> None:
     assert fakes.context.installer.masters.member_name(M2) == "etcd-m2"
     assert ReferenceMasters().member_name(M2) == "m2"

@@ -1,0 +1,89 @@
+"""Try, while planning, what the steps after a change of etcd's members need: they cannot be rolled back.
+
+Each check calls the code of its step, on the running masters or as a dry run.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from http import HTTPStatus
+from typing import TYPE_CHECKING
+
+from scaler.app.control_plane import balancer_probes
+from scaler.errors import PreflightError
+from scaler.facts import running
+from scaler.gateways.kube import resources
+from scaler.gateways.kube.errors import dry_run_denial
+from scaler.gateways.ssh import https
+from scaler.install.masters import CONTROLLER_PORTS
+from scaler.model.endpoints import join_host_port
+from scaler.preflight import NEXT_STEP
+from scaler.steps.base import hosts_except
+from scaler.steps.control_plane.api_servers import why_not_ready
+from scaler.steps.control_plane.start_control_plane import health_request
+from scaler.steps.workers.register_nodes import registration_denial
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.app.session import Session
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import StepContext
+
+
+def check(session: Session, plan: Plan) -> Plan:
+    """Raise PreflightError if a later step of ``plan`` would fail; return the plan with its warnings."""
+    plan = session.with_checked_balancers(plan)
+    # A plan that is made in advance is made again, and checked, once the earlier rounds have run.
+    if plan.empty or plan.without_api or session.earlier_rounds.plans:
+        return plan
+    context = session.context(plan)
+    obstacles = list(_master_obstacles(context))
+    warnings: list[str] = []
+    # A hook may lift a denial, and the removal of a lost member cannot wait.
+    if plan.has_step("runs-hooks") or (plan.dead and not plan.joining):
+        warnings += _node_obstacles(context)
+    else:
+        obstacles += _node_obstacles(context)
+    if obstacles:
+        raise PreflightError("\n".join(obstacles), hint=NEXT_STEP)
+    warnings += balancer_probes.check(context)
+    return session.with_skipped_balancers(plan, warnings)
+
+
+def _master_obstacles(context: StepContext) -> Iterator[str]:
+    """Yield why the control plane could not be verified once the new masters vote."""
+    if context.plan.adds_to != "masters" or not context.plan.joining:
+        return
+    for master in hosts_except(context.masters, {host.name for host in context.plan.leaving}):
+        if why := why_not_ready(context, master):
+            yield (
+                f"{master.name}: this machine cannot use its API server: {why} → check the route to it, "
+                "and journalctl -u kube-apiserver there"
+            )
+    # New masters get the flags of the running ones.
+    reference = context.masters[0]
+    components = running.read_flags(context.ssh, reference).components
+    for controller in sorted(components.keys() & CONTROLLER_PORTS):
+        request = health_request(controller, components[controller])
+        (response,) = https.send(context.ssh, reference, [request])
+        # An unhealthy controller is a reason for another master, and shows that the check works.
+        if response.error and response.status != HTTPStatus.INTERNAL_SERVER_ERROR:
+            endpoint = join_host_port(request.address, request.port)
+            yield (
+                f"{reference.name}: {controller} does not serve /healthz at {endpoint}, so a new one could not be "
+                f"verified: {response.error} → check its --secure-port and --authorization-always-allow-paths"
+            )
+
+
+def _node_obstacles(context: StepContext) -> Iterator[str]:
+    """Yield why the Nodes of the plan could not be registered or deleted."""
+    plan = context.plan
+    for name in plan.hosts_of("adds-node"):
+        if why := registration_denial(context, plan.host(name)):
+            yield f"{name}: its Node cannot be created: {why} → allow that first"
+    if plan.removes_from != "masters":
+        return
+    for host in plan.leaving:
+        if why := dry_run_denial(partial(context.kube.delete, resources.NODES, [host.name], dry_run=True)):
+            yield f"{host.name}: its Node cannot be deleted: {why} → allow that first"
