@@ -40,7 +40,7 @@ class _Edit(NamedTuple):
 
 
 class Tracker:
-    """An observer that learns which hosts a run changes, to update the installer's inventory when it ends."""
+    """Observe which hosts a run changes, to update the installer's inventory before hooks and at its end."""
 
     def __init__(self, session: Session, plan: Plan, installer: ClusterTool) -> None:
         self._session = session
@@ -52,9 +52,15 @@ class Tracker:
         self._completed: dict[str, set[str]] = {}
         self._earlier = self._earlier_changes()
         self._last_edit: _Edit | None = None
+        # The lines that this run has written, and the copy of the file before it.
+        self._written: tuple[InventoryLine, ...] = ()
+        self._backup: Path | None = None
 
     def on_event(self, event: Event) -> None:
-        """Record the steps that succeed."""
+        """Record the steps that succeed, and edit the file before hooks, which may run the installer."""
+        if event.kind == "step-intent" and has_tag(event.step, "runs-hooks"):
+            # A failure is reported at the end, after another attempt.
+            self.finish()
         if event.kind == "step-done":
             for name in event.hosts:
                 self._completed.setdefault(name, set()).add(event.step)
@@ -109,18 +115,20 @@ class Tracker:
         try:
             edit = self._prepare_edit(path, changes)
             lines = edit.lines
-            backup = edit.file.write(edit.content) if lines else None
+            if lines:
+                self._backup = edit.file.write(edit.content, keep_backup=bool(self._backup))
+                self._written += lines
         except (ScalerError, OSError) as e:
             reason = e.message if isinstance(e, ScalerError) else f"{e.filename or path}: {e.strerror}"
             message = f"its inventory was not edited: {reason}. {manual_edit_message(self._installer, path)}"
             return self._update("pending", message, changes, lines)
-        if backup:
+        if backup := self._backup:
             message = f"scaler edited {path}, and kept the old file as {backup.name}:"
         elif self._plan.empty:
             return None
         else:
             message = f"{path} has the change"
-        update = self._update("done", message, changes, lines)
+        update = self._update("done", message, changes, self._written)
         notes = (*self._other_differences(edit.file, changes), *update.notes)
         return update.model_copy(update={"backup": str(backup or ""), "notes": notes})
 

@@ -178,11 +178,12 @@ class Inventory:
                 hint="allow this user to write there, and install scaler's jobs and services again",
             )
 
-    def write(self, content: str) -> Path:
-        """Replace the file with ``content``; return the copy of what it had."""
+    def write(self, content: str, *, keep_backup: bool = False) -> Path:
+        """Replace the file with ``content``; return the copy of what it had, or with ``keep_backup`` the last copy."""
         path, old = self.path.resolve(), self._document.content.encode(errors="surrogateescape")
         backup, known = path.with_name(path.name + _BACKUP), path.stat()
-        write_atomically(backup, old, mode=stat.S_IMODE(known.st_mode), owner=(known.st_uid, known.st_gid))
+        if not keep_backup:
+            write_atomically(backup, old, mode=stat.S_IMODE(known.st_mode), owner=(known.st_uid, known.st_gid))
         if not self.is_current():
             raise InputError(f"{self.path} was changed after it was read")
         replace(path, content.encode(errors="surrogateescape"))

@@ -13,6 +13,7 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler.app import session as sessions
+from scaler.app.installer import Tracker
 from scaler.cli.main import app
 from scaler.drivers.installer.inventory import Inventory
 from scaler.errors import ScalerError
@@ -22,15 +23,18 @@ from scaler.gateways.local.scaler_process import CommandResult, envelope
 from scaler.jobs import history as job_history
 from scaler.jobs import messages, service
 from scaler.jobs.model import Jobs
+from scaler.model.hooks import Hook
 from scaler.steps.cluster import inventory as inventory_steps
 from scaler.steps.control_plane import restart_api_servers
 from tests.fakes.clock import FakeClock
 from tests.fakes.fleet import Fleet
 from tests.fakes.leaving import inhabit
 from tests.fakes.playbooks import Placed
+from tests.messages import naming
 from tests.unit.autoscaler.server import Server
 from tests.unit.cli.commands import invoke_cli
-from tests.unit.cli.installers import KUBEASZ, NEW, Masters, data, file, killed, live, use, with_settings
+from tests.unit.cli.installers import KUBEASZ, NEW, KillAfter, Masters, data, file, killed, live, use, with_settings
+from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -323,6 +327,50 @@ def test_a_master_that_stays_after_an_error_is_reported(
     result = invoke_cli("add-master", "m2", "m3", "--yes", "--output", "json")
     assert result.exit_code != 0
     assert sorted(lines(json.loads(result.stdout)["data"])) == sorted([*master("add", 2), *master("add", 3)])
+
+
+def test_hooks_see_the_edited_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: Path) -> None:
+    seen = tmp_path / "seen"
+    hook = Hook(name="copy", at=("after-add", "after-remove"), command=("cp", str(file), str(seen)))
+    Masters(tmp_path, monkeypatch, "m2", "m3").settings |= {"installer_inventory": file, "hooks": (hook,)}
+    file.write_text(KUBEASZ.replace("10.0.0.2 ", "10.0.0.41 "))
+    for command in ("add-master", "remove-master"):
+        before = file.read_text()
+        update = data(command, "m2", "m3", "--yes")["installer"]
+        assert seen.read_text() == file.read_text() != before
+        assert (len(update["lines"]), file.with_name("hosts.scaler.bak").read_text()) == (4, before)
+
+
+def test_status_and_the_plan_of_a_master_name_unknown_load_balancers(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: Path
+) -> None:
+    Masters(tmp_path, monkeypatch, "m2", "m3").settings["installer_inventory"] = file
+    file.write_text(KUBEASZ.replace("10.0.0.2 ", "10.0.0.41 ") + "[ex_lb]\n10.0.0.77 LB_ROLE=master\n")
+    advice = naming("ex_lb", "10.0.0.77", "scaler adopt --refresh", "--installer-inventory", file)
+    assert advice in [f"{each['message']}; {each['next']}" for each in data("status")["problems"]]
+    assert advice in data("add-master", "m2", "m3", "--plan")["installer"]["notes"]
+
+
+def test_status_advises_to_finish_the_run_of_new_masters(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: Path
+) -> None:
+    there = Masters(tmp_path, monkeypatch, "m2", "m3")
+    there.settings["installer_inventory"] = file
+    file.write_text(KUBEASZ.replace("10.0.0.2 ", "10.0.0.41 "))
+
+    def advice() -> list[str]:
+        problems = json.loads(invoke_cli("status", "--output=json").stdout)["data"]["problems"]
+        return [each["next"] for each in problems if str(file) in each["message"]]
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Tracker, "on_event", KillAfter("sets_equal").on_event)
+        with pytest.raises(KilledError):
+            invoke_cli("add-master", "m2", "m3", "--yes")
+    for number in (2, 3):
+        # kubeasz's masters have no role, and have joined as nodes before their control plane starts.
+        there.plane.fakes.kube.add_node(f"m{number}", address=f"10.0.0.{number}", cidr=f"10.244.20{number}.0/24")
+    assert advice() == [naming("ezctl", "add-master", "scaler runs resume")]
+    assert "kube_node" not in advice()[0]
 
 
 def test_status_warns_of_a_file_that_does_not_match(
