@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Literal
 
 from scaler import preflight
 from scaler.app import addresses, host_checks, node_samples, returned_hosts
+from scaler.app.load_balancers import former
 from scaler.app.networks import NetworkSnapshot
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts.routes import site_routes
@@ -145,6 +146,7 @@ def _check_and_record(
     ``is_fenced`` means that the masters drop the host's connections since an earlier restore.
     """
     findings = preflight.examine(new_host, prepare=session.may_prepare)
+    findings += former.findings(session.ssh, new_host)
     session.machine_ids[new_host.host.name] = new_host.facts.machine_id
     if _may_have_node_installed(new_host):
         session.installed.add(new_host.host.name)

@@ -109,8 +109,9 @@ def _is_installed_by_scaler(subject: NewHost, process: str) -> bool:
 
 
 def _check_former_roles(subject: NewHost) -> Iterator[Violation]:
-    """Warn of a future worker that serves a control plane, as between an edit and ``apply --prune``."""
+    """Warn of a future worker that serves a control plane; refuse one that waits on standby for ``apply --prune``."""
     settings = subject.cluster.settings
+    is_spare = not subject.cluster.listed and subject.host in subject.cluster.waiting()
     services = {(2380, "etcd"), (settings.api_server_port, "kube-apiserver")}
     if not settings.balancer_on_each_node:
         services |= {(settings.api_port, "haproxy"), (settings.api_port, "nginx")}
@@ -119,7 +120,8 @@ def _check_former_roles(subject: NewHost) -> Iterator[Violation]:
             yield Violation(
                 f"{listener.process} listens at port {listener.port}",
                 "if the host is still in the control plane, remove it first: scaler apply --prune --plan",
-                warning=True,
+                # The check "balancer" reads whose load balancer it is.
+                warning=not is_spare or listener.process in {"haproxy", "nginx"},
             )
 
 

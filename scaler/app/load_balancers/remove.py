@@ -47,13 +47,13 @@ def prepare(session: Session, names: Sequence[str], *, dead: bool, progress: Cal
     joining = session.earlier_rounds.joining("loadbalancers")
     target = load_balancers.with_balancers(target, joining)
     members = [host for host in named.values() if host in cluster.loadbalancers]
-    _must_keep_endpoint(target, members)
+    _must_keep_endpoint(target, members, dead=dead)
     progress("reading the load balancers")
     facts = _read_leaving(session, list(named.values()), dead=dead)
     hosts = [host for host in named.values() if host in members or (not dead and facts[host.name].installed)]
     plan = load_balancers.removal(cluster, hosts, dead=dead)
     warnings = [each for host in hosts for each in _warnings(cluster, host, facts.get(host.name))]
-    if members:
+    if members and target.loadbalancers:
         # The load balancers that take over cannot be checked before they exist.
         sets_peers = bool(joining) or _check_remaining(session, target, plan)
         plan = load_balancers.removal(cluster, hosts, dead=dead, sets_peers=sets_peers)
@@ -68,13 +68,15 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
     return prepare(session, [host.name for host in plan.hosts], dead=bool(plan.dead), progress=progress)
 
 
-def _must_keep_endpoint(target: Cluster, leaving: Sequence[Host]) -> None:
+def _must_keep_endpoint(target: Cluster, leaving: Sequence[Host], *, dead: bool) -> None:
     settings = target.settings
     if owner := find_owner(leaving, settings.api_host, addresses_of(settings.api_host)):
         raise GuardError(
             f"api_endpoint {settings.api_endpoint} is {owner}'s address", hint=redundant_endpoint_hint(target)
         )
-    if leaving and not target.loadbalancers:
+    # After set-endpoint --address, the endpoint may lead to none of the load balancers.
+    is_unused = dead and settings.adopted and not settings.vip
+    if leaving and not target.loadbalancers and not is_unused:
         raise GuardError(
             f"{leaving[-1].name} is the last load balancer and cannot be removed",
             hint="add another one first: scaler add-loadbalancer HOST",

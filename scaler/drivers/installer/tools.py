@@ -44,9 +44,8 @@ class Kubeasz(ClusterTool):
     commands = "ezctl or kubeasz's playbooks"
     upgrade_command = "ezctl upgrade CLUSTER"
     endpoint_advice = (
-        "before you run ezctl, add {host} to MASTER_CERT_HOSTS in its config.yml, or new certificates lack that name. "
-        "Hosts in [ex_lb] need EX_APISERVER_VIP={host} EX_APISERVER_PORT={port}; "
-        "do not run its step ex-lb on load balancers that scaler has set up"
+        "before you run ezctl, MASTER_CERT_HOSTS in its config.yml needs {host}, unless that is a master's address. "
+        "Do not run its step ex-lb on load balancers that scaler has set up"
     )
 
     def entry(self, change: RoleChange) -> tuple[str, Variables]:

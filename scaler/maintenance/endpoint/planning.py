@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from scaler.app.load_balancers import direct_api
 from scaler.app.load_balancers.checks import with_checks
-from scaler.errors import GuardError, InputError, ScalerError
+from scaler.errors import GuardError, InputError, ScalerError, UnreachableError
+from scaler.facts import balancer_host
 from scaler.gateways import kube
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.endpoint import facts, masters, recipe, target, unfinished
@@ -37,6 +38,7 @@ def prepare(
     wanted, hosts = target.choose(cluster, options)
     away = direct_api.connect(session)
     target.must_keep_old_vip(cluster, wanted, away)
+    wanted = _keep_foreign_balancers(session, wanted)
     if wanted.on_masters and wanted.installs_balancers:
         wanted = wanted.model_copy(update={"balancers": tuple(host.name for host in hosts_except(hosts, away))})
     earlier, change = unfinished.continued(cluster, wanted)
@@ -55,6 +57,31 @@ def replan(session: Session, intended: Plan, *, progress: Callable[[str], None])
     if (present := session.cluster.settings.api_endpoint) not in {change.old, change.new}:
         raise InputError(f"that run began at {change.old}, and api_endpoint is {present} now", hint="scaler runs list")
     return _plan(session, change.model_copy(update={"away": away}), intended.hosts, progress)
+
+
+def _keep_foreign_balancers(session: Session, change: EndpointChange) -> EndpointChange:
+    """Keep the load balancers that scaler did not set up: they have their own address, port and clients."""
+    cluster = session.cluster
+    former = [host for host in cluster.loadbalancers if host.name in change.former_balancers]
+    if change.old == change.new or cluster.settings.loadbalancer not in {"existing", "existing-local"}:
+        return change
+    results = on_each(former, lambda host: balancer_host.inspect(session.ssh, host, cluster.settings))
+    all_are_lost = all(isinstance(found, UnreachableError) for found in results.values())
+    if all_are_lost and not cluster.settings.balancer_on_each_node:
+        # That is the reason for the move, and they would block each change of the masters.
+        return change
+    kept = [name for name, found in sorted(results.items()) if isinstance(found, ScalerError) or not found.installed]
+    if not change.installs_balancers:
+        others = tuple(name for name in change.former_balancers if name not in kept)
+        return change.model_copy(update={"balancers": (*change.balancers, *kept), "former_balancers": others})
+    # All hosts of the group share scaler's VIP. Only clients that this command does not move use the present ones.
+    if kept and cluster.settings.balancer_on_each_node:
+        raise GuardError(
+            f"the load balancers on {host_list(kept)} serve clients outside the cluster, and would get no new backends",
+            hint="use them as the endpoint: scaler set-endpoint --address HOST:PORT; or delete them from "
+            f"{cluster.hosts_file}, and update them yourself",
+        )
+    return change
 
 
 def _must_keep_balancers(cluster: Cluster, change: EndpointChange) -> None:

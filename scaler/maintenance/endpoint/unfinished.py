@@ -31,4 +31,6 @@ def continued(cluster: Cluster, wanted: EndpointChange) -> tuple[str, EndpointCh
 def _has_same_goal(change: EndpointChange, wanted: EndpointChange) -> bool:
     # A run that was killed while it wrote the inventory has left the new endpoint there, with the old group.
     same_hosts = change.on_masters or wanted.old == wanted.new or set(change.balancers) == set(wanted.balancers)
+    # With --address, the operator names no hosts.
+    same_hosts |= not (change.installs_balancers or wanted.installs_balancers)
     return change.new == wanted.new and same_hosts
