@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import platform
-import shutil
 from collections import ChainMap
 from contextlib import closing, suppress
 from ipaddress import ip_address
@@ -21,16 +20,12 @@ from scaler.adopt import (
     hosts,
     installer,
     kubeconfigs,
-    updates,
     variables,
     workers,
 )
 from scaler.adopt.balancer_hosts import NamedBalancer
-from scaler.adopt.compare import differences, of_workers
-from scaler.adopt.hosts import Login
 from scaler.adopt.model import ClusterReading, Variable
 from scaler.adopt.workers import Workers
-from scaler.app.inventories import directory_of
 from scaler.app.inventory.existing import ApiReading, read_api
 from scaler.app.session import opened
 from scaler.drivers.installer.inventory import read as read_inventory
@@ -38,9 +33,8 @@ from scaler.errors import UNREACHABLE_HINT, InputError, PreflightError, Unreacha
 from scaler.gateways import inventory
 from scaler.gateways.inventory import connections
 from scaler.gateways.kube import Kube, SilentServerError
-from scaler.gateways.kube.endpoint import reporting_file_errors
 from scaler.gateways.kube.errors import TunnelError
-from scaler.gateways.local.files import new_directory, private_directory, sha256, write_atomically
+from scaler.gateways.local.files import new_directory, sha256, write_atomically
 from scaler.gateways.local.places import roots
 from scaler.gateways.local.store import Binary, cache_dir
 from scaler.gateways.meter import Meter
@@ -56,25 +50,24 @@ from scaler.install.reference import stored
 from scaler.model import versions
 from scaler.model.base import input_error
 from scaler.model.endpoints import is_loopback, join_host_port
-from scaler.model.inventory import Connection
 from scaler.model.names import ARCHITECTURES, NodeName, canonical, is_address
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
     from pathlib import Path
 
-    from pydantic import SecretStr
-
     from scaler.adopt.commands import Command
-    from scaler.adopt.compare import InventoryDifference
-    from scaler.adopt.hosts import Accept
+    from scaler.adopt.hosts import Accept, Login
     from scaler.adopt.model import Administrator, HostReading
     from scaler.model.inventory import Cluster, Host, Settings
-    from scaler.model.ssh_ways import SshWay
 
 APISERVER = "kube-apiserver"
 # At most this many workers are read; all others are in the inventory too.
 SAMPLE = 20
+
+
+class NoApiServerError(PreflightError):
+    """The host through which the cluster is to be read runs no API server."""
 
 
 class Choices(NamedTuple):
@@ -98,14 +91,6 @@ class Choices(NamedTuple):
     def settings(self) -> Settings | None:
         """The variables of the inventory that is refreshed."""
         return self.existing.settings if self.existing else None
-
-
-class LoginOptions(NamedTuple):
-    """The ``fields`` of a Connection that the operator gave with --refresh; ``way`` gets the user of jump hosts."""
-
-    fields: Mapping[str, Any]
-    passwords: Mapping[str, SecretStr]
-    way: Callable[[str], SshWay | None]
 
 
 class Adopted(NamedTuple):
@@ -155,116 +140,25 @@ def adopt(
     missing = [parent for parent in target.parents if not parent.exists()]
     try:
         with new_directory(target) as partial:
-            found = _read_cluster(address, name, partial, login, accept, progress, choices)
+            found = read_cluster(address, name, partial, login, accept, progress, choices)
             if choices.known_hosts and choices.known_hosts.is_file():
-                _copy_host_keys(choices.known_hosts, partial / "known_hosts", progress)
+                copy_host_keys(choices.known_hosts, partial / "known_hosts", progress)
             progress("checking the new inventory")
             cluster = inventory.read(partial)
             found = found._replace(warnings=(*found.warnings, *installer.warnings(cluster), *_unsaved(login, target)))
-            _fetch_keys(_with_login(cluster, login.passwords), choices, progress)
+            fetch_keys(with_login(cluster, login.passwords), choices, progress)
     finally:
         for parent in missing:
             # After an error the directories above are empty.
             with suppress(OSError):
                 parent.rmdir()
     progress("checking what the commands need")
-    with opened(_with_login(inventory.read(target), login.passwords)) as session:
+    with opened(with_login(inventory.read(target), login.passwords)) as session:
         return found._replace(directory=target, commands=checks.with_obstacles(session, found.commands, found.workers))
 
 
-def refresh(
-    name: str,
-    directory: Path | None,
-    options: LoginOptions,
-    accept: Accept,
-    progress: Callable[[str], None],
-    choices: Choices,
-) -> tuple[Cluster, tuple[InventoryDifference, ...], list[str]]:
-    """Read the cluster of an existing inventory again; return the inventory, its differences, and warnings.
-
-    Nothing is changed, except for an installer that the inventory lacks, and what the ``choices`` ask for.
-    """
-    place = directory or directory_of(name)
-    written = inventory.read(place)
-    fields = _login_fields(written, options)
-    readdressed = updates.readdressed_hosts(written, hosts.parse_ssh_addresses(choices.ssh_addresses))
-    choices = choices._replace(existing=written)
-    if choices.known_hosts:
-        _copy_host_keys(choices.known_hosts, written.settings.known_hosts, progress)
-    with private_directory() as private:
-        found = _read_again(_with_login(written.with_hosts(readdressed), fields), private, accept, progress, choices)
-        with reporting_file_errors():
-            if readdressed or choices.loadbalancers or choices.installer_inventory or fields != options.passwords:
-                copy_other_hosts(private / "known_hosts", written.settings.known_hosts)
-            for message in _apply_choices(written, found, readdressed, choices):
-                progress(message)
-    cluster = installer.record(inventory.read(place), found.variables, progress)
-    _fetch_keys(_with_login(cluster, fields), choices, progress)
-    warnings = list(found.skipped.values())
-    if choices.installer_inventory or cluster.settings.installer != written.settings.installer:
-        warnings += installer.warnings(cluster)
-    if _with_login(cluster, fields) != _with_login(cluster, options.passwords):
-        warnings.append(
-            f"the login options were used, but not saved: other commands log in as {cluster.directory} says"
-        )
-    different = differences(cluster, found.variables, found.groups, found.commands, found.skipped)
-    return cluster, (*different, *of_workers(cluster, found.workers.read)), warnings
-
-
-def _login_fields(cluster: Cluster, options: LoginOptions) -> dict[str, Any]:
-    """Return the fields of each host's connection that the ``options`` replace; raises InputError for a bad value."""
-    usual = cluster.masters[0].connection
-    fields = dict(options.fields)
-    explicit = {"port", "user"} & {*fields, *(usual.explicit or ())}
-    if way := options.way(fields.get("user", usual.user)):
-        fields |= {"way": None, "jump": None} | connections.way_fields(way, explicit)
-    elif fields and explicit and usual.ssh_config:
-        fields["explicit"] = tuple(sorted(explicit))
-    try:
-        Connection.model_validate(dict(usual) | fields)
-    except ValidationError as e:
-        raise input_error("the login options", e) from e
-    return {**fields, **options.passwords}
-
-
-def _read_again(
-    cluster: Cluster, directory: Path, accept: Accept, progress: Callable[[str], None], choices: Choices
-) -> Adopted:
-    """Read ``cluster`` with the logins of its inventory, and write a new inventory into ``directory``."""
-    master = cluster.masters[0]
-    own = master.connection
-    targets = {key: host.connection.address for host in cluster.hosts().values() for key in (host.name, host.address)}
-    listed = {host.connection.address: host.connection for host in (*cluster.hosts().values(), master)}
-    login = Login(own.user, own.port, own.key, cluster.settings.known_hosts, targets, dict(own), listed)
-    # Masters that scaler added have no administrator's kubeconfig.
-    with suppress(OSError):
-        shutil.copy(cluster.settings.admin_kubeconfig, directory / "admin.kubeconfig")
-    # The master's DNS name may resolve only on the jump host.
-    at = master.node_ip if own.jump or own.way else None
-    return _read_cluster(own.address, cluster.name, directory, login, accept, progress, choices, at)
-
-
-def _apply_choices(cluster: Cluster, found: Adopted, readdressed: Sequence[Host], choices: Choices) -> Iterator[str]:
-    """Copy what the ``choices`` ask for into the inventory of ``cluster``; yield a line for each."""
-    addresses = dict(ChainMap(*found.groups.values()))
-    for host in readdressed:
-        if host.name not in addresses or addresses[host.name] in found.skipped:
-            why = found.skipped.get(host.address, "it is no host of the running cluster")
-            raise InputError(f"--ssh-address {host.name}: {why}", hint="correct the option, or set its ansible_host")
-    if found.named_balancers and (choices.loadbalancers or choices.installer_inventory):
-        yield from updates.add_load_balancers(cluster, found.named_balancers, found.variables, found.commands)
-    if readdressed:
-        yield updates.set_ssh_addresses(cluster, readdressed, addresses)
-    if choices.administrator:
-        yield updates.replace_kubeconfig(cluster.settings, (found.directory / "admin.kubeconfig").read_bytes())
-    if choices.reference and found.workers.model:
-        yield stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model)
-        if cluster.settings.adopted and not cluster.settings.worker_model:
-            model = [each for each in found.variables if each.name == "worker_model"]
-            yield f"wrote worker_model to {files.set_variables(cluster.directory, model)}"
-
-
-def _copy_host_keys(source: Path, target: Path, progress: Callable[[str], None]) -> None:
+def copy_host_keys(source: Path, target: Path, progress: Callable[[str], None]) -> None:
+    """Add the keys of the hosts that only the operator's file ``source`` has."""
     try:
         count = copy_other_hosts(source, target)
     except OSError as e:
@@ -272,7 +166,7 @@ def _copy_host_keys(source: Path, target: Path, progress: Callable[[str], None])
     progress(f"SSH host keys copied from {source} for hosts that join later: {count}")
 
 
-def _read_cluster(
+def read_cluster(
     address: str,
     name: str,
     directory: Path,
@@ -282,6 +176,7 @@ def _read_cluster(
     choices: Choices,
     at: str | None = None,
 ) -> Adopted:
+    """Read the cluster of the master at ``address``, and write an inventory into ``directory``."""
     if choices.installer_inventory:
         # A wrong path is refused before any host is contacted.
         read_inventory(choices.installer_inventory)
@@ -305,9 +200,9 @@ def _read_cluster(
         api = read_api(kube)
         master = master.model_copy(update={"address": _cluster_address(ssh, first, master, api)})
         login = _with_ssh_addresses(login, given, api, master).with_targets({master.address: first.address})
-        snapshot, groups, login = _read_hosts(ssh, login, api, master, known_hosts, accept, progress, choices.reference)
+        snapshot, groups, login = _read_hosts(ssh, login, api, master, known_hosts, accept, progress, choices)
         _use_server_name(directory / "admin.kubeconfig", snapshot)
-        found = variables.discover(name, snapshot, _working_endpoint(kube, choices.settings))
+        found = variables.discover(name, snapshot, _working_endpoint(kube, choices.existing, snapshot.away))
         found += tuple(installer.variables(snapshot, choices.installer_inventory))
         _use_endpoint(directory / "admin.kubeconfig", found, kube)
         values = {each.name: each.value for each in found}
@@ -381,7 +276,7 @@ def _with_ssh_addresses(login: Login, given: Mapping[str, str], api: ApiReading,
     return login.with_targets({nodes.get(name, name): target for name, target in given.items()})
 
 
-def _with_login(cluster: Cluster, fields: Mapping[str, Any]) -> Cluster:
+def with_login(cluster: Cluster, fields: Mapping[str, Any]) -> Cluster:
     """Return ``cluster`` with ``fields`` in the connection of each host."""
     return cluster.with_hosts(
         host.model_copy(update={"connection": host.connection.model_copy(update=fields)})
@@ -389,7 +284,8 @@ def _with_login(cluster: Cluster, fields: Mapping[str, Any]) -> Cluster:
     )
 
 
-def _fetch_keys(cluster: Cluster, choices: Choices, progress: Callable[[str], None]) -> None:
+def fetch_keys(cluster: Cluster, choices: Choices, progress: Callable[[str], None]) -> None:
+    """Copy the keys of the CAs and the workers' secret files, if the ``choices`` ask for them."""
     with closing(ParamikoSsh(cluster.settings.known_hosts)) as ssh:
         for line in control_plane.fetch_keys(ssh, cluster) if choices.with_keys else ():
             progress(line)
@@ -415,7 +311,7 @@ def _must_be_a_master(host: HostReading) -> None:
     kubelet = host.unit("kubelet")
     server = f"; its kubelet uses the API server at {kubelet.api.server}" if kubelet and kubelet.api else ""
     running = ", ".join(unit.component for unit in host.set_up.units if unit.argv)
-    raise PreflightError(
+    raise NoApiServerError(
         f"{host.facts.hostname} ({host.address}): no API server runs there" + (f", only {running}" if running else ""),
         hint=f"give the address of a master{server}",
     )
@@ -516,38 +412,41 @@ def _read_hosts(
     known_hosts: Path,
     accept: Accept,
     progress: Callable[[str], None],
-    reference: str,
+    choices: Choices,
 ) -> tuple[ClusterReading, dict[str, dict[str, str]], Login]:
     """Read every master and member of etcd, and a sample of the workers.
 
     Returns them, the inventory's groups, and the login with the addresses at which SSH answered.
     """
-    main = master.address
+    main, reference = master.address, choices.reference
+    # A refresh does without the hosts of its inventory that are down.
+    listed = {host.address: name for name, host in choices.existing.control_plane.items()} if choices.existing else {}
     masters = list(dict.fromkeys([main, *api.masters]))
     members = [kubeconfigs.endpoint_of(url)[0] for url in _etcd_servers(master)]
     members = [main if is_loopback(each) else hosts.resolve_address(each) for each in members]
     nodes = {node.internal_ip: node.name for node in api.nodes if node.internal_ip}
     workers = [address for address in nodes if address not in masters]
     every = list(dict.fromkeys([*masters, *members, *workers]))
-    names = {address: nodes.get(address, address) for address in every}
+    names = {address: nodes.get(address) or listed.get(address, address) for address in every}
     others = {names[address]: address for address in every if address != master.address}
     tried = {
         name: hosts.candidates(login, name, address, api.node_at(address), main) for name, address in others.items()
     }
     answered, errors = hosts.trust(login, tried, known_hosts, accept)
     login = login.with_targets({others[name]: target for name, target in answered.items()})
-    needed = [a for a in dict.fromkeys([*masters, *members]) if names[a] in errors]
+    needed = [a for a in dict.fromkeys([*masters, *members]) if names[a] in errors and a not in listed]
     for address in needed:
         raise hosts.unreachable_error(names[address], errors[names[address]])
     sample = sorted((a for a in workers if names[a] not in errors), key=lambda a: names[a] != reference)[:SAMPLE]
     wanted = [address for address in dict.fromkeys([*masters, *members, *sample]) if address != master.address]
+    wanted = [address for address in wanted if names[address] not in errors]
     progress(f"reading {', '.join(names[address] for address in wanted)}" if wanted else "there are no other hosts")
     readings, away = hosts.read_each(
         ssh, [login.host(names[address], address) for address in wanted], names[next(iter((*sample, *wanted)), main)]
     )
     by_address = {reading.address: reading for reading in readings.values()} | {master.address: master}
     for address in (*masters, *members):
-        if address not in by_address:
+        if address not in by_address and address not in listed:
             raise PreflightError(away[names[address]], hint="every master and etcd member must be readable")
     for address, reading in by_address.items():
         hosts.must_be_the_node(login, reading, api.node_at(address))
@@ -556,8 +455,8 @@ def _read_hosts(
     named = {a: r.model_copy(update={"name": names.get(a, r.name)}) for a, r in by_address.items()}
     snapshot = ClusterReading(
         api=api,
-        masters=tuple(named[address] for address in masters),
-        etcd=tuple(named[address] for address in dict.fromkeys(members)),
+        masters=tuple(named[address] for address in masters if address in named),
+        etcd=tuple(named[address] for address in dict.fromkeys(members) if address in named),
         workers=tuple(named[address] for address in sample if address in named),
         away={name: error.message for name, error in errors.items()} | away,
     )
@@ -571,9 +470,13 @@ def _etcd_servers(master: HostReading) -> tuple[str, ...]:
     return setting.items if setting else ()
 
 
-def _working_endpoint(kube: Kube, settings: Settings | None) -> str:
-    """Return the API endpoint of an existing inventory; empty if it does not answer."""
-    return settings.api_endpoint if settings and not kube.at(settings.api_endpoint).within(5).why_not_ready() else ""
+def _working_endpoint(kube: Kube, cluster: Cluster | None, away: Collection[str]) -> str:
+    """Return the API endpoint of an existing inventory; empty if it does not answer, unless its host is ``away``."""
+    if cluster is None:
+        return ""
+    settings = cluster.settings
+    is_off = any(master.name in away and settings.api_host in master.aliases for master in cluster.masters)
+    return settings.api_endpoint if is_off or not kube.at(settings.api_endpoint).within(5).why_not_ready() else ""
 
 
 def _use_server_name(path: Path, snapshot: ClusterReading) -> None:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Literal
 
 from scaler.app import addresses, host_checks
 from scaler.app.certs import last_seen
-from scaler.app.control_plane import balancer_checks, balancer_files
+from scaler.app.control_plane import balancer_checks, balancer_files, failover
 from scaler.app.inventories import argument, place_of, read_managed
 from scaler.app.load_balancers import moves
 from scaler.app.workers.failed_joins import JoinRecorder
@@ -28,7 +28,7 @@ from scaler.gateways import dns, inventory, tls
 from scaler.gateways.ansible.playbooks import RunnerPlaybooks
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.etcd import Etcdctl
-from scaler.gateways.kube import Kube, endpoint, kubeconfig
+from scaler.gateways.kube import Kube, SilentServerError, endpoint, kubeconfig
 from scaler.gateways.local.files import private_directory
 from scaler.gateways.local.store import Store
 from scaler.gateways.routes import Routes
@@ -82,8 +82,9 @@ class Session(Runner):
     routes: Routes = field(default_factory=Routes)
     # About the inventory's hosts, for every command.
     warnings: tuple[str, ...] = ()
-    # HOST:PORT of the API, while the kubeconfig names a leaving master that does not answer.
+    # HOST:PORT of the API, while the kubeconfig names a server that does not answer.
     server: str = ""
+    has_failed_over: bool = False
     # For a plan with hosts that are off: their preflight, which runs once they have booted.
     preflight: Callable[[Sequence[Host]], Sequence[Finding]] | None = None
     # The option --prepare; and for each host that needs a preparation, the checks to repeat afterwards.
@@ -121,6 +122,15 @@ class Session(Runner):
                 self.cluster = addresses.from_nodes(cluster, self.kube)
             self.routes.use(self.cluster)
         self.warnings = tuple(addresses.warnings(cluster, self.cluster))
+
+    def fail_over(self) -> None:
+        """Use another API server from now on, if the one in the kubeconfig does not answer; no file is changed."""
+        if server := failover.other_server(self.kube, self.cluster):
+            self.server = server
+            self.has_failed_over = True
+            self.use(self.cluster)
+            failed = endpoint.server_of(self.cluster.settings.admin_kubeconfig)
+            self.warnings += (f"the API does not answer at {failed}; using {server}",)
 
     @property
     def may_prepare(self) -> bool:
@@ -287,6 +297,10 @@ class Session(Runner):
         if not isinstance(plan, Plan):
             return
         _must_be_current(self.cluster)
+        changed_masters = {host.name for host in plan.hosts} & {master.name for master in self.cluster.masters}
+        if self.has_failed_over and changed_masters and not plan.without_api:
+            # The plan may stop the API server in use.
+            self.server = failover.choose_server(self.kube, self.cluster, changed_masters) or self.server
         # An unfinished move to another API endpoint blocks some changes.
         if moves.could_block(plan):
             moves.must_not_block(self.context(plan), self.ssh, self.exempt_from_checks)
@@ -367,6 +381,7 @@ def any_opened(cluster: Cluster | CloudCluster) -> Iterator[Session | CloudSessi
         yield CloudSession(cluster)
         return
     with opened(cluster) as session:
+        session.fail_over()
         yield session
 
 
@@ -423,5 +438,11 @@ def changing(cluster: Cluster) -> Iterator[Session]:
         session.require_known_hosts()
         # Load Ansible in the background during planning; no playbook runs yet.
         session.playbooks.start()
+        session.fail_over()
         session.begin_planning()
-        yield session
+        try:
+            yield session
+        except SilentServerError as e:
+            if not session.has_api:
+                e.hint = failover.lost_endpoint_hint(session.kube, session.cluster) or e.hint
+            raise

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from scaler.app.control_plane import failover
 from scaler.app.session import read_cluster
 from scaler.app.workers import failed_joins
 from scaler.autoscaler import node_groups
@@ -97,7 +98,12 @@ class Poller:
             nodes = tuple(kube.nodes(self._kube))
         except UnreachableError:
             self._routes.forget()
-            raise
+            usual = self._connect()
+            server = failover.other_server(usual, self._cluster)
+            if server == self._kube.server:
+                raise
+            self._kube = usual.at(server)
+            nodes = tuple(kube.nodes(self._kube))
         failed = failed_joins.read(self._kube, self._cluster)
         return GroupSnapshot(cluster=self._cluster, nodes=nodes, failed_joins=failed, at=at)
 

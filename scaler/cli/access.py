@@ -256,6 +256,7 @@ def adopt(
     """
     with reporting("adopt", output) as report:
         from scaler.adopt import kubeconfigs, service
+        from scaler.adopt import refresh as refreshing
         from scaler.adopt.hosts import Login
         from scaler.cli.output import adopt_view
         from scaler.gateways.inventory.connections import way_fields
@@ -278,8 +279,8 @@ def adopt(
         given: dict[str, Any] = {field: value for field, value in (("user", user), ("port", port)) if value is not None}
         given |= {"key": key.expanduser().absolute()} if key else {}
         if refresh:
-            options = service.LoginOptions(given, passwords, partial(way_of_options, ssh_config, jump, jump_key))
-            cluster, different, warnings = service.refresh(
+            options = refreshing.LoginOptions(given, passwords, partial(way_of_options, ssh_config, jump, jump_key))
+            cluster, different, warnings = refreshing.refresh(
                 name, directory, options, _accept(report, yes=yes), report.say, choices
             )
             for warning in warnings:

@@ -148,6 +148,7 @@ def approve_requests(
         from scaler.plan.plan import AnyPlan
 
         with opened(read_cluster(flags.cluster)) as session:
+            session.fail_over()
             command.report.say("reading the certificate requests")
 
             def check(found: serving.ServingRequests) -> None:

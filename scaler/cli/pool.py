@@ -96,6 +96,7 @@ def _own_pools(cluster: str, name: str | None = None) -> tuple[PoolStatus, ...]:
     from scaler.app.status import pools
 
     with opened(read_cluster(cluster)) as session:
+        session.fail_over()
         return pools.inspect(session) if name is None else (pools.find(session, name),)
 
 

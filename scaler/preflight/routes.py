@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import ipaddress
 from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
+from scaler.model.endpoints import is_loopback
 from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from scaler.model.facts import Reach
     from scaler.model.inventory import Settings
 
 _NETWORK = "check routes and firewalls between the host and the API servers"
@@ -59,10 +62,15 @@ def _network(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
 def _check_reach(subject: NewHost) -> Iterator[Violation]:
     """Check that the host reaches the API with the cluster's CA: at a master, and through the load balancer."""
     endpoint = subject.cluster.settings.api_endpoint
-    direct = [reach for reach in subject.facts.reach if reach.endpoint != endpoint]
-    for reach in subject.facts.reach:
-        if reach.endpoint == endpoint and reach.error:
-            yield Violation(f"cannot reach the API through {endpoint}: {reach.error}", reach.remedy or _NETWORK)
+    is_needed = _needs_endpoint(subject)
+    direct = [reach for reach in subject.facts.reach if reach.endpoint != endpoint or not is_needed]
+    for reach in {reach.endpoint: reach for reach in subject.facts.reach if reach.error}.values():
+        if reach.endpoint == endpoint or reach.endpoint in _model_servers(subject):
+            yield Violation(
+                f"cannot reach the API through {reach.endpoint}: {reach.error}",
+                _remedy(subject, reach) if is_needed else "the node uses its own load balancer instead",
+                warning=not is_needed,
+            )
     for each in subject.facts.proxied:
         effect = f"that fails: {each.error}" if each.error else "the node would depend on the proxy"
         yield Violation(
@@ -75,6 +83,31 @@ def _check_reach(subject: NewHost) -> Iterator[Violation]:
         yield Violation(
             f"cannot reach any master directly: {'; '.join(remedies)}", "; ".join(dict.fromkeys(remedies.values()))
         )
+
+
+def _model_servers(subject: NewHost) -> set[str]:
+    """Return HOST:PORT of the servers on other hosts in the kubeconfigs of the worker model."""
+    clients = (subject.model.kubelet, subject.model.kube_proxy) if subject.model else ()
+    urls = [urlsplit(client.server) for client in clients if client]
+    return {url.netloc for url in urls if not is_loopback(url.hostname or "")}
+
+
+def _needs_endpoint(subject: NewHost) -> bool:
+    """Return whether the host depends on ``api_endpoint``; a worker with its own load balancer does not."""
+    if subject.becomes != "workers":
+        return True
+    return bool(_model_servers(subject)) if subject.model else subject.cluster.settings.loadbalancer != "local"
+
+
+def _remedy(subject: NewHost, failed: Reach) -> str:
+    """Return what to do about a server that the host needs, and that may be a lost master."""
+    settings = subject.cluster.settings
+    remedy = failed.remedy or _NETWORK
+    masters = {settings.endpoint_for(master, master=True): master.name for master in subject.cluster.masters}
+    others = [reach.endpoint for reach in subject.facts.reach if not reach.error]
+    if failed.endpoint in masters and others:
+        return f"{remedy}; if {masters[failed.endpoint]} is down: scaler set-endpoint --address {others[0]}"
+    return remedy
 
 
 CHECKS = [Check("routes", _check_routes, of_nodes=True), Check("reach", _check_reach, of_nodes=True)]

@@ -34,6 +34,7 @@ class WholeCluster(CertifiedCluster):
         standby: tuple[str, ...] = (),
         **settings: Any,
     ) -> None:
+        settings = {"vip": True, "api_endpoint": "10.0.0.100:6443", **settings}
         standby = standby or ("w4", "w5", "e6" if etcd else "m6")
         # The inventory's variables of the roles, for the group ``all`` or for one host.
         self.role_variables: dict[str, dict[str, Any]] = {}
@@ -43,9 +44,7 @@ class WholeCluster(CertifiedCluster):
             masters=masters,
             etcd=etcd,
             workers=workers,
-            vip=True,
             pools={"web": {}},
-            api_endpoint="10.0.0.100:6443",
             **settings,
         )
         self.kube, self.clock = self.fakes.kube, self.fakes.clock

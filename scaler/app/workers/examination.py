@@ -185,7 +185,7 @@ def _probe(
         running,
         state,
         ca=kubeconfig.read(settings.admin_kubeconfig).ca,
-        endpoints=[settings.api_endpoint, *api_servers],
+        endpoints=list(dict.fromkeys([settings.api_endpoint, *api_servers])),
         read_network=wait_for_network,
         model=model,
     )

@@ -597,7 +597,7 @@ def entries_to_add(
     down is left out, unless all masters are down.
     """
     needs_names = model.control_plane.needs_names
-    masters = session.cluster.masters if needs_names or model.control_plane.needs_routes else ()
+    masters = session.cluster.masters if needs_names or _masters_get_routes(session.cluster, model) else ()
     known = {model.reference, *(node.name for node in state.nodes)}
 
     def lacks_names(master: Host) -> bool:
@@ -618,10 +618,15 @@ def entries_to_add(
             raise error
     entries = _entries(session.cluster, model, state, hosts, [name for name, lacks in lacking.items() if lacks])
     lines = hosts_file_lines(session.cluster, state, hosts, model.hosts, model.node_names)
-    routes_on = tuple(name for name in entries.routes_on if name not in down or state.node(name))
+    # The Node of a master that has just failed is still Ready.
+    routes_on = tuple(name for name in entries.routes_on if name not in down)
     return entries.model_copy(
         update={"hosts": lines, "routes_on": routes_on, "addresses6": _choose_ipv6(session, model, state, hosts)}
     )
+
+
+def _masters_get_routes(cluster: Cluster, model: WorkerModel) -> bool:
+    return model.control_plane.needs_routes or (cluster.settings.masters_are_nodes and model.uses("peer_ip"))
 
 
 def _down_master_warning(master: str, model: WorkerModel, hosts: Sequence[Host]) -> str:
@@ -629,7 +634,7 @@ def _down_master_warning(master: str, model: WorkerModel, hosts: Sequence[Host])
     if model.control_plane.needs_names:
         lines = ", ".join(f"'{host.address} {host.name}'" for host in hosts)
         needs.append(f"kubectl logs and exec need {lines} in its /etc/hosts or DNS")
-    if model.control_plane.needs_routes:
+    if model.control_plane.needs_routes or not needs:
         needs.append("it needs routes to the pods of the new nodes")
     return f"{master} does not answer; if it returns, {', and '.join(needs)}"
 

@@ -141,3 +141,18 @@ def test_refresh_uses_the_given_login_and_host_keys(ssh: Hosts, tmp_path: Path) 
     assert logins == {("ops", 2222)}
     assert keys_of(tmp_path / "prod/known_hosts", N3) == [key]
     assert refresh(f"--known-hosts={tmp_path}/typo", exit_code=3)["message"] == naming(tmp_path / "typo")
+
+
+def test_refresh_reads_through_another_master_while_the_first_is_off(
+    ssh: Hosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    adopt()
+    path = tmp_path / "prod/hosts.yml"
+    first = f"masters:\n      hosts:\n        n3: {{ansible_host: {N3}}}"
+    path.write_text(path.read_text().replace("masters:\n      hosts:", first))
+    read = vars(service)["read_api"]
+    monkeypatch.setattr(service, "read_api", lambda kube: read(kube).model_copy(update={"masters": (N3, M1)}))
+    ssh.machines[N3] = ssh.machines["n3"]
+    ssh.machines[N3].unreachable = True
+    assert refresh("--with-keys")["warnings"] == [naming("n3", "SSH")]
+    assert (tmp_path / "prod/pki/ca.key").exists()

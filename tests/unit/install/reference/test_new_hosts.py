@@ -14,7 +14,7 @@ from scaler.install.reference import stored
 from scaler.install.reference.build import differences
 from scaler.install.reference.component_files import FoundFile
 from scaler.install.reference.workers import ModelWorkers, entries_to_add
-from scaler.model.worker_model import ControlPlane
+from scaler.model.worker_model import ControlPlane, placeholder
 from tests.fakes.context import host
 from tests.fakes.ssh import FakeMachine, FakeSsh
 from tests.messages import naming
@@ -167,6 +167,16 @@ def test_only_a_load_balancer_of_the_operator_is_named_as_not_copied(tmp_path: P
     assert compared(tmp_path) == [naming("/etc/haproxy/haproxy.cfg")]
     write(tmp_path / "n1/etc", {"systemd/system/haproxy.service.d/scaler.conf": "[Service]"})
     assert compared(tmp_path) == []
+
+
+def test_a_master_that_is_down_but_still_ready_gets_no_route() -> None:
+    ssh = FakeSsh({"m1": FakeMachine({}, unreachable=True), "m2": FakeMachine({})})
+    cluster = examples.cluster(masters=(host("m1", 21), host("m2", 22)), etcd=(), workers=(N1,), standby=())
+    session = cast("Any", SimpleNamespace(cluster=cluster, ssh=ssh))
+    routes = f"#!/bin/sh\nip route add {placeholder('peer_pod_cidr')} via {placeholder('peer_ip')}\n"
+    model = model_of(worker(1)).model_copy(update={"texts": {"/routes": routes}, "control_plane": ControlPlane()})
+    state = examples.state(*(examples.node(master.name, master.address) for master in cluster.masters))
+    assert entries_to_add(session, model, state, [NEW], print).routes_on == ("m2",)
 
 
 def test_a_master_that_is_down_keeps_no_worker_from_joining() -> None:

@@ -1,0 +1,163 @@
+"""Read the cluster of an existing inventory again, apply the options, and compare both."""
+
+from __future__ import annotations
+
+import shutil
+from collections import ChainMap
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from pydantic import ValidationError
+
+from scaler.adopt import (
+    files,
+    hosts,
+    installer,
+    updates,
+)
+from scaler.adopt.compare import differences, of_workers
+from scaler.adopt.hosts import Login
+from scaler.adopt.service import NoApiServerError, copy_host_keys, fetch_keys, read_cluster, with_login
+from scaler.app.inventories import directory_of
+from scaler.app.leaving_hosts import is_silent
+from scaler.errors import InputError, UnreachableError
+from scaler.gateways import inventory
+from scaler.gateways.inventory import connections
+from scaler.gateways.kube.endpoint import reporting_file_errors
+from scaler.gateways.local.files import private_directory
+from scaler.gateways.ssh.known_hosts import copy_other_hosts
+from scaler.install.reference import stored
+from scaler.model.base import input_error
+from scaler.model.inventory import Connection
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from pydantic import SecretStr
+
+    from scaler.adopt.compare import InventoryDifference
+    from scaler.adopt.hosts import Accept
+    from scaler.adopt.service import Adopted, Choices
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.ssh_ways import SshWay
+
+
+class LoginOptions(NamedTuple):
+    """The ``fields`` of a Connection that the operator gave with --refresh; ``way`` gets the user of jump hosts."""
+
+    fields: Mapping[str, Any]
+    passwords: Mapping[str, SecretStr]
+    way: Callable[[str], SshWay | None]
+
+
+def refresh(
+    name: str,
+    directory: Path | None,
+    options: LoginOptions,
+    accept: Accept,
+    progress: Callable[[str], None],
+    choices: Choices,
+) -> tuple[Cluster, tuple[InventoryDifference, ...], list[str]]:
+    """Read the cluster of an existing inventory again; return the inventory, its differences, and warnings.
+
+    Nothing is changed, except for an installer that the inventory lacks, and what the ``choices`` ask for.
+    """
+    place = directory or directory_of(name)
+    written = inventory.read(place)
+    fields = _login_fields(written, options)
+    readdressed = updates.readdressed_hosts(written, hosts.parse_ssh_addresses(choices.ssh_addresses))
+    choices = choices._replace(existing=written)
+    if choices.known_hosts:
+        copy_host_keys(choices.known_hosts, written.settings.known_hosts, progress)
+    with private_directory() as private:
+        found = _read_again(with_login(written.with_hosts(readdressed), fields), private, accept, progress, choices)
+        with reporting_file_errors():
+            if readdressed or choices.loadbalancers or choices.installer_inventory or fields != options.passwords:
+                copy_other_hosts(private / "known_hosts", written.settings.known_hosts)
+            for message in _apply_choices(written, found, readdressed, choices):
+                progress(message)
+    cluster = installer.record(inventory.read(place), found.variables, progress)
+    fetch_keys(with_login(_without(cluster, found.skipped), fields), choices, progress)
+    warnings = list(found.skipped.values())
+    if choices.installer_inventory or cluster.settings.installer != written.settings.installer:
+        warnings += installer.warnings(cluster)
+    if with_login(cluster, fields) != with_login(cluster, options.passwords):
+        warnings.append(
+            f"the login options were used, but not saved: other commands log in as {cluster.directory} says"
+        )
+    different = differences(cluster, found.variables, found.groups, found.commands, found.skipped)
+    return cluster, (*different, *of_workers(cluster, found.workers.read)), warnings
+
+
+def _login_fields(cluster: Cluster, options: LoginOptions) -> dict[str, Any]:
+    """Return the fields of each host's connection that the ``options`` replace; raises InputError for a bad value."""
+    usual = cluster.masters[0].connection
+    fields = dict(options.fields)
+    explicit = {"port", "user"} & {*fields, *(usual.explicit or ())}
+    if way := options.way(fields.get("user", usual.user)):
+        fields |= {"way": None, "jump": None} | connections.way_fields(way, explicit)
+    elif fields and explicit and usual.ssh_config:
+        fields["explicit"] = tuple(sorted(explicit))
+    try:
+        Connection.model_validate(dict(usual) | fields)
+    except ValidationError as e:
+        raise input_error("the login options", e) from e
+    return {**fields, **options.passwords}
+
+
+def _read_again(
+    cluster: Cluster, directory: Path, accept: Accept, progress: Callable[[str], None], choices: Choices
+) -> Adopted:
+    """Read ``cluster`` through its first master that answers, and write a new inventory into ``directory``."""
+    errors = []
+    for master in cluster.masters:
+        try:
+            return _read_through(master, cluster, directory, accept, progress, choices)
+        except (UnreachableError, NoApiServerError) as e:
+            if not (is_silent(e) or isinstance(e, NoApiServerError)):
+                raise
+            errors.append(e)
+    raise errors[-1]
+
+
+def _read_through(
+    master: Host, cluster: Cluster, directory: Path, accept: Accept, progress: Callable[[str], None], choices: Choices
+) -> Adopted:
+    own = master.connection
+    targets = {key: host.connection.address for host in cluster.hosts().values() for key in (host.name, host.address)}
+    listed = {host.connection.address: host.connection for host in (*cluster.hosts().values(), master)}
+    login = Login(own.user, own.port, own.key, cluster.settings.known_hosts, targets, dict(own), listed)
+    # Masters that scaler added have no administrator's kubeconfig.
+    with suppress(OSError):
+        shutil.copy(cluster.settings.admin_kubeconfig, directory / "admin.kubeconfig")
+    # The master's DNS name may resolve only on the jump host.
+    at = master.node_ip if own.jump or own.way else None
+    return read_cluster(own.address, cluster.name, directory, login, accept, progress, choices, at)
+
+
+def _apply_choices(cluster: Cluster, found: Adopted, readdressed: Sequence[Host], choices: Choices) -> Iterator[str]:
+    """Copy what the ``choices`` ask for into the inventory of ``cluster``; yield a line for each."""
+    addresses = dict(ChainMap(*found.groups.values()))
+    for host in readdressed:
+        if host.name not in addresses or addresses[host.name] in found.skipped:
+            why = found.skipped.get(host.address, "it is no host of the running cluster")
+            raise InputError(f"--ssh-address {host.name}: {why}", hint="correct the option, or set its ansible_host")
+    if found.named_balancers and (choices.loadbalancers or choices.installer_inventory):
+        yield from updates.add_load_balancers(cluster, found.named_balancers, found.variables, found.commands)
+    if readdressed:
+        yield updates.set_ssh_addresses(cluster, readdressed, addresses)
+    if choices.administrator:
+        yield updates.replace_kubeconfig(cluster.settings, (found.directory / "admin.kubeconfig").read_bytes())
+    if choices.reference and found.workers.model:
+        yield stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model)
+        if cluster.settings.adopted and not cluster.settings.worker_model:
+            model = [each for each in found.variables if each.name == "worker_model"]
+            yield f"wrote worker_model to {files.set_variables(cluster.directory, model)}"
+
+
+def _without(cluster: Cluster, addresses: Collection[str]) -> Cluster:
+    """Return ``cluster`` without the masters and etcd members at ``addresses``."""
+    masters = tuple(host for host in cluster.masters if host.address not in addresses)
+    etcd = tuple(host for host in cluster.etcd if host.address not in addresses)
+    return cluster.model_copy(update={"masters": masters, "etcd": etcd or cluster.etcd})
