@@ -77,6 +77,12 @@ def make_directories(path: AnyPath, mode: int = 0o777) -> None:
         flush_parent(directory)
 
 
+def is_replaceable(path: str) -> bool:
+    """Return whether root can replace a file: not if it or its directory is immutable, or mounted read-only."""
+    real = os.path.realpath(path)
+    return os.access(real, os.W_OK) and os.access(os.path.dirname(real), os.W_OK)
+
+
 def move(source: AnyPath, target: AnyPath) -> None:
     """Rename a file, so that ``target`` never has only a part of its content."""
     flush(source)

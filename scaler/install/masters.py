@@ -164,7 +164,7 @@ class MasterInstaller(ABC):
 
     @abstractmethod
     def end_test_start(self, ssh: Ssh, host: Host) -> None:
-        """Begin to stop the API server after its test start, unless it is still needed; do not wait for the stop."""
+        """Stop the API server after its test start, or begin to, unless it is still needed."""
 
     @abstractmethod
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:

@@ -89,7 +89,7 @@ def _load(certificate: str) -> x509.Certificate:
 
 def _key(data: bytes) -> ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey:
     with suppress(ValueError, TypeError):
-        key = serialization.load_pem_private_key(data, password=None)
+        key = bundles.private_key(data)
         if isinstance(key, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey):
             return key
     raise InputError("a key is not a plain ECDSA or RSA key in PEM")

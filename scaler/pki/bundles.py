@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from pathlib import Path
 
+    from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
+
 _BLOCK = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 
 
@@ -38,9 +40,15 @@ def as_pem(*chain: x509.Certificate) -> bytes:
     return b"".join(each.public_bytes(serialization.Encoding.PEM) for each in chain)
 
 
+@lru_cache(maxsize=32)
+def private_key(pem: bytes) -> PrivateKeyTypes:
+    """Load a key without a password. Validating an RSA key is slow, and a CA's key is used for each certificate."""
+    return serialization.load_pem_private_key(pem, password=None)
+
+
 def signer(bundle: bytes, key: bytes) -> x509.Certificate | None:
     """Return the certificate of the private ``key``; of a renewed CA, the one that expires last."""
-    public = serialization.load_pem_private_key(key, password=None).public_key()
+    public = private_key(key).public_key()
     return _latest(each for each in certificates(bundle) if each.public_key() == public)
 
 

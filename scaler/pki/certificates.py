@@ -68,7 +68,7 @@ def new_ca(name: str, now: datetime) -> Pair:
 def issue(ca: Pair, subject: CertificateSubject, usages: Iterable[x509.ObjectIdentifier], now: datetime) -> Pair:
     """Create a key and a certificate for ``subject``, signed by ``ca``; it expires with the CA at the latest."""
     issuer = signing_certificate(ca)
-    signer = serialization.load_pem_private_key(ca.key, password=None)
+    signer = bundles.private_key(ca.key)
     if not isinstance(signer, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey):
         raise InputError("the CA's key is neither ECDSA nor RSA")
     key = new_key()

@@ -17,6 +17,8 @@ _BIND_AND_RUN = 'mount --bind "$0" "$1"; shift; exec "$@"'
 def validate(path: str, text: str, check: List[str]) -> Json:
     """Return the ``error`` that the command ``check`` reports for ``text``; the file stays as it is."""
     _set_up_process()
+    if not disk.is_replaceable(path):
+        return {"error": "it is immutable (see lsattr), or mounted read-only"}
     with files.StagedFile(os.path.realpath(path)) as new:
         new.fill([text.encode("latin-1")], like=new.path)
         return {"error": _run_check(new, check)}

@@ -31,6 +31,7 @@ from scaler.host.common import (
     processes,
     read_bytes,
 )
+from scaler.host.disk import is_replaceable
 from scaler.host.static_routes import UNIT, read_gateways
 from scaler.host.unit_files import parse_unit
 
@@ -181,7 +182,8 @@ def owners(paths: List[str]) -> Iterator[Tuple[str, str]]:
 class Collector:
     """The units, files and programs that were found so far."""
 
-    def __init__(self, *, secrets: bool, of_node: bool = False, indirect: bool = True) -> None:
+    def __init__(self, *, secrets: bool, of_node: bool = False, indirect: bool = True, digests: bool = True) -> None:
+        self.digests = digests
         self.secrets, self.of_node, self.indirect = secrets, of_node and indirect, indirect
         self.setup_units: List[str] = []
         self.units: List[str] = []
@@ -254,7 +256,7 @@ class Collector:
             if package and os.path.basename(os.path.realpath(path)) not in modified_files(package):
                 self.packages[path] = package
             elif text.startswith("\x7fELF"):
-                self.programs[path] = _HASHING.submit(digest, path)
+                self.programs[path] = _HASHING.submit(digest, path) if self.digests else None
             else:
                 self.add_text(path, text, follow=follow and not is_program)
 
@@ -327,14 +329,16 @@ class Collector:
                 self.add(real, follow=False)
 
 
-def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool, indirect: bool = True) -> Json:
+def read(
+    *, names: List[str], pod_network: str, paths: List[str], secrets: bool, indirect: bool = True, digests: bool = True
+) -> Json:
     """Read the components called ``names``, and the files that match ``paths``.
 
     With a ``pod_network``, also read the CNI configuration and the units that set routes to pods. Without ``indirect``,
     leave out the items that models of earlier releases lack: related units, lists of plugin directories, Docker's
-    programs in other directories, and file owners.
+    programs in other directories, and file owners. Without ``digests``, leave out the programs.
     """
-    collector = Collector(secrets=secrets, of_node="kubelet" in names, indirect=indirect)
+    collector = Collector(secrets=secrets, of_node="kubelet" in names, indirect=indirect, digests=digests)
     every = components(each for each in processes(names) if each.unit())
     running = {name: every[name] for name in names if name in every}
     for each in running.values():
@@ -350,12 +354,17 @@ def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool,
             collector.add(path, follow=False)
     started_last = [running[name].unit() for name in KUBERNETES if name in running]
     return dict(
-        {key: value for key, value in vars(collector).items() if key not in ("secrets", "of_node", "indirect")},
-        programs={path: found.result() for path, found in collector.programs.items()},
+        {
+            key: value
+            for key, value in vars(collector).items()
+            if key not in ("secrets", "of_node", "indirect", "digests")
+        },
+        programs={path: found.result() for path, found in collector.programs.items() if found},
         units=sorted(collector.units, key=started_last.__contains__),
         directories=sorted(collector.directories),
         owners=dict(owners([*collector.files, *collector.directories])) if indirect else {},
         commands={name: command(each) for name, each in running.items()},
+        read_only=[path for path in collector.files if not is_replaceable(path)],
         hosts=text_of("/etc/hosts"),
         gateways=read_gateways() if pod_network else {},
     )

@@ -49,6 +49,7 @@ class ComponentFiles(Value):
     directories: tuple[str, ...] = ()
     setup_units: tuple[str, ...] = ()
     owners: dict[str, str] = Field(default={})
+    read_only: tuple[str, ...] = ()
     hosts: str = ""
     # The gateway of each static route in the kernel, by its destination.
     gateways: dict[str, str] = Field(default={})
@@ -92,10 +93,12 @@ def find(
     paths: Iterable[str] = (),
     secrets: bool = False,
     indirect: bool = True,
+    digests: bool = True,
 ) -> ComponentFiles:
     """Read the files of ``components``, and ``paths``, on ``host``.
 
-    With a ``pod_network``, also read the CNI configuration and the units that set routes to pods.
+    With a ``pod_network``, also read the CNI configuration and the units that set routes to pods. Without ``digests``,
+    the programs are left out.
     """
     request = {
         "names": components,
@@ -103,6 +106,7 @@ def find(
         "paths": list(paths),
         "secrets": secrets,
         "indirect": indirect,
+        "digests": digests,
     }
     return host_script.read(
         ssh, host, "files.read", request, ComponentFiles, failed="its files could not be read", timeout=120

@@ -73,6 +73,7 @@ class ReferenceMasters(MasterInstaller):
     playbooks = dict.fromkeys(("masters", "etcd"), "master_from_reference.yml")
     data_left = "delete the data directory of etcd, which has all of the cluster's Secrets"
     _prepared: Reference | None = None
+    _node_uses_own_server = False
 
     @property
     def _reference(self) -> Reference:
@@ -134,6 +135,8 @@ class ReferenceMasters(MasterInstaller):
             node, warnings = pod_files.complete(session, state, hosts, result.node_source, known)
             result = result._replace(node_source=node, warnings=(*result.warnings, *warnings))
             known += system.copied_paths(node.model, source)
+            endpoint = session.cluster.settings.api_endpoint
+            self._node_uses_own_server = master.may_use_own_server(node.model, reference.part(etcd=False), endpoint)
         leftovers = [path for path in files if path.endswith(".service")]
         leftovers += [path for part in parts for path in (*part.paths_to_reset, *part.certificates)]
         return result._replace(
@@ -212,7 +215,9 @@ class ReferenceMasters(MasterInstaller):
         return response.anonymous_error
 
     def end_test_start(self, ssh: Ssh, host: Host) -> None:
-        """Leave the API server running: the host's kubelet, which joins first, may use it."""
+        """Stop the API server, unless the host's node needs it to join; it would slow down the joins of etcd."""
+        if not self._node_uses_own_server:
+            self.prepare_stop(ssh, host)
 
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
         """Stop the API server if its --etcd-servers differ from ``urls``; the playbook starts it again."""
