@@ -83,7 +83,7 @@ def add_master(
 ) -> None:
     """Add masters to a cluster.
 
-    No write fails meanwhile. Everything that can fail is tried before the host becomes a voting member of etcd;
+    No write fails meanwhile. What the later steps need is tried before the host becomes a voting member of etcd;
     until then a failure is rolled back. Afterwards, run the same command again to continue. To go from one master
     to three, give both hosts. A worker is drained first. For a host that is a master already, repair its Node, the
     load balancers' backends and the API servers' --etcd-servers.
