@@ -159,8 +159,8 @@ def up(
         LabLayout | None,
         typer.Option(
             help="Start a cluster in the layout of this installer, to try adopt; the last worker stays empty. "
-            "Every layout takes --network; kubeasz also --vip for its ex-lb, opt-kubernetes --vip, --etcd and --vm, "
-            "hard-way --loadbalancer haproxy and --vm."
+            "All but hard-way-2025 take --network; kubeasz also --vip for its ex-lb, opt-kubernetes --vip, --etcd and "
+            "--vm, hard-way --loadbalancer haproxy and --vm."
         ),
     ] = None,
     proxy_mode: Annotated[

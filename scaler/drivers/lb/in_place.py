@@ -88,7 +88,10 @@ class InPlace:
         host, known = host_of(balancer), clients.masters_by_name
         texts = [program.files[path] for program, path in _must_find(clients, host)]
         addresses = dict.fromkeys(address for text in texts for address in backend_lines.backends(text, known))
-        requests = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
+        requests = [
+            https.Request(address=address, port=API_SERVER_PORT, name=clients.server_name, ca=clients.ca)
+            for address in addresses
+        ]
         responses = zip(addresses, https.send(clients.ssh, host, requests, seconds=3), strict=True)
         return tuple(
             Backend(address, up=not each.anonymous_error, reason=each.anonymous_error, no_answer=not each.status)

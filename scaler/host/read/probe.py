@@ -89,11 +89,18 @@ def inaccessible_directory(path: str) -> str:
     return ""
 
 
-def reach(endpoint: str, ca: str) -> Dict[str, str]:
-    """Return the result of a TLS handshake with endpoint, whose certificate must be from the cluster's CA."""
+def reach(endpoint: str, ca: str, name: str = "", address: str = "") -> Dict[str, str]:
+    """Return the result of a TLS handshake with endpoint, whose certificate must be from the cluster's CA.
+
+    The certificate must have ``name``, or else the endpoint's host. The join will append ``address`` for that host to
+    /etc/hosts, where an existing line comes first.
+    """
     host, _, port = endpoint.rpartition(":")
+    host = host.strip("[]")
+    if not address or host.lower() in re.sub("#.*", "", text("/etc/hosts")).lower().split():
+        address = host
     try:
-        with connect(host.strip("[]"), int(port), 5, ca=ca) as connection:
+        with connect(address, int(port), 5, name=name or host, ca=ca) as connection:
             connection.settimeout(scaled(2))
             version = str(server_version(connection).get("gitVersion", "")).lstrip("v")
     except socket.timeout:
@@ -192,6 +199,8 @@ def read(**request: Any) -> Json:
         n for n in os.listdir("/sys/class/net") if n != "lo" and not n.startswith(("cni", "veth", "kube-", "docker"))
     ]
     containerd, receipts = shutil.which("containerd", path=SYSTEM_PATH), claims()
+    ca = base64.b64decode(request["ca"]).decode()
+    targets = request.get("targets", {})
     return {
         "hostname": socket.gethostname(),
         "calico_name": text("/var/lib/calico/nodename"),
@@ -220,7 +229,7 @@ def read(**request: Any) -> Json:
             for line in output("ip", "route", "show", "table", "all").splitlines()
             if line
         ],
-        "reach": [reach(endpoint, base64.b64decode(request["ca"]).decode()) for endpoint in request["endpoints"]],
+        "reach": [reach(endpoint, ca, **targets.get(endpoint, {})) for endpoint in request["endpoints"]],
         "resolv_conf": os.path.exists("/etc/resolv.conf"),
         "files": [path for path in request["files"] if os.path.exists(path)],
         "nft": re.sub(r"^nftables v| .*", "", output("nft", "--version")),

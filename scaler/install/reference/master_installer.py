@@ -14,6 +14,7 @@ from scaler.facts.components.unit_files import resolve_command
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local import text
 from scaler.gateways.ssh import on_each
+from scaler.host.static_routes import UNIT_PATH
 from scaler.install import etc_hosts, etcd_servers
 from scaler.install.credentials import must_be_private
 from scaler.install.masters import MasterInstaller
@@ -24,6 +25,7 @@ from scaler.install.reference import (
     master_bundle,
     master_credentials,
     pod_files,
+    route_unit,
     stored,
     system,
     worker,
@@ -304,6 +306,8 @@ def _prepare_node(
     common = "\n".join(worker_model.texts.values() if worker_model else ()).split("\n")
     model = build([original], control_plane.from_flags([flags], network_daemonset=daemonset), node.name, common)
     model = master.node_with_own_server(model, part.host)
+    if worker_model and UNIT_PATH in worker_model.files:
+        model = route_unit.added_to(model)
     _check_kubelet_user(session.kube, part, model)
     warnings: list[str] = []
     source = workers.copy_from_node(session, model, state, original, progress, warn=warnings.append)

@@ -14,7 +14,7 @@ STATIC = ("", "proto static ")
 
 
 def test_only_static_routes_with_a_gateway_are_read(monkeypatch: pytest.MonkeyPatch) -> None:
-    rng = random.Random(1)
+    rng = random.Random(1)  # noqa: S311 - test data
     lines = ["default via 192.0.2.1 dev eth0", "10.200.255.0/24 dev cni0 proto kernel scope link"]
     expected = {}
     for number in range(200):

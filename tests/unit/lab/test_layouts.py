@@ -32,7 +32,7 @@ def test_every_unit_that_is_started_has_its_file(name: LabLayout) -> None:
 @pytest.mark.parametrize("name", LabLayout)
 def test_every_certificate_that_a_file_names_is_written(name: LabLayout) -> None:
     layout = read(name)
-    written = {path for ca in layout.cas.values() for path in (ca.certificate, ca.key)}
+    written = {path for ca in layout.cas.values() for place in ca.places for path in place[:2]}
     written |= {path for each in layout.certificates for path in (each.certificate, each.key)}
     named = {path for file in layout.files.values() for path in re.findall(r"/[\w/-]+\.pem", file.text)}
     assert named <= written
@@ -68,7 +68,7 @@ def test_the_api_server_has_a_valid_certificate_that_openssl_refuses(tmp_path: P
             openssl.wrap_socket(connection, server_hostname=str(ADDRESS))
 
 
-@pytest.mark.parametrize("name", LabLayout)
+@pytest.mark.parametrize("name", sorted(set(LabLayout) - {LabLayout.hard_way_2025}))
 def test_a_network_daemonset_replaces_the_bridge_and_its_routes(name: LabLayout) -> None:
     layout = read(name, LabChoices(LabNetwork.calico_bgp))
     assert [each for each in (*layout.files, *layout.units) if re.search("routes|/cni/", each)] == []
@@ -80,6 +80,7 @@ def test_a_network_daemonset_replaces_the_bridge_and_its_routes(name: LabLayout)
     [
         (None, LabChoices(dns_cache=True), "need --layout"),
         (None, LabChoices(LabNetwork.calico_ipip), "m1 .* ipip"),
+        (LabLayout.hard_way_2025, LabChoices(dns_cache=True), "--dns-cache"),
         (LabLayout.cby, LabChoices(LabNetwork.calico_policy), "calico-policy"),
         (LabLayout.cby, LabChoices(proxy_mode=LabProxyMode.nftables), "no mode nftables"),
         (LabLayout.opt_kubernetes, LabChoices(runtime=LabRuntime.docker), "no dockershim"),
