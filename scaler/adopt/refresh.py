@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections import ChainMap
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import ValidationError
@@ -20,6 +20,7 @@ from scaler.adopt.hosts import Login
 from scaler.adopt.service import NoApiServerError, copy_host_keys, fetch_keys, read_cluster, with_login
 from scaler.app.inventories import directory_of
 from scaler.app.leaving_hosts import is_silent
+from scaler.engine import lock
 from scaler.errors import InputError, UnreachableError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import connections
@@ -72,8 +73,10 @@ def refresh(
         copy_host_keys(choices.known_hosts, written.settings.known_hosts, progress)
     with private_directory() as private:
         found = _read_again(with_login(written.with_hosts(readdressed), fields), private, accept, progress, choices)
-        with reporting_file_errors():
-            if readdressed or choices.loadbalancers or choices.installer_inventory or fields != options.passwords:
+        edits_hosts = readdressed or choices.loadbalancers or choices.installer_inventory
+        # A running change could not write the hosts at its end.
+        with lock.locked(written.name, "adopt --refresh") if edits_hosts else nullcontext(), reporting_file_errors():
+            if edits_hosts or fields != options.passwords:
                 copy_other_hosts(private / "known_hosts", written.settings.known_hosts)
             for message in _apply_choices(written, found, readdressed, choices):
                 progress(message)
@@ -160,4 +163,4 @@ def _without(cluster: Cluster, addresses: Collection[str]) -> Cluster:
     """Return ``cluster`` without the masters and etcd members at ``addresses``."""
     masters = tuple(host for host in cluster.masters if host.address not in addresses)
     etcd = tuple(host for host in cluster.etcd if host.address not in addresses)
-    return cluster.model_copy(update={"masters": masters, "etcd": etcd or cluster.etcd})
+    return cluster.model_copy(update={"masters": masters or cluster.masters, "etcd": etcd or cluster.etcd})

@@ -39,6 +39,7 @@ def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[Guide], 
         monkeypatch.setattr(Kube, "connect", lambda *_, **__: api)
 
     monkeypatch.setenv("SCALER_INVENTORIES", str(tmp_path))
+    monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
     monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path / "cache"))
     monkeypatch.setattr(hosts, "trust", trust)
     return replace_clients
