@@ -9,6 +9,7 @@ from typing import Any, BinaryIO, Iterator
 
 FRAME = 4 << 20
 _LEVEL = 9
+_QUICK_LEVEL = 1
 _LENGTH = 4
 
 
@@ -28,10 +29,10 @@ def library() -> Any:
     return found
 
 
-def compress(block: bytes) -> bytes:
+def compress(block: bytes, *, quick: bool = False) -> bytes:
     """Return the frame of at most FRAME bytes, with its length."""
     out = library().new_buffer(2 * FRAME)
-    size: int = library().ZSTD_compress(out, len(out), block, len(block), _LEVEL)
+    size: int = library().ZSTD_compress(out, len(out), block, len(block), _QUICK_LEVEL if quick else _LEVEL)
     # The codes of errors are the largest numbers.
     if size > len(out):
         raise MemoryError("libzstd cannot compress")

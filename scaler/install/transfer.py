@@ -18,6 +18,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.ansible import payload
 from scaler.gateways.local.places import cache_dir
 from scaler.gateways.meter import Meter
+from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import host_script, on_each
 from scaler.host.digests import digest_of
 from scaler.model.base import Value
@@ -34,6 +35,8 @@ if TYPE_CHECKING:
 
 # How many hosts download from one host at a time.
 FAN_OUT = 4
+# How many programs this machine copies from a host at a time.
+_FETCHES = 2
 _BLOCK = 1 << 18
 
 
@@ -234,9 +237,12 @@ class Transfer:
         if not (missing := agent.missing):
             return
         with self._packing:
-            for file in missing:
-                file.fetch()
-            paths = payload.compress({file.digest: file.path for file in missing}, host_has_zstd=self._zstd)
+            # Programs that have just come uncompressed over the same link are not worth a slow compression.
+            quick = not all(file.size for file in missing)
+            with Threads(_FETCHES) as pool:
+                list(pool.map(lambda file: file.fetch(), missing))
+            by_digest = {file.digest: file.path for file in missing}
+            paths = payload.compress(by_digest, host_has_zstd=self._zstd, quick=quick)
             self._sha256 |= {path.name: digest_of(path, cache_dir() / "digests.json") or "" for path in paths}
         files = [{"name": path.name, "size": path.stat().st_size, "sha256": self._sha256[path.name]} for path in paths]
         self.sent.expect(sum(path.stat().st_size for path in paths))

@@ -1,12 +1,13 @@
 from __future__ import annotations
 
+import hashlib
 import json
 import subprocess
 import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from scaler.errors import UNREACHABLE_HINT, ScalerError, UnreachableError
+from scaler.errors import UNREACHABLE_HINT, IntegrityError, ScalerError, UnreachableError
 from scaler.gateways.ssh import SshResult
 from tests.pythons import HOST_PYTHON
 
@@ -182,8 +183,11 @@ class FakeSsh:
         self.streams.append((host.name, argv[-1]))
         raise UnreachableError(f"{host.name}: sshd refuses sessions")
 
-    def fetch(self, host: Host, path: str, target: Path, _meter: object = None) -> None:
-        target.write_text(self.machines[host.name].files[path])
+    def fetch(self, host: Host, path: str, target: Path, _meter: object = None, *, sha256: str = "") -> None:
+        text = self.machines[host.name].files[path]
+        if sha256 not in {"", hashlib.sha256(text.encode()).hexdigest()}:
+            raise IntegrityError(f"the file on {host.name} has a different SHA-256")
+        target.write_text(text)
 
     def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
         """Yield the output of ``cat``, which is Latin-1."""

@@ -54,10 +54,13 @@ def check(context: StepContext) -> list[str]:
 
 def _must_serve(context: StepContext, balancer: Balancer, ready: Sequence[Host]) -> None:
     """Raise StepError unless ``balancer`` serves the ``ready`` masters that it lists; the run adds the others."""
-    listed = backends.driver_of(context).serving(backends.driver_clients(context), balancer)
+    driver, clients = backends.driver_of(context), backends.driver_clients(context)
+    listed = driver.serving(clients, balancer)
     enabled = {backend.address for backend in listed if not backend.disabled}
     masters = [master for master in ready if master.address in enabled]
     if not masters:
+        return
+    if all(backend.up for backend in listed) and not driver.probe(clients, balancer):
         return
     try:
         backends.must_serve(context, balancer, masters, exactly=False, seconds=_SECONDS)

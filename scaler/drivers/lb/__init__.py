@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
 from scaler.discovery import find_modules
 from scaler.errors import InputError, StepError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.ssh import Ssh
+from scaler.model.frontends import Frontend
 from scaler.model.inventory import Cluster, Host, Settings
 
 API_SERVER_PORT = 6443
@@ -57,6 +58,9 @@ class BalancerClients:
         """Return the name by which to verify the API servers; empty if their certificates have their addresses."""
         path = self.cluster.settings.admin_kubeconfig
         return kubeconfig.read(path).server_name if path.exists() else ""
+
+    # By host: where each load balancer there listened when its backends were last read with these clients.
+    frontends: dict[str, list[list[Frontend]]] = field(default_factory=dict, kw_only=True)
 
     @property
     def masters_by_name(self) -> dict[str, str]:

@@ -86,7 +86,9 @@ class InPlace:
     def serving(self, clients: BalancerClients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the servers in the files, and whether each answers this host."""
         host, known = host_of(balancer), clients.masters_by_name
-        texts = [program.files[path] for program, path in _must_find(clients, host)]
+        running = _must_find(clients, host)
+        clients.frontends[host.name] = _frontends_of(running, known)
+        texts = [program.files[path] for program, path in running]
         addresses = dict.fromkeys(address for text in texts for address in backend_lines.backends(text, known))
         requests = [
             https.Request(address=address, port=API_SERVER_PORT, name=clients.server_name, ca=clients.ca)
@@ -111,9 +113,13 @@ class InPlace:
         """Request /readyz through each load balancer of the host, from that host, where its configuration listens."""
         host, known = host_of(balancer), clients.masters_by_name
         assumed = _frontends_by_inventory(clients.cluster, host)
-        configured = [program.frontends_of(path, known) for program, path in find(clients.ssh, host, known)]
+        configured = clients.frontends.get(host.name) or _frontends_of(find(clients.ssh, host, known), known)
         errors = [_probe(clients.ssh, host, places or assumed) for places in configured or [assumed]]
         return "; ".join(filter(None, errors))
+
+
+def _frontends_of(running: Sequence[tuple[RunningBalancer, str]], known: Mapping[str, str]) -> list[list[Frontend]]:
+    return [program.frontends_of(path, known) for program, path in running]
 
 
 def _frontends_by_inventory(cluster: Cluster, host: Host) -> list[Frontend]:

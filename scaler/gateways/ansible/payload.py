@@ -25,11 +25,16 @@ SENT_AHEAD = "/var/cache/scaler-sent"
 _GZIP = 16 + zlib.MAX_WBITS
 
 
-def compress(binaries: Mapping[str, Path], *, host_has_zstd: bool) -> list[Path]:
-    """Return the compressed files of ``binaries``, by digest; raises IntegrityError if one has another content."""
+def compress(binaries: Mapping[str, Path], *, host_has_zstd: bool, quick: bool = False) -> list[Path]:
+    """Return the compressed files of ``binaries``, by digest; raises IntegrityError if one has another content.
+
+    ``quick`` gives larger files in much less time.
+    """
     suffix = _suffix(host_has_zstd=host_has_zstd)
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        return list(pool.map(lambda digest: _compressed(binaries[digest], digest, suffix), sorted(binaries)))
+        return list(
+            pool.map(lambda digest: _compressed(binaries[digest], digest, suffix, quick=quick), sorted(binaries))
+        )
 
 
 def pack(binaries: Mapping[str, Path], directory: Path, *, host_has_zstd: bool) -> Path:
@@ -64,7 +69,7 @@ def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
     return member
 
 
-def _compressed(path: Path, digest: str, suffix: str) -> Path:
+def _compressed(path: Path, digest: str, suffix: str, *, quick: bool) -> Path:
     """Return ``path`` compressed, out of scaler's cache, made once a digest."""
     target = cache_dir() / "packed" / f"{digest}{suffix}"
     if target.exists() and target.stat().st_size:
@@ -76,10 +81,10 @@ def _compressed(path: Path, digest: str, suffix: str) -> Path:
     descriptor, temporary = tempfile.mkstemp(dir=target.parent, prefix=".new.")
     try:
         with os.fdopen(descriptor, "wb") as out, path.open("rb") as source:
-            deflater = zlib.compressobj(wbits=_GZIP)
+            deflater = zlib.compressobj(zlib.Z_BEST_SPEED if quick else zlib.Z_DEFAULT_COMPRESSION, wbits=_GZIP)
             while block := source.read(zstd.FRAME):
                 found.update(block)
-                out.write(zstd.compress(block) if suffix == ".zst" else deflater.compress(block))
+                out.write(zstd.compress(block, quick=quick) if suffix == ".zst" else deflater.compress(block))
             out.write(b"" if suffix == ".zst" else deflater.flush())
         if found.hexdigest() != digest:
             raise IntegrityError(f"{path} has SHA-256 {found.hexdigest()}, the manifest says {digest}")

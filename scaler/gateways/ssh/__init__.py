@@ -84,8 +84,8 @@ class StreamingSsh(Ssh, Protocol):
 class SshFiles(Ssh, Protocol):
     """SSH that can also copy files to this machine."""
 
-    def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None) -> None:
-        """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically."""
+    def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None, *, sha256: str = "") -> None:
+        """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically, if it has ``sha256``."""
 
 
 class BlockSsh(Protocol):
@@ -128,9 +128,9 @@ class RetryingSsh:
         """Start ``argv`` as root on ``host``, without a retry."""
         return self._ssh.open(host, argv)
 
-    def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None) -> None:
+    def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None, *, sha256: str = "") -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine, without a retry."""
-        self._ssh.fetch(host, path, target, meter)
+        self._ssh.fetch(host, path, target, meter, sha256=sha256)
 
     def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
         """Wait until ``host`` answers, and yield the content of its file ``path``, without a retry."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+import secrets
 import shlex
 from contextlib import closing, contextmanager, suppress
 from itertools import chain
@@ -157,18 +158,17 @@ class ParamikoSsh(SshConnections):
         stream.write(before.encode())
         return stream
 
-    def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None) -> None:
+    def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None, *, sha256: str = "") -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically.
 
-        Raises IntegrityError if the copy does not have the digest of ``sha256sum`` on the host.
+        Raises IntegrityError if the copy does not have the digest ``sha256``, or else that of the file on the host.
         """
         size_bytes = int(self.run(host, ["stat", "-L", "-c", "%s", path]).out or 0)
-        output = self.run(host, ["sha256sum", path], timeout=seconds_for(size_bytes, 600))
-        if output.status != 0:
-            raise ScalerError(f"{host.name}: {path} cannot be read: {output.err.strip()}")
+        expected = sha256 or self._digest(host, path, size_bytes)
         if meter:
             meter.expect(size_bytes)
-        partial = target.with_name(f".{target.name}.partial")
+        # Another command may be copying the same file.
+        partial = target.with_name(f".{secrets.token_hex(4)}.{target.name}.partial")
         found = hashlib.sha256()
         try:
             descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
@@ -178,7 +178,9 @@ class ParamikoSsh(SshConnections):
                     file.write(block)
                     if meter:
                         meter.add(len(block))
-            if found.hexdigest() != output.out.split()[0].lstrip("\\"):
+            if sha256 and found.hexdigest() != sha256:
+                raise IntegrityError(f"the file on {host.name} has a different SHA-256")
+            if found.hexdigest() != expected:
                 raise IntegrityError(f"{host.name}: {path} did not arrive whole", hint="run the same command again")
             disk.move(partial, target)
         except LostError as e:
@@ -188,6 +190,12 @@ class ParamikoSsh(SshConnections):
             raise ScalerError(f"{target} cannot be written: {e.strerror or e}") from e
         finally:
             partial.unlink(missing_ok=True)
+
+    def _digest(self, host: Host, path: str, size_bytes: int) -> str:
+        output = self.run(host, ["sha256sum", path], timeout=seconds_for(size_bytes, 600))
+        if output.status != 0:
+            raise ScalerError(f"{host.name}: {path} cannot be read: {output.err.strip()}")
+        return output.out.split()[0].lstrip("\\")
 
     def _start(self, host: Host, line: str, timeout: float) -> tuple[Any, Any, Any]:
         try:

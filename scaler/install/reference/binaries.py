@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import secrets
 from contextlib import suppress
 from functools import partial
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import IntegrityError, PreflightError, ScalerError
-from scaler.gateways.local.files import sha256, write_atomically
+from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.places import cache_dir
 from scaler.gateways.meter import Meter
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, host_script, on_each
@@ -137,7 +136,7 @@ def fetch_programs(
         for host in hosts:
             progress(f"copying {path} from {host.name}")
             try:
-                _fetch(ssh, host, path, target, Meter(PurePosixPath(path).name, progress))
+                ssh.fetch(host, path, target, Meter(PurePosixPath(path).name, progress), sha256=program.sha256)
                 break
             except ScalerError as e:
                 errors.append(e.message)
@@ -146,14 +145,3 @@ def fetch_programs(
                 f"{path} could not be copied: {'; '.join(errors) or 'no worker is Ready'}",
                 hint=f"put the program with that SHA-256 at {target}",
             )
-
-
-def _fetch(ssh: SshFiles, host: Host, path: str, target: Path, meter: Meter) -> None:
-    copy = target.with_name(secrets.token_hex(8))
-    try:
-        ssh.fetch(host, path, copy, meter)
-        if sha256(copy) != target.name:
-            raise IntegrityError(f"the file on {host.name} has a different SHA-256")
-        copy.replace(target)
-    finally:
-        copy.unlink(missing_ok=True)

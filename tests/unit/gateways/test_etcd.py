@@ -89,7 +89,7 @@ class Shells:
                     return SshResult(0, run(["sh", "-c", script, "sh", file.name]).out, "")
         raise AssertionError(f"no such program: {argv}")
 
-    def fetch(self, host: Host, path: str, target: Path, _meter: object = None) -> None:
+    def fetch(self, host: Host, path: str, target: Path, _meter: object = None, **_: object) -> None:
         del host
         if self.damaged:
             raise IntegrityError(f"{path} did not arrive whole")

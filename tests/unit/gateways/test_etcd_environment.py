@@ -52,7 +52,7 @@ class Login:
         result = run(argv, stdin=stdin, timeout=timeout, check=False, env=self.variables)
         return SshResult(result.status, result.out, result.err)
 
-    def fetch(self, host: Host, path: str, target: Path, _meter: object = None) -> None:
+    def fetch(self, host: Host, path: str, target: Path, _meter: object = None, **_: object) -> None:
         del host, path, target
 
 

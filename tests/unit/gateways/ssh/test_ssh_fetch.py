@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from scaler.errors import IntegrityError, ScalerError, UnreachableError
+from scaler.gateways.local.files import sha256
 from scaler.gateways.ssh import LostError, ParamikoSsh
 from scaler.gateways.ssh.login import NoChannelError
 from tests.fakes.context import host
@@ -147,6 +148,17 @@ def test_a_file_arrives_whole_and_is_the_operators_alone(ssh: ParamikoSsh, remot
     assert (tmp_path / "etcd.db").read_bytes() == remote.read_bytes()
     assert (tmp_path / "etcd.db").stat().st_mode & 0o777 == 0o600
     assert here(tmp_path) == ["etcd.db"]
+
+
+def test_a_known_digest_is_verified_without_the_host(
+    ssh: ParamikoSsh, shell: Shell, remote: Path, tmp_path: Path
+) -> None:
+    with pytest.raises(IntegrityError, match="m1"):
+        ssh.fetch(M1, str(remote), tmp_path / "etcd.db", sha256="0" * 64)
+    assert here(tmp_path) == []
+    ssh.fetch(M1, str(remote), tmp_path / "etcd.db", sha256=sha256(remote))
+    assert (tmp_path / "etcd.db").read_bytes() == remote.read_bytes()
+    assert not any("sha256sum" in line for line in shell.lines)
 
 
 def test_a_user_who_is_not_root_reads_by_sudo(tmp_path: Path, shell: Shell, remote: Path) -> None:
