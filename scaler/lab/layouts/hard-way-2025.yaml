@@ -214,7 +214,7 @@ files:
 
 # The guide installs no ctr, so no image can be copied from a node.
 script: |
-  rm -f /usr/bin/ctr
+  rm -f /usr/bin/ctr /usr/bin/containerd-shim /usr/bin/containerd-shim-runc-v1
   {% for each in workers if each != host %}
   ip route add {{ each.pod_cidr }} via {{ each.address }}
   {% endfor %}

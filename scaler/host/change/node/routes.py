@@ -4,7 +4,7 @@ import os
 
 from scaler.host.change import files, written
 from scaler.host.common import RECORDS, digest
-from scaler.host.programs import run_checked
+from scaler.host.programs import error_of, exit_on, run_checked, systemctl
 from scaler.host.static_routes import UNIT, UNIT_PATH
 
 
@@ -23,17 +23,15 @@ def write_unit(text: str) -> None:
     old_sha256 = digest(UNIT_PATH)
     files.write(UNIT_PATH, text.encode("latin-1"), mode=0o644)
     written.replace_digest(UNIT_PATH, old_sha256, digest(UNIT_PATH), RECORDS)
-    run_checked("systemctl", "enable", UNIT)
-    files.flush_directory(os.path.join(os.path.dirname(UNIT_PATH), "multi-user.target.wants"))
+    exit_on(error_of(systemctl("enable", UNIT)))
 
 
 def delete_unit() -> None:
     """Delete that unit if it exists; its routes stay in the kernel."""
     if os.path.exists(UNIT_PATH):
-        run_checked("systemctl", "disable", "--now", UNIT)
+        exit_on(error_of(systemctl("disable", "--now", UNIT)))
         files.remove(UNIT_PATH)
-        files.flush_directory(os.path.dirname(UNIT_PATH))
-        run_checked("systemctl", "daemon-reload")
+        exit_on(error_of(systemctl("daemon-reload")))
 
 
 def _change_route(via: str, *words: str) -> None:
