@@ -18,3 +18,13 @@ def must_be_possible(cluster: Cluster, command: str) -> None:
             hint=f"nothing was changed; if this is no longer true, delete {command} from refused_commands in "
             f"{cluster.directory}/group_vars/all.yml",
         )
+
+
+def must_have_etcd_tls(cluster: Cluster, command: str) -> None:
+    """Raise PreflightError if etcd has no TLS: ``command`` knows members only by their https URLs."""
+    client = cluster.settings.etcd_client
+    if client and client.plain_http:
+        raise PreflightError(
+            f"{command} is not possible on cluster {cluster.name}: etcd runs without TLS",
+            hint="use etcdctl; or run etcd with TLS at the hosts' addresses, and set etcd_client; nothing was changed",
+        )

@@ -8,6 +8,7 @@ from scaler.errors import PreflightError
 from scaler.maintenance.defrag import recipe, steps
 from scaler.model.etcd import Database
 from scaler.plan import quorum
+from scaler.plan.refused import must_have_etcd_tls
 from scaler.steps.etcd import health
 
 if TYPE_CHECKING:
@@ -25,6 +26,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     Raises GuardError if etcd would lose quorum, or stay full because of a learner. Raises PreflightError if a disk is
     too small, or if only members with an unsafe version need it.
     """
+    must_have_etcd_tls(session.cluster, "defrag")
     progress("reading etcd's members")
     etcd = session.etcd
     state = health.with_quotas(etcd, etcd.inspect())

@@ -30,6 +30,7 @@ from scaler.plan.endpoint import find_owner
 from scaler.plan.plan import Plan
 from scaler.plan.quorum import quorum, tolerance
 from scaler.plan.recipes import member_lists
+from scaler.plan.refused import must_have_etcd_tls
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -57,6 +58,7 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
     cluster = session.cluster
     if os.environ.get(JOB_VARIABLE):
         raise GuardError("a job cannot restore a control plane", hint="run the command by hand")
+    must_have_etcd_tls(cluster, "restore")
     session.require_local_files()
     addresses.must_be_known(cluster.control_plane.values())
     snapshot = source.read_snapshot(cluster, request.snapshot) if request.snapshot else None

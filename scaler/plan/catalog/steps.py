@@ -197,7 +197,9 @@ STEPS = {
         "steps.workers.issue_credentials:ISSUE_CREDENTIALS", "Join the node", "issue credentials"
     ),
     "certificates_issued": StepEntry(
-        "steps.workers.issue_credentials:ISSUE_CERTIFICATES", "Join the node", "issue certificates, allow their renewal"
+        "steps.workers.issue_credentials:ISSUE_CERTIFICATES",
+        "Join the node",
+        "issue certificates, allow their renewal if the cluster signs them",
     ),
     "entries_added": StepEntry(
         "steps.workers.entries:ADD_ENTRIES", "Join the node", "add names and routes", {"adds-entries"}

@@ -331,3 +331,10 @@ def test_a_join_is_refused_until_the_key_of_the_ca_is_there(start: Any, tmp_path
     key.touch(mode=0o600)
     key.write_bytes(b"\xef\xbb\xbf" + CA.key.replace(b"\n", b"\r\n"))
     assert plan_add_node(tmp_path)["plan"]["from_model"]["ca_key_from"] == str(key)
+
+
+def test_an_etcd_without_tls_is_neither_restored_nor_defragmented(start: Any) -> None:
+    start(HARD_WAY_2025)
+    adopt()
+    for command in ("restore", "defrag"):
+        assert scaler(command, "--cluster=prod", "--plan", exit_code=4)["message"] == naming(command, "TLS")
