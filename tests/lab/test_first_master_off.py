@@ -49,7 +49,7 @@ def test_an_ex_lb_on_standby_is_no_spare_and_refresh_takes_it_back(cluster: Fore
     inventory.leave(listed, listed.loadbalancers, (), ["loadbalancers"])
     code, result = cluster.json("scale", "--workers=3", "--plan", "--cluster=prod")
     assert code == 4, result
-    assert result["error"]["message"] == naming("lb1", "l4lb.service", "adopt --refresh")
+    assert result["error"]["message"] == naming("lb1", "l4lb.service")
     cluster.does("adopt", "--refresh", f"--loadbalancer={cluster.hosts['lb1'].address}")
     assert balancers(cluster) == ["lb1"]
 
