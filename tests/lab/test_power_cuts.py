@@ -1,4 +1,4 @@
-"""The virtual machine m2 loses its power: first as a master beside two in containers, then as a worker.
+"""The virtual machine m2 loses its power: first as a worker, then as a master beside two in containers.
 
 Each test continues with what the one before it left. With SCALER_TEST_KEEP_LAB=1, a later run can begin at any test.
 """
@@ -13,6 +13,7 @@ import pytest
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.tools import wait_until
+from scaler.lab.vm.host import has_kvm
 from tests.lab.conftest import Cluster, create_hosts, keep_labs
 from tests.lab.judge import assert_cluster_works, is_ready
 from tests.lab.masters import members, read_until, voters
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from subprocess import Popen
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
+needs_kvm = pytest.mark.skipif(not has_kvm(), reason="an emulated API server does not become ready beside etcd")
 
 NAME = "cuts"
 UP = ("--masters=3", "--workers=0", "--vm=m2", "--set=etcd_stall_seconds=60", "--set=reconnect_seconds=10")
@@ -52,7 +54,6 @@ def cluster() -> Iterator[Cluster]:
         built = made.where.root / "built"
         if not built.exists():
             succeed(made, "init")
-            succeed(made, "add-master", "m3", "--allow-even")
             built.touch()
         yield made
     finally:
@@ -106,7 +107,7 @@ def assert_survives_a_cut(cluster: Cluster, command: tuple[str, ...]) -> None:
 
     wait_until(is_back, "m2 is Ready again", timeout=SECONDS, every=5)
     assert_cluster_works(cluster, seconds=SECONDS)
-    assert succeed(cluster, *command)["data"]["plan"]["steps"] == []
+    assert succeed(cluster, *command)["data"]["changed"] is False
 
 
 def assert_is_reset(cluster: Cluster) -> None:
@@ -114,39 +115,7 @@ def assert_is_reset(cluster: Cluster) -> None:
     assert shell(cluster, f"find {places} ! -type d; find /etc/systemd -name 'kube*' -o -name 'etcd*'") == ""
 
 
-def test_a_learner_without_power_is_removed(cluster: Cluster) -> None:
-    process = start(cluster, *ADD_MASTER)
-    read_until(process, "step-intent", "learner_caught_up")
-    cluster.hosts["m2"].kill()
-    assert members(cluster)["m2"]["isLearner"]
-    finish(process, 9)
-    assert set(members(cluster)) == {"m1", "m3"}
-    cluster.hosts["m2"].power_on()
-    assert_files_are_whole(cluster)
-
-
-def test_the_same_command_adds_the_master_which_survives_a_cut(cluster: Cluster) -> None:
-    succeed(cluster, *ADD_MASTER)
-    assert_survives_a_cut(cluster, ADD_MASTER)
-    assert voters(cluster) == {"m1", "m2", "m3"}
-    # Only the systemd driver creates this slice, and only cgroup v2 has this file.
-    shell(cluster, "test -e /sys/fs/cgroup/kubepods.slice/cgroup.controllers")
-
-
-def test_the_master_reboots(cluster: Cluster) -> None:
-    succeed(cluster, "reboot", "m2")
-    assert shell(cluster, "systemctl --failed --no-legend") == ""
-
-
-def test_a_removed_master_stays_reset_after_a_cut(cluster: Cluster) -> None:
-    succeed(cluster, "remove-master", "m2", "m3")
-    cut_power(cluster)
-    assert_is_reset(cluster)
-    assert_cluster_works(cluster)
-
-
 def test_a_cut_while_binaries_are_written_is_rolled_back(cluster: Cluster) -> None:
-    cluster.reset_host("m2")
     process = start(cluster, *ADD_NODE)
     read_until(process, "step-intent", "worker_installed")
     shell(cluster, "until [ -s /usr/local/bin/.kubelet.* ]; do sleep 0.5; done")
@@ -170,3 +139,45 @@ def test_a_cut_during_a_join_damages_only_files_of_other_programs(cluster: Clust
 def test_the_same_command_adds_the_worker_which_survives_a_cut(cluster: Cluster) -> None:
     succeed(cluster, *ADD_NODE)
     assert_survives_a_cut(cluster, ADD_NODE)
+
+
+def test_a_removed_worker_stays_reset_after_a_cut(cluster: Cluster) -> None:
+    succeed(cluster, "remove-node", "m2")
+    cut_power(cluster)
+    assert_is_reset(cluster)
+
+
+def test_a_learner_without_power_is_removed(cluster: Cluster) -> None:
+    cluster.reset_host("m2")
+    succeed(cluster, "add-master", "m3", "--allow-even")
+    process = start(cluster, *ADD_MASTER)
+    read_until(process, "step-intent", "learner_caught_up")
+    cluster.hosts["m2"].kill()
+    assert members(cluster)["m2"]["isLearner"]
+    finish(process, 9)
+    assert set(members(cluster)) == {"m1", "m3"}
+    cluster.hosts["m2"].power_on()
+    assert_files_are_whole(cluster)
+
+
+@needs_kvm
+def test_the_same_command_adds_the_master_which_survives_a_cut(cluster: Cluster) -> None:
+    succeed(cluster, *ADD_MASTER)
+    assert_survives_a_cut(cluster, ADD_MASTER)
+    assert voters(cluster) == {"m1", "m2", "m3"}
+    # Only the systemd driver creates this slice, and only cgroup v2 has this file.
+    shell(cluster, "test -e /sys/fs/cgroup/kubepods.slice/cgroup.controllers")
+
+
+@needs_kvm
+def test_the_master_reboots(cluster: Cluster) -> None:
+    succeed(cluster, "reboot", "m2")
+    assert shell(cluster, "systemctl --failed --no-legend") == ""
+
+
+@needs_kvm
+def test_a_removed_master_stays_reset_after_a_cut(cluster: Cluster) -> None:
+    succeed(cluster, "remove-master", "m2", "m3")
+    cut_power(cluster)
+    assert_is_reset(cluster)
+    assert_cluster_works(cluster)

@@ -21,7 +21,8 @@ QEMU = "qemu-system-x86_64"
 _MEMORY_MIB = 3072
 _NETWORK = "[Match]\nName=en*\n\n[Network]\nAddress={address}\nGateway={gateway}\nLinkLocalAddressing=ipv6\n"
 # Without address randomisation, the emulator can reuse its translations: programs start three times as fast.
-_FOR_EMULATION = "mitigations=off norandmaps no_timer_check"
+# An API server still needs more than the 90 s that systemd allows for a start.
+_FOR_EMULATION = "mitigations=off norandmaps no_timer_check systemd.default_timeout_start_sec=900"
 _FILLER = "/var/fill"
 
 
