@@ -115,7 +115,7 @@ def hosts_by_url(cluster: Cluster, hosts: Iterable[Host]) -> dict[str, Host]:
         by_address |= dict.fromkeys(("127.0.0.1", "localhost"), cluster.etcd[0])
     client = cluster.settings.etcd_client
     scheme = "http" if client and client.plain_http else "https"
-    by_url = {}
+    by_url: dict[str, Host] = {}
     for address, host in by_address.items():
         by_url |= {f"{scheme}://{join_host_port(address, port)}": host for port in (2379, 2380)}
     return by_url

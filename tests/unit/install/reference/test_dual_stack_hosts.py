@@ -22,6 +22,7 @@ from scaler.model.state import Node
 from scaler.pki.certificates import Pair, alternative_names
 from tests.fakes.context import Fakes, host
 from tests.fakes.networks import TableSsh
+from tests.fakes.ssh import FakeMachine
 from tests.messages import naming
 from tests.unit import examples
 from tests.unit.install.reference.workers import OTHER, model_of, worker
@@ -114,7 +115,9 @@ def test_a_model_with_the_references_ipv6_range_does_not_pass_it_on(
 ) -> None:
     installer, model = workers.ModelWorkers(tmp_path), model_of(worker(1, "fd00:2::100/120"))
     monkeypatch.setattr(installer, "usable_model", lambda: model)
-    session: Any = Fakes(tmp_path, [NEW]).context
+    fakes = Fakes(tmp_path, [NEW])
+    fakes.ssh.machines["m1"] = FakeMachine({})
+    session: Any = fakes.context
     source = installer.prepare_build(session, examples.state(dual(1, 2).node), [NEW], print, joining=True).source
     assert source
     assert source.model.texts[OTHER] == "{{ scaler.pod_cidr6 }}"
