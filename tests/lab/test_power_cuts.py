@@ -119,6 +119,8 @@ def test_a_cut_while_binaries_are_written_is_rolled_back(cluster: Cluster) -> No
     process = start(cluster, *ADD_NODE)
     read_until(process, "step-intent", "worker_installed")
     shell(cluster, "until [ -s /usr/local/bin/.kubelet.* ]; do sleep 0.5; done")
+    # Before its first flush, the partial file would simply vanish.
+    shell(cluster, "sync /usr/local/bin")
     cut_power(cluster, with_scaler=process)
     shell(cluster, "test -e /usr/local/bin/.kubelet.*")
     run = max((cluster.state / NAME / "runs").glob("*.jsonl")).stem
