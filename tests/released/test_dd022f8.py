@@ -34,7 +34,8 @@ def test_apply_prints_all_keys_for_hosts_that_join_and_leave() -> None:
 
 
 def test_apply_prints_all_keys_for_settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = opened(WholeCluster(tmp_path), monkeypatch, tmp_path)
+    cluster = WholeCluster(tmp_path)
+    opened(cluster, monkeypatch, tmp_path)
     cluster.role_variables = {"w1": {"kubelet_config": {"eventBurst": 4321}}}
     assert_keeps("apply-settings-plan", scaler("apply", "--plan"), RELEASE.name)
     assert_keeps("apply-settings", scaler("apply", "--yes"), RELEASE.name)

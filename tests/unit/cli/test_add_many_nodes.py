@@ -19,6 +19,7 @@ from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.model.inventory import Host
 from tests.fakes.controllers import PowerCutError, before
+from tests.fakes.ssh import returned
 from tests.fakes.whole_cluster import WholeCluster
 from tests.unit.cli.commands import invoke_cli, opened, run_json, unfinished
 from tests.unit.cli.new_hosts import with_inventory, write_variables
@@ -243,11 +244,16 @@ def test_the_plan_names_the_pool(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     assert invoke_cli(*ADD, "--plan").stdout.count(": pool web\n") == 3
 
 
-@pytest.mark.parametrize(("port", "process"), [(2380, "etcd"), (6443, "haproxy")])
-def test_the_plan_warns_of_a_spare_that_still_serves(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, port: int, process: str
-) -> None:
+def test_a_spare_that_runs_etcd_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     live = with_inventory(tmp_path, monkeypatch, "hosts.yml", YAML)
-    live.fakes.ssh.machines["n6"].facts["listeners"] = [{"port": port, "process": process}]
+    live.fakes.ssh.machines["n6"].facts["listeners"] = [{"port": 2380, "process": "etcd"}]
+    result = invoke_cli("add-node", "n6", "--plan")
+    assert (result.exit_code, "etcd listens at port 2380" in result.output) == (4, True)
+
+
+def test_the_plan_warns_of_a_spare_with_another_load_balancer(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    ssh = with_inventory(tmp_path, monkeypatch, "hosts.yml", YAML).fakes.ssh
+    ssh.machines["n6"].facts["listeners"] = [{"port": 6443, "process": "haproxy"}]
+    ssh.programs.append(lambda _host, argv, _stdin: returned(running=[]) if argv[-1] == "balancer.read" else None)
     warnings = run_json("add-node", "n6", "--plan")["data"]["plan"]["warnings"]
-    assert any(f"{process} listens" in warning for warning in warnings)
+    assert any("haproxy listens" in warning for warning in warnings)

@@ -89,8 +89,8 @@ class Shells:
                     return SshResult(0, run(["sh", "-c", script, "sh", file.name]).out, "")
         raise AssertionError(f"no such program: {argv}")
 
-    def fetch(self, host: Host, path: str, target: Path, _meter: object = None, **_: object) -> None:
-        del host
+    def fetch(self, host: Host, path: str, target: Path, _meter: object = None, *, sha256: str = "") -> None:
+        del sha256, host
         if self.damaged:
             raise IntegrityError(f"{path} did not arrive whole")
         target.write_bytes(self.files[path])

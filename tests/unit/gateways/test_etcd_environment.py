@@ -52,8 +52,8 @@ class Login:
         result = run(argv, stdin=stdin, timeout=timeout, check=False, env=self.variables)
         return SshResult(result.status, result.out, result.err)
 
-    def fetch(self, host: Host, path: str, target: Path, _meter: object = None, **_: object) -> None:
-        del host, path, target
+    def fetch(self, host: Host, path: str, target: Path, _meter: object = None, *, sha256: str = "") -> None:
+        del sha256, host, path, target
 
 
 def client(directory: Path, program: str, login: Login, version: str = "3.6.4") -> Etcdctl:

@@ -22,11 +22,15 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
+UNITS_OF_PACKAGES = {"haproxy", "nginx", "keepalived"}
+
+
 @pytest.mark.parametrize("name", LabLayout)
 def test_every_unit_that_is_started_has_its_file(name: LabLayout) -> None:
     layout = read(name)
     there = {found[1] for path in layout.files if (found := re.search(r"/([\w-]+)\.service$", path))}
-    assert {"containerd", "registry", *layout.control_plane, *layout.units, *layout.units_of_masters} == there
+    started = {"containerd", "registry", *layout.control_plane, *layout.units, *layout.units_of_masters}
+    assert started | (set(layout.balancer_units) - UNITS_OF_PACKAGES) == there
 
 
 @pytest.mark.parametrize("name", LabLayout)

@@ -70,7 +70,12 @@ def kill_at(moment: int | str, cluster: RestorableCluster, argv: list[str]) -> s
         if event.kind in {"run-started", "step-intent", "step-done"}:
             tick(f"{event.kind} {event.step}")
 
+    def end_other_threads(*_: object) -> None:
+        if killed:
+            raise KilledError
+
     with pytest.MonkeyPatch.context() as patched:
+        patched.setattr(cluster.fakes.ssh, "programs", [end_other_threads, *cluster.fakes.ssh.programs])
         patched.setattr(Journal, "on_event", on_event)
         patched.setattr(cluster, "heard", [lambda: tick(cluster.events[-1])])
         try:
