@@ -315,7 +315,8 @@ class FakeControlPlane:
                 each.name, address=each.address, labels=_ROLES, cidr=f"10.244.20{each.name[1:]}.0/24"
             )
         for each in slaves:
-            self.fakes.kube.add_node(each.name, address=each.address, cidr=f"10.244.21{each.name[1:]}.0/24")
+            cidr = f"10.244.{(210 + int(each.name[1:])) % 256}.0/24"
+            self.fakes.kube.add_node(each.name, address=each.address, cidr=cidr)
         fronts = slaves if self.settings.loadbalancer == "local" else lbs
         for each in fronts:
             self.balancers[each.name] = FakeBalancer(self.ready)
