@@ -65,7 +65,7 @@ api_endpoint: 192.0.2.10:6443
 # How scaler queries etcd on the hosts of its members, if another installer set it up: files of these hosts, the
 # directory of etcdctl, and whether etcd speaks TLS at 127.0.0.1. in_pod: true takes etcdctl from the member's
 # container; quota_bytes is the members' quota-backend-bytes, used if they do not report it. scaler adopt writes it.
-# plain_http: true is for an etcd without TLS, whose members scaler reads but does not change.
+# For an etcd without TLS, add plain_http: true. scaler then reads its members, but does not change them.
 # etcd_client: {ca: /etc/etcd/pki/ca.crt, certificate: /etc/etcd/pki/server.crt, key: /etc/etcd/pki/server.key, loopback: true}
 
 # Snapshots of etcd that are kept on this machine, in scaler's state directory. One is taken before each change of members.
