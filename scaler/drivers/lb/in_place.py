@@ -90,8 +90,9 @@ class InPlace:
         clients.frontends[host.name] = _frontends_of(running, known)
         texts = [program.files[path] for program, path in running]
         addresses = dict.fromkeys(address for text in texts for address in backend_lines.backends(text, known))
+        server_name = clients.server_name
         requests = [
-            https.Request(address=address, port=API_SERVER_PORT, name=clients.server_name, ca=clients.ca)
+            https.Request(address=address, port=API_SERVER_PORT, name=server_name, ca=clients.ca)
             for address in addresses
         ]
         responses = zip(addresses, https.send(clients.ssh, host, requests, seconds=3), strict=True)
