@@ -54,7 +54,7 @@ name() {
 # Prints one line for each list of backends: those in files, and those of a running HAProxy.
 BACKENDS = r"""
 pgrep -x 'haproxy|nginx' > /dev/null || exit 0
-for file in /etc/haproxy/haproxy.cfg /etc/nginx/*.conf /etc/kube-lb/haproxy.cfg /etc/kube-lb/conf/*.conf; do
+for file in /etc/haproxy/haproxy.cfg /etc/nginx/*.conf /etc/kube-lb/haproxy.cfg /etc/*lb/conf/*.conf; do
     echo $file $(grep -sE '^\s*server .*:6443' $file)
 done
 for socket in /run/haproxy/admin.sock /run/kube-lb/admin.sock; do

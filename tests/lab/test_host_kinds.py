@@ -14,7 +14,6 @@ import pytest
 
 from scaler.lab import lab
 from scaler.lab.layouts import LabLayout
-from scaler.lab.network import POD_NETWORK
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import NAME, Cluster, keep_labs, running_cluster
 from tests.lab.foreign import Foreign, adopted
@@ -41,8 +40,6 @@ RELOADS = {
 # A command at the end of a refusal, and of a warning.
 REMEDY = re.compile(r"(?m)^(\w+): refused: .* → (?:run there: )?(.*)")
 ADVICE = re.compile(r"(?m)^(\w+): .*; to (?:allow|prevent) it: (.*)")
-# The layout's bridge lets no pod out. This line runs only if all routes of the unit could be set.
-MASQUERADE = f"ExecStartPost=/usr/sbin/iptables -t nat -A POSTROUTING -s {POD_NETWORK} ! -d {POD_NETWORK} -j MASQUERADE"
 TRACES = """
 cat /etc/hosts; grep -rs scaler /etc/cloud/templates || true
 ip route | cut -d' ' -f1-3; ls /sys/class/net; systemctl --failed --no-legend
@@ -60,10 +57,6 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
             yield own
         return
     with adopted(LabLayout.kubeasz, home, ["--workers=2"], KINDS) as foreign:
-        for name in ("m1", "n1"):
-            shell(foreign, name, f"sed -i '/^Type=/a {MASQUERADE}' /etc/systemd/system/node-routes.service")
-            shell(foreign, name, "systemctl daemon-reload; systemctl restart node-routes")
-        assert foreign.json("adopt", "--refresh", "--name=prod", "--reference=n1")[0] == 0
         foreign.put_on_standby(UBUNTU, RHEL)
         yield foreign
 

@@ -21,9 +21,6 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
     with adopted(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), ["--workers=3"], []) as found:
         found.put_on_standby("n3")
-        # The bridge of this layout leaves masquerading to the site.
-        for name in ("m1", "n1", "n2"):
-            found.shell(name, "iptables -t nat -A POSTROUTING -s 10.244.0.0/16 ! -d 10.244.0.0/16 -j MASQUERADE")
         yield found
 
 

@@ -197,7 +197,7 @@ def test_the_lost_master_is_removed_and_no_pod_has_restarted(cluster: MovingClus
     assert [cluster.readiness(name)[0] for name in ("m1", *WORKERS, "n3")] == ["", "True", "True", "True"]
     assert {name: each for name, each in cluster.containers().items() if name in before.containers} == before.containers
     must_match_inventory(cluster)
-    # The bridge of the other layouts does not masquerade, nor does the release.
+    # The release does not masquerade, and the judge does not know the roles of all layouts.
     if kind == "own":
         assert_cluster_works(cluster)
 

@@ -169,7 +169,7 @@ def _bridge(own: Placement) -> str:
 
 
 def _routes(own: Placement, places: Iterable[Placement]) -> str:
-    """Return a unit with the routes to the pods of the other hosts."""
+    """Return a unit with the routes to the pods of the other hosts, and masquerading for all other targets."""
     routes = [f"ExecStart=/usr/sbin/ip route replace {p.pod_cidr} via {p.address}" for p in places if p != own]
     return "\n".join(
         [
@@ -179,6 +179,7 @@ def _routes(own: Placement, places: Iterable[Placement]) -> str:
             "",
             "[Service]",
             "Type=oneshot",
+            f"ExecStartPost=/usr/sbin/iptables -t nat -A POSTROUTING -s {POD_NETWORK} ! -d {POD_NETWORK} -j MASQUERADE",
             "RemainAfterExit=yes",
             *(routes or ["ExecStart=/bin/true"]),
             "",
