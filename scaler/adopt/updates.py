@@ -13,6 +13,7 @@ from scaler.gateways import inventory
 from scaler.gateways.inventory.sources import SourceKind, Sources, kind_of
 from scaler.gateways.inventory.yaml_file import YamlFile
 from scaler.gateways.local.files import replace, write_atomically
+from scaler.host import disk
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
@@ -82,7 +83,7 @@ def replace_kubeconfig(settings: Settings, content: bytes) -> str:
     if path.read_bytes() == content:
         return f"{path} is up to date"
     # That directory is kept out of git and out of the pods of jobs.
-    settings.pki_dir.mkdir(mode=0o700, exist_ok=True)
+    disk.make_directories(settings.pki_dir, 0o700)
     names = (settings.pki_dir / f"{path.name}.{number}" for number in count(1))
     old = next(name for name in names if not name.exists())
     write_atomically(old, path.read_bytes(), mode=0o600)

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING
 import paramiko
 from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 
+from scaler.gateways.local.files import replace, write_atomically
+
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
     from pathlib import Path
@@ -55,10 +57,12 @@ def copy_other_hosts(source: Path, target: Path) -> int:
         names = [name for name in listed.split(",") if name not in known and not has_any_name(name, known)]
         if names and key not in revoked:
             lines.append(f"{','.join(names)} {kind} {key}\n")
-    with target.open("a", encoding="utf-8") as file:
-        if lines and present and not present.endswith(b"\n"):
-            file.write("\n")
-        file.writelines(lines)
+    added = "".join(lines).encode()
+    if not target.exists():
+        write_atomically(target, added)
+    elif added:
+        separator = b"\n" if present and not present.endswith(b"\n") else b""
+        replace(target, present + separator + added)
     return len(lines)
 
 
