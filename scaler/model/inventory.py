@@ -227,9 +227,8 @@ class EtcdClient(WrittenValue):
 
     def url(self, host: Host) -> str:
         """Return the URL at which the member on ``host`` answers."""
-        address = self.address(host)
         scheme = "http" if self.plain_http else "https"
-        return f"{scheme}://[{address}]:2379" if ":" in address else f"{scheme}://{address}:2379"
+        return f"{scheme}://{join_host_port(self.address(host), 2379)}"
 
 
 class Settings(WrittenValue):

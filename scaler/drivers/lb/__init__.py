@@ -52,15 +52,14 @@ class BalancerClients:
     ssh: Ssh
     play: Play
     ca: str
+    # By host: where each load balancer there listened when its backends were last read with these clients.
+    frontends: dict[str, list[list[Frontend]]] = field(default_factory=dict, kw_only=True)
 
     @property
     def server_name(self) -> str:
         """Return the name by which to verify the API servers; empty if their certificates have their addresses."""
         path = self.cluster.settings.admin_kubeconfig
         return kubeconfig.read(path).server_name if path.exists() else ""
-
-    # By host: where each load balancer there listened when its backends were last read with these clients.
-    frontends: dict[str, list[list[Frontend]]] = field(default_factory=dict, kw_only=True)
 
     @property
     def masters_by_name(self) -> dict[str, str]:
