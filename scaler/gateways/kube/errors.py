@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 _NO_ETCD = ("etcdserver: request timed out", "etcdserver: no leader", "etcdserver: leader changed")
 _WEBHOOK = "failed calling webhook"
 _DENIED = "denied the request"
+_NO_CERTIFICATE = "tls: internal error"
 _ETCD_FULL = "database space exceeded"
 
 
@@ -158,6 +159,11 @@ _HINTS: dict[type[KubeError], str] = {
     EtcdFullError: "scaler defrag",
 }
 _MANAGED_HINTS = _HINTS | {EtcdFullError: "ask the cloud provider, which runs etcd, to free space in it"}
+
+
+def lacks_serving_certificate(error: ScalerError | None) -> bool:
+    """Return whether a request to a kubelet failed with the TLS alert of a kubelet that has no certificate."""
+    return error is not None and _NO_CERTIFICATE in error.message
 
 
 def dry_run_denial(request: Callable[[], object]) -> str:

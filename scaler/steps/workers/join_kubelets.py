@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING
 from scaler.drivers.cni.daemonset import agent_problems
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import resources
+from scaler.gateways.kube.errors import lacks_serving_certificate
 from scaler.gateways.kube.watch import Watcher
-from scaler.gateways.parallel import Threads
+from scaler.gateways.parallel import Threads, run_each
 from scaler.gateways.timeouts import limit_text
 from scaler.install.installer import node_installer
 from scaler.install.workers import TOKEN_GROUP, TOKEN_IDS, NoCertificateError
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
 
 JOIN_SECONDS = 120.0
 PROBE_EVERY = 5.0
+_HANDSHAKE_SECONDS = 3.0
 _INSPECTED_AT_ONCE = 50
 # The kubelet reports its heartbeat in whole seconds of the host's clock, for which preflight allows 2 s of difference.
 CLOCK_SLACK = 3.0
@@ -179,6 +181,16 @@ class _Join:
         self.request_problem = f"its request {name} {problem}"
         return False
 
+    @property
+    def has_requested_certificate(self) -> bool:
+        """Return whether the kubelet has requested a serving certificate during this join."""
+        return bool(self._serving_requests_seen_unsigned)
+
+    def keep_waiting(self, why: str) -> None:
+        """Do not count the node as Ready until its next update."""
+        self._ready = False
+        self._why_not_ready = why
+
     def _check_reachable(self, now: float) -> None:
         """Check every few seconds that the host is reachable, so that a lost host fails before the deadline."""
         if self._ssh_probe and self._ssh_probe.done():
@@ -200,8 +212,20 @@ def _advance_joins(context: StepContext, watcher: Watcher, joins: Sequence[_Join
     for join in waiting:
         node = node_by_name.get(join.host.name)
         join.update_state(node)
-    # The updates may have finished some of the joins.
+    _confirm_serving_certificates(context, [join for join in waiting if not join.waiting and not join.failure])
     return [join for join in waiting if join.waiting]
+
+
+def _confirm_serving_certificates(context: StepContext, joined: Sequence[_Join]) -> None:
+    """Keep waiting for the kubelets that do not use their signed certificate.
+
+    A kubelet that sent its request before its restart has lost the key, and sends another request.
+    """
+    join_by_name = {join.host.name: join for join in joined if join.has_requested_certificate}
+    probe = context.kube.within(_HANDSHAKE_SECONDS).probe_kubelet
+    for name, error in run_each(join_by_name, probe, at_once=_INSPECTED_AT_ONCE).items():
+        if lacks_serving_certificate(error):
+            join_by_name[name].keep_waiting("its kubelet has not loaded a serving certificate")
 
 
 def _explain_failures(context: StepContext, joins: Sequence[_Join]) -> Failures:

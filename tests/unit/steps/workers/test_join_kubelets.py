@@ -17,6 +17,7 @@ from tests.messages import naming
 if TYPE_CHECKING:
     from pathlib import Path
 
+NO_CERTIFICATE = "error trying to reach service: remote error: tls: internal error"
 TOKENS = {"n1": "aaaaa1", "n2": "aaaaa2"}
 
 
@@ -54,6 +55,24 @@ def test_every_kubelet_joins_by_its_two_requests_and_its_token_is_deleted(joinin
     assert STEP.apply(joining.context, joining.hosts) == {}
     assert joining.kube.approved() == {"csr-n1-client", "csr-n1-serving", "csr-n2-client", "csr-n2-serving"}
     assert joining.kube.of("Secret") == {}
+
+
+def test_a_kubelet_that_lost_its_serving_key_in_the_restart_gets_another_certificate(joining: Joining) -> None:
+    def handshake(_: str) -> str:
+        if "again" not in joining.kube.of("CertificateSigningRequest"):
+            joining.kube.submit("again", **serving_spec("n1", joining.hosts[0].address))
+        return "" if "again" in joining.kube.approved() else NO_CERTIFICATE
+
+    joining.kube.kubelet_fails = handshake
+    joining.start()
+    assert STEP.apply(joining.context, joining.hosts[:1]) == {}
+    assert "again" in joining.kube.approved()
+
+
+def test_a_kubelet_without_a_certificate_fails_and_other_faults_are_left_to_the_smoke_tests(joining: Joining) -> None:
+    joining.kube.kubelet_fails = {"n1": NO_CERTIFICATE, "n2": "no route to host"}.__getitem__
+    joining.start()
+    assert STEP.apply(joining.context, joining.hosts) == {"n1": naming("serving certificate")}
 
 
 @pytest.mark.parametrize(
