@@ -26,7 +26,11 @@ def installed() -> dict[str, Path]:
     """Return the interpreter of each release of Python 3 that pyenv, conda or uv has installed, the oldest first."""
     found = {}
     for variable, default, below in _MANAGERS:
-        for path in sorted(Path(os.environ.get(variable) or default, below).expanduser().glob("*/bin/python3.*")):
+        directory = Path(os.environ.get(variable) or default, below).expanduser()
+        # A variable that was inherited from another user may name a directory that this one cannot read.
+        if not os.access(directory, os.R_OK | os.X_OK):
+            continue
+        for path in sorted(directory.glob("*/bin/python3.*")):
             # A virtual environment has only links.
             if (name := _PROGRAM.fullmatch(path.name)) and not path.is_symlink():
                 found[name[1]] = path.resolve()

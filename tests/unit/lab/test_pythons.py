@@ -1,11 +1,14 @@
 from __future__ import annotations
 
+import os
+import sys
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.errors import InputError, LabError
+from scaler.gateways.local.process import run
 from scaler.lab import pythons
 from scaler.lab.record import LabRecord
 
@@ -30,6 +33,15 @@ def _home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_installations_of_pyenv_and_conda_are_found_the_oldest_first() -> None:
     assert list(pythons.installed()) == ["3.6", "3.9", "3.10"]
+
+
+def test_a_directory_of_another_user_is_skipped(tmp_path: Path) -> None:
+    (tmp_path / ".pyenv").chmod(0)
+    like_a_user = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
+    script = "from scaler.lab import pythons; print(*pythons.installed())"
+    done = run([*like_a_user, sys.executable, "-c", script], check=False)
+    (tmp_path / ".pyenv").chmod(0o700)
+    assert (done.out, done.err) == ("3.9\n", "")
 
 
 def test_a_release_for_one_host_wins_over_that_for_all() -> None:
