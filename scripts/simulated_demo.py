@@ -12,23 +12,42 @@ import pytest
 import typer
 
 from scaler.cli.main import app
+from scaler.errors import StepError
+from scaler.gateways.clock import SystemClock
+from scaler.install import settings_record
+from scaler.jobs import schedule
 from tests.fakes.coredns import FakeCoreDns
 from tests.fakes.whole_cluster import WholeCluster
 from tests.unit.cli.commands import opened, run_json
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from datetime import datetime
+
     from tests.fakes.control_plane import Machine
 
 NAME = "simulated"
+JOBS = """
+time_zone: UTC
+jobs:
+  morning: {schedule: "Mon..Fri 06:00", action: {do: scale, pool: web, at_least: 5}}
+  evening: {schedule: "Mon..Fri 21:00", action: {do: scale, pool: web, to: 3}}
+  renew: {schedule: monthly, action: {do: certs, renew: true}}
+"""
 
 
 class DemoCluster(WholeCluster):
     """One master and three workers, with kube-proxy and CoreDNS."""
 
     def __init__(self, directory: Path) -> None:
-        super().__init__(directory, masters=1, standby=("w4", "w5", "m2", "m3"), cluster_name=NAME)
-        (directory / "jobs.yaml").write_text("jobs: {renew: {schedule: weekly, action: {do: certs, renew: true}}}")
+        super().__init__(directory, masters=1, standby=("w4", "w5", "w6", "m2", "m3"), cluster_name=NAME)
+        (directory / "jobs.yaml").write_text(JOBS)
         FakeCoreDns(self.kube, "w1", "w2")
+        cluster = self.session().cluster
+        digests = settings_record.digests(cluster, cluster.workers, master=False)
+        digests |= settings_record.digests(cluster, cluster.masters, master=True)
+        for name, digest in digests.items():
+            self.kube.annotate([name], {settings_record.ANNOTATION: digest})
 
     def _running(self, machine: Machine) -> dict[str, Any]:
         found = super()._running(machine)
@@ -38,24 +57,61 @@ class DemoCluster(WholeCluster):
 
 
 def main(reports: Path) -> None:
-    """Add two workers and two masters, and write the report of each run into the directory ``reports``."""
+    """Grow and shrink the cluster, and write the report of each run into the directory ``reports``."""
     reports.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory() as temporary, pytest.MonkeyPatch.context() as patched:
-        directory = Path(temporary)
+        directory = Path(temporary) / NAME
+        directory.mkdir()
+        patched.setenv("SCALER_INVENTORIES", temporary)
         patched.setenv("SCALER_CACHE_DIR", str(directory / "cache"))
-        opened(DemoCluster(directory), patched, directory)
-        for command, *hosts in (("add-node", "w4", "w5"), ("add-master", "m2", "m3")):
-            _step(command, *hosts, "--yes")
-            (run,) = (each["run"] for each in run_json("runs", "list")["data"]["runs"] if each["change"] == command)
-            _step("runs", "show", run, "--html", str(reports / f"{command}.html"))
+        cluster = DemoCluster(directory)
+        opened(cluster, patched, directory)
+        patched.setattr(SystemClock, "now", cluster.clock.now)
+        patched.setattr(schedule, "elapses", _elapses_without_systemd)
+
+        _heading("Add two workers")
+        _step("add-node", "w4", "w5", "--yes")
+        _write_report(reports / "add-node.html")
+
+        _heading("Go from one master to three; etcd passes through two members, so choose a time without maintenance")
+        _step("add-master", "m2", "m3", "--yes")
+        _write_report(reports / "add-master.html")
+
+        _heading("Drain a worker and remove it")
+        _step("remove-node", "w3", "--yes")
+        _write_report(reports / "remove-node.html")
+
+        _heading("Add a worker on which no pod starts: the join fails, and scaler rolls it back")
+        cluster.kube.pod_starts = lambda node: node != "w6"
+        _step("add-node", "w6", "--yes", expected=StepError.exit_code)
+        _write_report(reports / "rolled-back.html")
+
+        _heading("Show the week of two jobs that grow and shrink a pool")
+        _step("job", "next")
+
+        _heading("List what was done")
         _step("runs", "list")
 
 
-def _step(*argv: str) -> None:
+def _elapses_without_systemd(expressions: Iterable[str], after: datetime, count: int = 1) -> dict[str, list[datetime]]:
+    return {expression: schedule.compute_times(expression, after, count) for expression in expressions}
+
+
+def _heading(text: str) -> None:
+    typer.secho(f"\n# {text}", bold=True)
+
+
+def _write_report(path: Path) -> None:
+    latest = max(each["run"] for each in run_json("runs", "list")["data"]["runs"])
+    _step("runs", "show", latest, "--html", str(path))
+
+
+def _step(*argv: str, expected: int = 0) -> None:
     words = [*argv, "--cluster", NAME]
     typer.echo(f"\n$ scaler {shlex.join(words)}")
-    if code := app(words, prog_name="scaler", standalone_mode=False):
-        sys.exit(code)
+    code = app(words, prog_name="scaler", standalone_mode=False) or 0
+    if code != expected:
+        sys.exit(f"the command ended with exit code {code}, not {expected}")
 
 
 if __name__ == "__main__":

@@ -59,11 +59,11 @@ def elapses(expressions: Iterable[str], after: datetime, count: int = 1) -> dict
             raise InputError(f"not a systemd calendar expression: {result.err.strip()}")
         for expression, answer in zip(batch, answers, strict=True):
             times = [datetime.fromisoformat(time).replace(tzinfo=UTC) for time in _TIMES.findall(answer)]
-            found[expression] = _compute_times(answer.partition("\n")[0], after, count) if is_old else times
+            found[expression] = compute_times(answer.partition("\n")[0], after, count) if is_old else times
     return found
 
 
-def _compute_times(expression: str, after: datetime, count: int) -> list[datetime]:
+def compute_times(expression: str, after: datetime, count: int) -> list[datetime]:
     """Return the next times without systemd, whose older versions only know the first time from now on."""
     try:
         return [time.astimezone(UTC) for time in islice(TzIterator(expression, after), count)]
