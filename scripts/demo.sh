@@ -16,8 +16,9 @@ step() {
     "$scaler" "$@"
 }
 
-release=$("$(dirname "$scaler")/python" -m scripts.demo_options "$lab")
-step lab up --name "$lab" --masters 3 --loadbalancers 2 --vip --workers 3 ${release:+"$release"}
+options=$("$(dirname "$scaler")/python" -m scripts.demo_options "$lab")
+read -ra versions <<<"$options"
+step lab up --name "$lab" --masters 3 --loadbalancers 2 --vip --workers 3 "${versions[@]}"
 if [ "$("$scaler" kubectl --cluster "$lab" -- get --raw /readyz 2>/dev/null || true)" != ok ]; then
     step init --cluster "$lab" --yes
 fi

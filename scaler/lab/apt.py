@@ -151,7 +151,7 @@ class Apt(NamedTuple):
         uris = self.get("source", "--print-uris", "--only-source", package).out
         found = re.search(rf" {re.escape(package)}_(\S+)\.dsc ", uris)
         if found is None:
-            raise LabError(f"the machine's mirror offers no source package {package} for {RELEASE}")
+            raise LabError(f"the machine's mirror offers no source package {package}")
         return found[1]
 
     def unpack(self, package: str, into: Path) -> str:
@@ -164,9 +164,9 @@ class Apt(NamedTuple):
 
 
 @contextmanager
-def private_apt(parent: Path) -> Iterator[Apt]:
+def private_apt(parent: Path, release: str = RELEASE) -> Iterator[Apt]:
     """Create an Apt with new package lists in a temporary directory below ``parent``, which is removed at the end."""
-    sources = render_deb822(debian_sources(RELEASE), types="deb deb-src")
+    sources = render_deb822(debian_sources(release), types="deb deb-src")
     with TemporaryDirectory(dir=parent, prefix="apt.") as temporary:
         root = Path(temporary)
         for name in ("sources", "state", "lists/partial", "cache/archives/partial"):
@@ -179,7 +179,7 @@ def private_apt(parent: Path) -> Iterator[Apt]:
         # apt only warns about a mirror that does not answer. The warning explains why the lists are missing.
         result = apt.get("update").err.strip().splitlines()
         if not any((root / "lists").glob("*Sources*")):
-            raise LabError(f"no mirror gave its lists of {RELEASE}: {' / '.join(result[-3:])}", hint=HINT)
+            raise LabError(f"no mirror gave its lists of {release}: {' / '.join(result[-3:])}", hint=HINT)
         yield apt
 
 

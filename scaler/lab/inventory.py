@@ -141,6 +141,9 @@ def requested_versions(lab: Lab, requested: Mapping[str, str]) -> dict[str, str]
         return choose(requested)
     result = _variables(lab)
     has = {name: str(result[variable]) for name, variable in VARIABLES.items() if result.get(variable)}
+    for image in result.get("images") or ():
+        if found := re.match(r"coredns/v([\d.]+)/", str(image)):
+            has["coredns"] = found[1]
     if "containerd" not in has:
         has["containerd"] = DISTRIBUTION
     for name, version in requested.items():

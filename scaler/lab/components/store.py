@@ -99,12 +99,15 @@ def _fill(
         "its releases": partial(
             releases.fetch, component.name, version, architecture, component.files(version), into, progress=progress
         ),
-        "conda-forge": partial(conda.take, version, cache, into, progress=progress),
+        "conda-forge": partial(conda.take, component, version, cache, into, progress=progress),
         "its Go modules": partial(go_modules.build, component, version, cache, into, progress=progress),
-        "Debian": partial(debian.take, component.name, version, cache, into, progress=progress),
+        "Debian": partial(debian.take, component, version, cache, into, progress=progress),
     }
     if (component.name, version) not in conda.BUILDS:
         del sources["conda-forge"]
+    if (component.name, version) in debian.BUILDS:
+        # Compiling becomes the last resort.
+        sources["its Go modules"] = sources.pop("its Go modules")
     reasons = []
     for source, take in sources.items():
         try:

@@ -191,6 +191,15 @@ def test_a_virtual_machine_gets_no_variable_for_containers(written: LabInventory
     assert [(each["cgroup_driver"], each["host_modules"]) for each in variables.values()] == [("cgroupfs", [])] * 4
 
 
+def test_an_existing_lab_keeps_its_coredns(written: LabInventory) -> None:
+    written.write(Shape(workers=1))
+    variables = written.lab.inventory / "group_vars/all.yml"
+    variables.write_text(
+        variables.read_text().replace("images:", "images:\n  - coredns/v1.8.4/linux-amd64/coredns.tar")
+    )
+    assert inventory.requested_versions(written.lab, {}) == VERSIONS | {"coredns": "1.8.4"}
+
+
 def test_a_host_without_variables_does_not_get_those_of_the_master(written: LabInventory) -> None:
     written.vms = ("n1",)
     written.write(Shape(workers=1))
