@@ -1,4 +1,4 @@
-# Two commands matter: `make demo` shows the main job, `make test` passes every test. Both install what they need.
+# Two commands matter: `make demo` shows the main job, `make test` runs the quick tests. Both install what they need.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 # The system's Python, unless it is too old: users have that one, and it is faster than most self-built ones.
@@ -16,7 +16,10 @@ MINUTES ?= 10
 CONTROLLERS ?= 3.12/2.20 3.13/2.21 3.14/2.21 3.15/2.22
 # A unit test that hangs fails after five minutes, with the stacks of its threads.
 NO_HANG := -o faulthandler_timeout=300 -o faulthandler_exit_on_timeout=true
-UNITS := tests -n 2 --dist worksteal -m "not ansible and not lab and not cloud and not long" $(NO_HANG)
+UNITS := tests -n 2 --dist worksteal $(NO_HANG)
+UNIT_MARKERS := not ansible and not lab and not cloud and not long
+STAGE := scripts/stage.sh
+PYTEST := $(BIN)/python -m pytest
 # What make check selects from.
 CHECKS := tests -n 2 --dist loadscope -m "not lab and not api_server and not long" $(NO_HANG)
 LONG = $(PART) $(SINCE:%=--since=%) $(TURN:%=--turn=%) $(if $(filter-out 0,$(ALL)),--all)
@@ -32,9 +35,9 @@ PACKAGES := git mmdebstrap systemd-container iproute2 iptables ipset nftables e2
 OLD := dpkg-dev golang-github-modern-go-reflect2-dev
 
 # NO_LAB is why this machine cannot run a lab. That is known before anything is installed.
-ONLY_WITH_LAB := long conformance versions soak bench $(if $(CI),test)
+ONLY_WITH_LAB := long conformance versions soak bench $(if $(CI),test-system)
 HOW := For real hosts, run this as root on Debian 12 or newer, for example in a virtual machine.
-ifneq ($(filter demo test $(ONLY_WITH_LAB),$(MAKECMDGOALS)),)
+ifneq ($(filter demo test-system $(ONLY_WITH_LAB),$(MAKECMDGOALS)),)
   export NO_LAB := $(or $(NO_LAB),$(shell $(PYTHON) -B -m scripts.machine $(MAKECMDGOALS) || echo failed))
   export SIMULATED := The hosts and their clock are simulated, because $(NO_LAB). $(HOW)
   export LEFT_OUT := All tests on the lab's hosts are left out, because $(NO_LAB). $(HOW)
@@ -47,7 +50,7 @@ ifneq ($(filter demo test $(ONLY_WITH_LAB),$(MAKECMDGOALS)),)
   endif
 endif
 
-.PHONY: demo test check lint style types roles durations bench long parts conformance versions soak newest controllers lock format reference docs clean packages
+.PHONY: demo test test-system store check lint style types roles durations bench long parts conformance versions soak newest controllers lock format reference docs clean packages
 .DELETE_ON_ERROR:
 
 help:
@@ -64,29 +67,38 @@ else
 	@echo "$$SIMULATED"
 endif
 
-## make test    the gate: linters, units, clouds on loopback, and each flow on the lab's hosts where a lab can run
-test: PACKAGES += zsh jq ipmitool iputils-ping
-test: $(BIN)/.installed $(if $(NO_LAB),,packages)
+## make test    linters, types and the quick tests; needs no root, no Go and no hosts
+test: $(BIN)/.installed
 	@rm -rf $(LINTED)
-	@$(MAKE) --no-print-directory --jobs=2 lint
-	$(BIN)/python -m pytest $(UNITS)
+	@$(STAGE) "linters and types" $(MAKE) --no-print-directory --jobs=2 lint
+	@$(STAGE) "quick tests" $(PYTEST) -q $(UNITS) -m quick
+	@echo "make test-system adds real hosts, real API servers, the clouds' servers, the other commands and slow tables."
+
+## make test-system  the rest of the gate: programs, servers, clouds on loopback, and the lab's hosts where a lab can run
+test-system: PACKAGES += zsh jq ipmitool iputils-ping
+test-system: store
+	@$(STAGE) "commands, programs and slow tables" $(PYTEST) $(UNITS) -m "not quick and $(UNIT_MARKERS)"
 ifeq ($(NO_LAB),)
-	$(BIN)/python -m pytest tests/lab -m "alone and not long" --durations=5
-	$(BIN)/python -m pytest tests -m "(ansible or cloud or lab) and not alone and not long" -n 2 --dist loadscope --durations=15
+	@$(STAGE) "masters on hosts" $(PYTEST) tests/lab -m "alone and not long" --durations=5
+	@$(STAGE) "other hosts, Ansible and clouds" $(PYTEST) tests -n 2 --dist loadscope --durations=15 \
+	    -m "(ansible or cloud or lab) and not quick and not alone and not long"
 else
-	@echo "If Go is installed, the first run builds an API server now, which takes about 20 minutes."
-	$(BIN)/python -m pytest tests -m "(ansible or cloud) and not lab and not long" -n 2 --dist loadscope
+	@$(STAGE) "Ansible and clouds" $(PYTEST) tests -n 2 --dist loadscope \
+	    -m "(ansible or cloud) and not quick and not lab and not long"
 	@echo "$$LEFT_OUT Other skipped tests are listed above, with their reasons."
 endif
+
+store: $(BIN)/.installed $(if $(NO_LAB),,packages)
+	@$(STAGE) "components for the store" $(BIN)/python -m scripts.fill_store
 
 ## make check   for each commit: linters, types, quick tests, and slower ones of what changed; SINCE=COMMIT BUDGET=SECONDS
 check: $(BIN)/.installed
 	@$(MAKE) --no-print-directory --jobs=2 lint
-	$(BIN)/python -m pytest -q $(CHECKS) -p scripts.check.selection --budget=$(BUDGET) $(SINCE:%=--since=%)
+	$(PYTEST) -q $(CHECKS) -p scripts.check.selection --budget=$(BUDGET) $(SINCE:%=--since=%)
 
 ## make durations  record which tests are too slow for each make check
 durations: $(BIN)/.installed
-	$(BIN)/python -m pytest -q $(CHECKS) -p scripts.check.durations
+	$(PYTEST) -q $(CHECKS) -p scripts.check.durations
 
 lint: types style $(LINTED)/yaml roles
 
@@ -111,7 +123,8 @@ $(LINTED)/roles: $(BIN)/.installed $(wildcard .ansible-lint* $(shell find playbo
 
 ## make long    the other scenarios that have not passed on this commit; PART="verify jobs" ALL=1 SINCE=COMMIT (takes root)
 long: PACKAGES += $(OLD) buildah chromium ipmitool qemu-system-x86
-long: $(BIN)/.installed packages
+long: export SCALER_TEST_KUBERNETES ?= newest
+long: store
 	$(BIN)/python -m scripts.long $(LONG) $(JOBS:%=--jobs=%) $(if $(filter-out 0,$(AGAIN)),--again)
 
 ## make parts   the parts of make long, with their results on this commit, or SINCE=COMMIT
@@ -127,8 +140,8 @@ conformance: $(BIN)/.installed packages
 ## make versions  the main flows on Kubernetes 1.20, 1.30, 1.34 and the newest, or on RELEASES="1.33 1.35.2" (takes root)
 versions: PACKAGES += $(OLD)
 versions: export RELEASES ?= 1.20 1.30 1.34 newest
-versions: $(BIN)/.installed packages
-	$(BIN)/python -m pytest tests/lab/test_versions.py -m long --durations=0
+versions: store
+	$(PYTEST) tests/lab/test_versions.py -m long --durations=0
 
 ## make soak    random commands and faults on hosts, for MINUTES, from SEED; each seed has its own lab (takes root)
 soak: $(BIN)/.installed packages
@@ -161,7 +174,7 @@ newest: $(BIN)/.installed
 	$(BIN)/uv pip install --quiet --python $(NEWEST) --editable '.[dev]'
 	$(NEWEST)/bin/python -m pytest tests/contract/test_*_driver.py tests/contract/test_tke.py -n 2 --dist loadscope
 	$(BIN)/uv pip install --quiet --python $(NEWEST) --upgrade --editable .
-	$(NEWEST)/bin/python -m pytest $(UNITS)
+	$(NEWEST)/bin/python -m pytest $(UNITS) -m "$(UNIT_MARKERS)"
 
 ## make controllers  tests without lab hosts, with each pair of Python and ansible-core in CONTROLLERS
 controllers: $(BIN)/.installed
@@ -192,6 +205,5 @@ packages:
 	fi
 
 $(BIN)/.installed: pyproject.toml requirements.txt
-	@echo "installing scaler and its tools into $(VENV)"
-	@scripts/install.sh $(VENV) $(PYTHON)
+	@$(STAGE) "installing scaler and its tools into $(VENV)" scripts/install.sh $(VENV) $(PYTHON)
 	@touch $@

@@ -1,4 +1,4 @@
-"""Print why this machine cannot run the labs of ``make demo`` or ``make test``, or nothing if it can.
+"""Print why this machine cannot run the labs of ``make demo`` or ``make test-system``, or nothing if it can.
 
 This runs before anything is installed, with the standard library alone.
 """

@@ -14,7 +14,7 @@ from hypothesis import settings
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytest_plugins = ["tests.declared_plans", "tests.figures", "tests.named_hosts", "tests.scheduling"]
+pytest_plugins = ["tests.declared_plans", "tests.figures", "tests.kinds", "tests.named_hosts", "tests.scheduling"]
 # A failed assertion shows its values also in the modules that tests share.
 pytest.register_assert_rewrite("tests.contract", "tests.golden", "tests.lab", "tests.released", "tests.unit")
 
@@ -24,7 +24,7 @@ settings.register_profile("same", deadline=None, derandomize=True)
 settings.register_profile("new", deadline=None)
 settings.load_profile(os.environ.get("SCALER_TEST_EXAMPLES", "same"))
 
-# No test asks a download site: what the lab's cache lacks is built.
+# No test asks a download site: make fills the store first, and what it still lacks is built.
 os.environ["SCALER_OFFLINE"] = "1"
 
 # CliRunner would build all commands again for each call, which takes as long as most commands do.

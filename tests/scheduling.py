@@ -1,4 +1,4 @@
-"""Which tests belong to ``make test``, and which process runs them."""
+"""Which cases of tables are left to ``make long``, and which process runs a test."""
 
 from __future__ import annotations
 

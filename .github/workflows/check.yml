@@ -14,17 +14,35 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  check:
+  tests:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
+    # The lab needs root, and a file system that can be a layer of an overlay.
+    container:
+      image: debian:12
+      options: --privileged --cgroupns=host --init
+      volumes:
+        - /var/lib/scaler-lab
+        - /github/home/.cache
     steps:
+      - run: apt-get update -qq && apt-get install -y -qq ca-certificates git make python3-venv zstd
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # tests run earlier releases from the history
           persist-credentials: false
-      - uses: actions/setup-python@v6
+      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/cache@v4
         with:
-          python-version: "3.11"
-      - run: sudo make packages PACKAGES=zsh
-      - run: make check BUDGET=600
+          path: ~/.cache/scaler/store
+          key: store-${{ runner.arch }}-${{ hashFiles('scaler/lab/components/*', 'scaler/lab/image_parts/*') }}
+      - run: make test
+      - run: make test-system
+
+  docs:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
       - run: make docs

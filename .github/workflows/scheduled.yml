@@ -46,7 +46,7 @@ jobs:
           from scripts.long import parts
           long = parts.find(pathlib.Path("tests")) if os.environ["LONG"] == "true" else []
           with open(os.environ["GITHUB_OUTPUT"], "a") as output:
-              print("targets=" + json.dumps(["test", *(f"long PART={part.name}" for part in long)]), file=output)
+              print("targets=" + json.dumps(["test test-system", *(f"long PART={part.name}" for part in long)]), file=output)
 
   hosts:
     name: make ${{ matrix.target }}
@@ -73,5 +73,5 @@ jobs:
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: make ${{ matrix.target }}
       - name: Show the log of make long
-        if: failure() && matrix.target != 'test'
+        if: failure() && startsWith(matrix.target, 'long')
         run: cat ~/.cache/scaler/long/*/*.log

@@ -52,7 +52,7 @@ def _clues_of_change(path: Path) -> set[str]:
 
 def _clues_of_test(function: str) -> set[str]:
     file = function.partition("::")[0]
-    return {file, *_OF_ALL_TESTS, *_imports(Path(file)), *_words(function)}
+    return {file, *_OF_ALL_TESTS, *imports_of(Path(file)), *_words(function)}
 
 
 def _words(text: str) -> set[str]:
@@ -61,8 +61,9 @@ def _words(text: str) -> set[str]:
 
 
 @cache
-def _imports(file: Path) -> set[str]:
+def imports_of(file: Path) -> set[str]:
+    """Return the dotted names that a file imports at its top level; none if it does not exist."""
     text = file.read_text(encoding="utf-8") if file.exists() else ""
     statements = re.findall(r"(?m)^from (\S+) import (\([^)]*|.*)", text)
     names = {f"{module}.{name}" for module, names in statements for name in re.findall(r"\w+", names)}
-    return names | {module for module, _ in statements}
+    return names | {module for module, _ in statements} | set(re.findall(r"(?m)^import (\S+)", text))

@@ -42,7 +42,7 @@ class Selection:
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
         """Say what was left out."""
-        terminalreporter.section("left to make test")
+        terminalreporter.section("left to make test and make test-system")
         groups = {
             "may concern the change (a larger BUDGET runs them)": self._close.keys() - self._chosen,
             "are about other subjects": self._slow.keys() - self._close.keys(),

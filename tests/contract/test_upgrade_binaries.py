@@ -15,6 +15,7 @@ from scaler.host.read.upgrade import cluster_version
 from scaler.lab.components.store import architecture_here, fill
 from scaler.lab.components.versions import choose
 from scaler.model.versions import release
+from tests.components import chosen_versions
 from tests.fakes.session import VerifiedStore
 from tests.fakes.upgrades import UpgradingCluster
 from tests.messages import naming
@@ -25,8 +26,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 pytestmark = pytest.mark.lab
-
-NEWEST = {name: choose({})[name] for name in ("kubernetes", "etcd", "containerd", "runc")}
 
 
 def programs(project: str, version: str) -> Path:
@@ -50,10 +49,11 @@ def programs(project: str, version: str) -> Path:
 def test_a_unit_that_the_new_binary_refuses_is_written_again_or_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, component: str, option: str, refused: str
 ) -> None:
-    version = NEWEST["kubernetes"]
+    versions = {name: chosen_versions()[name] for name in ("kubernetes", "etcd", "containerd", "runc")}
+    version = versions["kubernetes"]
     directory = programs("kubernetes", version)
     monkeypatch.setattr(VerifiedStore, "path", lambda _, binary: directory / binary.name)
-    opened(cluster := UpgradingCluster(tmp_path, masters=1, versions=NEWEST), monkeypatch, tmp_path)
+    opened(cluster := UpgradingCluster(tmp_path, masters=1, versions=versions), monkeypatch, tmp_path)
     cluster.set_version("m1", component, f"{release(version)}.0")
     software, unit = cluster.software["m1"], f"/etc/systemd/system/{component}.service"
     software.texts[unit] = software.texts[unit].replace(f"bin/{component} ", f"bin/{component} {option} ")

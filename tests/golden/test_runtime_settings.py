@@ -217,6 +217,7 @@ def test_only_another_root_or_snapshotter_is_a_change_of_storage() -> None:
 
 
 @pytest.mark.ansible
+@pytest.mark.quick
 def test_a_playbook_by_hand_sends_the_same_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("R_LOGIN", "hunter2")
     trustme.CA().cert_pem.write_to_path(tmp_path / "ca.pem")

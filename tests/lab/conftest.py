@@ -22,6 +22,7 @@ from scaler.gateways.local.process import Completed, run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.tools import within
+from tests.components import with_versions
 from tests.lab.judge import is_ready
 from tests.pythons import OLDEST_PYTHON
 
@@ -262,7 +263,7 @@ def create_hosts(name: str, state: Path, *up: str) -> Cluster:
     """Make the lab ``name``, or what is missing of it, and no cluster in it."""
     if os.geteuid() != 0:
         pytest.fail("the lab takes root")
-    run([SCALER, "lab", "up", "--name", name, *up], timeout=5400)
+    run([SCALER, "lab", "up", "--name", name, *with_versions(up)], timeout=5400)
     hosts = {host.name: host for host in lab.find_hosts(name)}
     return Cluster(Lab(name), state, hosts, environment={"SCALER_STATE_DIR": str(state)})
 

@@ -13,6 +13,7 @@ from scaler.gateways.local.process import Completed, run
 from scaler.lab import images, lab
 from scaler.lab.layout import Lab
 from scaler.lab.network import SERVICE_NETWORK
+from tests.components import with_versions
 from tests.lab.conftest import SCALER, keep_labs
 from tests.released.shape import assert_keeps
 
@@ -168,7 +169,7 @@ def started(layout: LabLayout, home: Path, first: list[str], then: list[str]) ->
     lab.down(NAME)
     try:
         for shape in (first, [*kept, *then]):
-            run([SCALER, "lab", "up", "--name", NAME, "--layout", layout.value, *shape], timeout=3600)
+            run([SCALER, "lab", "up", "--name", NAME, "--layout", layout.value, *with_versions(shape)], timeout=3600)
         yield Foreign(layout, {host.name: host for host in lab.find_hosts(NAME)}, home)
     finally:
         if not keep_labs():

@@ -27,9 +27,9 @@ BALANCER = "/etc/kube-lb/conf/kube-lb.conf"
 NOT_ALIKE = re.compile(
     r"\.(pem|crt|key)$|kubeconfig$|/etc/kubernetes/kubelet\.conf$|instance-config|^/etc/hosts$|kubeasz"
 )
-OPTIONS = {LabLayout.kubeasz: ["--network=calico-vxlan", "--dns-cache"]}
-# With Calico, the change of kubeasz's masters takes longer than all the rest.
+# Calico has to be compiled, and the change of kubeasz's masters takes longer than all the rest.
 ONLY_WORKERS = "kubeasz-workers"
+OPTIONS = {ONLY_WORKERS: ["--dns-cache"], LabLayout.kubeasz: ["--network=calico-vxlan", "--dns-cache"]}
 # The other two are in test_workers_only.py.
 OTHERS = [each for each in LabLayout if each not in {LabLayout.hard_way_2025, LabLayout.githubixx}]
 LAYOUTS = [ONLY_WORKERS, *(pytest.param(each, marks=pytest.mark.long) for each in OTHERS)]
@@ -39,7 +39,7 @@ LAYOUTS = [ONLY_WORKERS, *(pytest.param(each, marks=pytest.mark.long) for each i
 def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
     masters = ["--masters", "2"] if request.param is LabLayout.kubeasz else []
     layout = LabLayout.kubeasz if request.param == ONLY_WORKERS else request.param
-    options = OPTIONS.get(layout, [])
+    options = OPTIONS.get(request.param, [])
     with adopted(layout, tmp_path_factory.mktemp("home"), options, ["--workers", "4", *masters]) as found:
         found.put_on_standby(*sorted(found.hosts.keys() & {"m2", "n3", "n4"}))
         yield found

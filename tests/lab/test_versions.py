@@ -13,9 +13,8 @@ from tests.lab.conftest import running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating("release")]
 
-# All other tests run on the newest release, so only make versions names it.
 NEWEST = ".".join(map(str, versions.LAST))
-RELEASES = (os.environ.get("RELEASES") or "1.20 1.30 1.34").replace("newest", NEWEST).split()
+RELEASES = (os.environ.get("RELEASES") or "1.20 1.30 1.34 newest").replace("newest", NEWEST).split()
 
 
 @pytest.mark.parametrize("release", RELEASES)

@@ -19,7 +19,7 @@ import pytest
 from scaler.errors import ScalerError
 from scaler.gateways.local.store import cache_dir
 from scaler.lab.components.store import architecture_here, fill
-from scaler.lab.components.versions import choose
+from tests.components import chosen_versions
 from tests.servers.base import ApiNodes
 from tests.servers.tls import certificate, trusted
 
@@ -85,14 +85,14 @@ def programs_of(component: str) -> Path:
     """Return the store's directory with the programs of etcd or Kubernetes; filling it takes minutes once."""
     if reason := _fill_store():
         (pytest.skip if os.environ.get("NO_LAB") else pytest.fail)(f"no API server can be built here: {reason}")
-    return cache_dir() / "store" / component / f"v{choose({})[component]}" / f"linux-{architecture_here()}"
+    return cache_dir() / "store" / component / f"v{chosen_versions()[component]}" / f"linux-{architecture_here()}"
 
 
 @cache
 def _fill_store() -> str:
     """Put etcd and Kubernetes into the store; return why that failed."""
-    versions = {name: version for name, version in choose({}).items() if name in {"etcd", "kubernetes"}}
     try:
+        versions = {name: chosen_versions()[name] for name in ("etcd", "kubernetes")}
         fill(cache_dir() / "store", versions, progress=logging.getLogger(__name__).info)
     except ScalerError as e:
         return e.message

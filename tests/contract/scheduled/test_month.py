@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 BERLIN = ZoneInfo("Europe/Berlin")
 DAY, NIGHT, BY_HAND = 6, 3, 9
 FAULTS = ("off", "off", "slow", "capacity", "credentials", "broken file", "by hand", "killed", "killed", "killed")
-SEEDS = [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in (2, 3))]
+SEEDS = (1, 2, 3)
+
+pytestmark = pytest.mark.long
 
 
 class Due(NamedTuple):
@@ -146,7 +148,6 @@ def test_the_size_follows_the_schedule_for_a_month(cluster: OwnCluster | CloudCl
     month.assert_is_accounted_for()
 
 
-@pytest.mark.long
 def test_the_limits_follow_the_schedule_for_a_month(cloud: CloudCluster) -> None:
     cloud.add_autoscaled_pool(NIGHT, min=1)
     month = Month(cloud, 4, {"up": {"min": DAY, "max": 12}, "down": {"min": 1, "max": NIGHT}})

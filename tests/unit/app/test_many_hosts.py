@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
     from scaler.engine.run import Outcome
 
+pytestmark = pytest.mark.system
+
 FIFTY = context.hosts(*(f"n{number}" for number in range(1, 51)))
 AWAY = {"n3", "n7", "n12"}
 

@@ -32,6 +32,8 @@ if TYPE_CHECKING:
     from scaler.engine.run import Outcome
     from scaler.plan.plan import Plan
 
+pytestmark = pytest.mark.system
+
 NEW = context.hosts("n1", "n2")
 OLD = "m1"
 # After its control plane was stopped, and before its member is out.

@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
     from tests.fakes.session import FakeSession
 
+pytestmark = pytest.mark.quick
+
 
 @pytest.fixture(autouse=True)
 def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
     from scaler.engine.events import Event
 
+pytestmark = pytest.mark.system
+
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_requests_and_bytes_grow_no_faster_than_the_workers(

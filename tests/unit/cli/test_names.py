@@ -139,7 +139,7 @@ def test_bash_accepts_its_script() -> None:
     assert done.stdout == "complete -o default -F _scaler_completion scaler\n"
 
 
-@pytest.mark.skipif(not shutil.which("zsh"), reason="zsh is not installed; make test installs it")
+@pytest.mark.skipif(not shutil.which("zsh"), reason="zsh is not installed; make test-system installs it")
 def test_zsh_completes_from_the_first_tab_on(tmp_path: Path) -> None:
     (tmp_path / "_scaler").write_text(CliRunner().invoke(app, ["completion", "zsh"]).stdout)
     # zsh loads the file from fpath and calls it at once. Outside of its editor it has no compdef and no _arguments.

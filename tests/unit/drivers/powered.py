@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 Variables = dict[str, Any]
-needs_ipmitool = pytest.mark.skipif(not shutil.which("ipmitool"), reason="make test installs ipmitool")
+needs_ipmitool = pytest.mark.skipif(not shutil.which("ipmitool"), reason="make test-system installs ipmitool")
 LOGIN = {"power_user": bmc.USER, "power_password": PASSWORD}
 
 

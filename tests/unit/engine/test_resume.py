@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from tests.fakes.session import FakeSession
 
+pytestmark = pytest.mark.system
+
 STEPS = 20
 
 

@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh.stream import Stream
 
+pytestmark = pytest.mark.system
+
 WORKER = on_loopback("w1", 100)
 CONTENTS = {name: random.Random(name).randbytes(size) for name, size in (("kubelet", 2_500_000), ("pause", 900))}  # noqa: S311
 SIZE = sum(map(len, CONTENTS.values()))

@@ -91,6 +91,7 @@ def kill() -> None:
 
 
 @pytest.mark.parametrize(("size", "sizes"), [("+2", [7, 9]), ('"+2"', [7, 9]), ("-2", [3, 1]), ("-0", [5, 5])])
+@pytest.mark.quick
 def test_each_run_applies_the_number(machines: Controllers, job: Job, size: str, sizes: list[int]) -> None:
     for expected in sizes:
         assert (job(f"workers: {size}", "guards: {max_change: 2}").message, workers(machines)) == ("", expected)
@@ -166,6 +167,7 @@ def test_the_hint_after_a_partial_success_has_the_absolute_size(machines: Contro
 
 @pytest.mark.parametrize(("size", "expected"), [("+2", 7), ("-2", 3)])
 @pytest.mark.parametrize("state", ["state", "other-machine"])
+@pytest.mark.quick
 def test_a_killed_job_changes_a_cloud_pool_once(
     managed: Managed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, state: str, size: str, expected: int
 ) -> None:

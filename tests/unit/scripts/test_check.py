@@ -1,9 +1,10 @@
-"""``make check`` runs the quick tests and the slow ones of what changed; ``make test`` runs samples of tables."""
+"""``make check`` runs the quick tests and the slow ones of what changed; the gate runs samples of tables."""
 
 from __future__ import annotations
 
 import json
 import re
+import shutil
 import sys
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import pytest
 
 from scaler.gateways.local.process import run
 from scripts.check import changes
+from tests import kinds
 from tests.messages import naming
 
 ENVIRONMENT = {"PYTHONPATH": str(Path(__file__).parents[3]), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
@@ -87,6 +89,20 @@ def test_the_cases_of_a_table_are_either_in_its_sample_or_long() -> None:
     argv = ("-p", "xdist", "-p", "tests.scheduling", "tests/test_table.py", "-m")
     sample, rest = (run_pytest(*argv, markers)[0] for markers in ("not long", "long"))
     assert (len(sample), len(rest), len(sample | rest)) == (5, 15, 20)
+
+
+def test_each_test_is_quick_or_not_by_its_kind() -> None:
+    Path("tests/helper.py").write_text("import subprocess")
+    Path("tests/__init__.py").touch()
+    Path("tests/test_etcd.py").write_text("from tests import helper\ndef test_program(): ...")
+    marked = "from pytest import mark\n@mark.{}\ndef test_{}(): ...\n".format
+    Path("tests/test_hosts.py").write_text(
+        marked("system", "table") + marked("skipif(False, reason='')", "root") + "def test_fake(): ..."
+    )
+    Path("tests/test_flows.py").write_text(marked("quick", "flow") + "import subprocess\ndef test_other(): ...")
+    shutil.copy(kinds.__file__, "tests")
+    quick, rest = (run_pytest("-p", "tests.kinds", "-m", markers)[0] for markers in ("quick", "not quick"))
+    assert (quick, rest) == ({"fake", "flow"}, {"program", "table", "root", "other"})
 
 
 def test_a_new_file_for_a_cloud_runs_until_the_next_change() -> None:

@@ -1,4 +1,4 @@
-"""``make demo`` and ``make test`` check the machine first, and do what they can without a lab."""
+"""``make demo`` and ``make test-system`` check the machine first, and do what they can without a lab."""
 
 from __future__ import annotations
 
@@ -68,11 +68,24 @@ def test_without_a_lab_the_demo_says_so_first_and_installs_no_debian_package() -
     assert (naming("scripts.simulated_demo") in rest, naming("apt-get") in rest) == (True, False)
 
 
+def test_the_quick_tests_are_the_same_without_a_lab_and_name_the_rest() -> None:
+    commands = make("test").out
+    assert make("test", "NO_LAB=it rains", "CI=true").out == commands
+    assert ("apt-get" in commands, commands.splitlines()[-1]) == (False, naming("make test-system"))
+
+
+def test_a_failed_stage_keeps_its_status_and_records_its_time(tmp_path: Path) -> None:
+    times = tmp_path / "times"
+    argv = ["scripts/stage.sh", "linters", "sh", "-c", "exit 3"]
+    done = run(argv, cwd=ROOT, env={"STAGE_TIMES": str(times)}, check=False)
+    assert (done.status, times.read_text()) == (3, naming("min", "linters FAILED"))
+
+
 def test_in_ci_a_missing_lab_fails_before_anything_is_installed() -> None:
-    done = make("test", "NO_LAB=it rains", "CI=true")
+    done = make("test-system", "NO_LAB=it rains", "CI=true")
     assert (done.status, done.out, done.err) == (2, "", naming("it rains"))
 
 
 def test_a_check_that_fails_is_no_reason_to_leave_out_tests() -> None:
-    done = make("test", "PYTHON=false")
+    done = make("test-system", "PYTHON=false")
     assert (done.status, done.out, done.err) == (2, "", naming("false cannot check"))

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from scaler.engine.events import Event
     from scaler.plan.pool_plan import PoolPlan
 
+pytestmark = pytest.mark.system
+
 LIMITS = Autoscaling(on=True, min=2, max=2)
 PLANS: dict[str, Callable[[Managed], PoolPlan]] = {
     "pool": lambda on: runs.replace_pool(on, "web", PoolSpec(name="web2", size=0), None, ReplaceOptions(surge=1)),

@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
     from scaler.engine.events import Event
 
+pytestmark = pytest.mark.system
+
 ADD = ("add-master", "m2", "m3")
 # Those of the journal of ADD; the first test counts them.
 EVENTS = 65

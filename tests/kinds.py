@@ -1,0 +1,57 @@
+"""Which tests are quick by their kind, and so belong to ``make test``. No recorded time decides that.
+
+A quick test runs on fakes, and needs nothing of the machine. The markers ``quick`` and ``system`` overrule the kind.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import TYPE_CHECKING
+
+import pytest
+
+from scripts.check.changes import imports_of
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+_SYSTEM_DIRECTORIES = ("tests/lab", "tests/contract")
+# A file with one of these starts servers, starts programs, or runs whole commands.
+_SYSTEM_IMPORTS = (
+    "tests.servers",
+    "tests.pythons",
+    "subprocess",
+    "scaler.gateways.local.process.run",
+    "scaler.cli.main",
+)
+_SYSTEM_MARKERS = {"system", "ansible", "api_server", "cloud", "lab", "long", "sampled", "skipif"}
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Let ``make test`` import no file without a quick test: an SDK takes seconds."""
+    if config.getoption("markexpr") != "quick" or not collection_path.match("test_*.py"):
+        return None
+    return _is_system_file(collection_path, config.rootpath) and "mark.quick" not in collection_path.read_text("utf-8")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item], config: pytest.Config) -> None:
+    """Mark the quick tests."""
+    for item in items:
+        markers = {marker.name for marker in item.iter_markers()}
+        if markers.isdisjoint(_SYSTEM_MARKERS) and not _is_system_file(item.path, config.rootpath):
+            item.add_marker("quick")
+
+
+@cache
+def _is_system_file(file: Path, root: Path) -> bool:
+    """Return whether ``file``, or a helper that it imports, is for system tests."""
+    if any(file.is_relative_to(root / directory) for directory in _SYSTEM_DIRECTORIES):
+        return True
+    for name in imports_of(file):
+        if name.startswith(_SYSTEM_IMPORTS):
+            return True
+        is_helper = name.startswith("tests.") and not name.startswith("tests.fakes")
+        if is_helper and _is_system_file(root / f"{name.replace('.', '/')}.py", root):
+            return True
+    return False
