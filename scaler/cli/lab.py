@@ -227,7 +227,8 @@ def up(
         containers = [host for host in wanted if host not in vms]
         combinations.check(installer, choices, versions["kubernetes"], containers)
         lab.require_tools(vms=bool(vms))
-        component_store.fill(store, versions, progress=report.say)
+        with lab.building_base(name, cache_dir(), debian, report.say):
+            component_store.fill(store, versions, progress=report.say)
         hosts = lab.up(
             name,
             wanted,

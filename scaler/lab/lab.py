@@ -132,6 +132,18 @@ def up(  # noqa: PLR0913 - the options of a lab
     return tuple(wanted)
 
 
+@contextlib.contextmanager
+def building_base(name: str, cache: Path, debian: int, progress: Callable[[str], None]) -> Iterator[None]:
+    """Build the base image of a new lab while the block runs."""
+    if record.load(Lab(name)):
+        yield
+        return
+    with Threads(1) as pool:
+        build = pool.submit(ensure_base, cache, RELEASES[debian], progress)
+        yield
+    build.result()
+
+
 def find_hosts(name: str) -> tuple[LabMachine, ...]:
     """Return every host of a lab. Raise LabError if there is no such lab."""
     lab = Lab(name)
