@@ -15,7 +15,8 @@ from scripts.check.changes import imports_of
 if TYPE_CHECKING:
     from pathlib import Path
 
-_SYSTEM_DIRECTORIES = ("tests/lab", "tests/contract")
+# The last two run the code for hosts on this machine.
+_SYSTEM_DIRECTORIES = ("tests/lab", "tests/contract", "tests/unit/host", "tests/unit/facts/scripts")
 # A file with one of these starts servers, starts programs, or runs whole commands.
 _SYSTEM_IMPORTS = (
     "tests.servers",

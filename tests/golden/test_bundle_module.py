@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from pathlib import Path
     from types import ModuleType
 
+pytestmark = pytest.mark.system
+
 OPERATION = "20260301-020000-abcd-1-worker-present"
 # As a program that refuses a file whose text has "nonsense" in it.
 CHECK = ["/bin/sh", "-c", '! grep nonsense "$0" >&2']

@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from pathlib import Path
     from types import ModuleType
 
+pytestmark = pytest.mark.system
+
 
 class PowerCut(BaseException):
     pass

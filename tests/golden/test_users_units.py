@@ -8,6 +8,8 @@ import json
 import os
 from typing import TYPE_CHECKING, Any
 
+import pytest
+
 from scaler.install import role_files
 from tests.unit import examples
 from tests.unit.host.sandbox import Sandbox
@@ -15,7 +17,7 @@ from tests.unit.host.sandbox import Sandbox
 if TYPE_CHECKING:
     from pathlib import Path
 
-    import pytest
+pytestmark = pytest.mark.system
 
 
 def test_a_unit_of_the_host_is_only_restarted(

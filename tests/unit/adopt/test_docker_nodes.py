@@ -16,6 +16,8 @@ from tests.unit.adopt.readings import found, value
 if TYPE_CHECKING:
     from pathlib import Path
 
+pytestmark = pytest.mark.system
+
 
 @pytest.mark.parametrize("shim", ["kubelet", "cri-dockerd"])
 @pytest.mark.parametrize(("flags", "image"), [("", "pause:3.6"), ("--pod-infra-container-image site/p:1", "site/p:1")])

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
     from scaler.pki.certificates import Pair
 
+pytestmark = pytest.mark.system
+
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 SERVER = "https://10.0.0.5:6443"
 

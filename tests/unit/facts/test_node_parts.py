@@ -13,6 +13,8 @@ from tests.fakes.ssh import ThisMachine
 if TYPE_CHECKING:
     from pathlib import Path
 
+pytestmark = pytest.mark.system
+
 
 BIN = "/opt/node/bin"
 

@@ -19,6 +19,8 @@ from tests.fakes.ssh import ThisMachine
 if TYPE_CHECKING:
     from pathlib import Path
 
+pytestmark = pytest.mark.system
+
 
 @pytest.mark.parametrize(("line", "quota"), [("etcd_server_quota_backend_bytes 8.589934592e+09", 8 << 30), ("", 0)])
 def test_reads_the_quota_from_the_metrics_with_the_client_certificate(tmp_path: Path, line: str, quota: int) -> None:

@@ -19,6 +19,8 @@ from scaler.jobs.actions import Scale
 from scaler.jobs.model import Jobs, NamedJob
 from tests.messages import naming
 
+pytestmark = pytest.mark.system
+
 DATES: TypeAdapter[tuple[str, ...]] = TypeAdapter(dates.Dates)
 BOOT = datetime(2026, 3, 3, 9, 19, tzinfo=UTC)
 

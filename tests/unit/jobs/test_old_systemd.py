@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
 
+pytestmark = pytest.mark.system
+
 OLD = """#!/bin/sh
 case "$*" in
 --version) echo "systemd {version} ({version}-82.el8)";;

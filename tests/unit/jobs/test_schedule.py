@@ -11,6 +11,8 @@ from hypothesis import strategies as st
 from scaler.errors import InputError
 from scaler.jobs import schedule as job_schedule
 
+pytestmark = pytest.mark.system
+
 BERLIN = "Europe/Berlin"
 NEW_YEAR = datetime(2026, 1, 1, tzinfo=UTC)
 

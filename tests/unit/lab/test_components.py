@@ -23,6 +23,8 @@ from tests.unit.releases import archive, serve, stand_in
 if TYPE_CHECKING:
     from pytest_httpserver import HTTPServer
 
+pytestmark = pytest.mark.system
+
 BY_NAME = {component.name: component for component in COMPONENTS}
 needs_dpkg = pytest.mark.skipif(shutil.which("dpkg") is None, reason="the lab's hosts are Debian's")
 

@@ -12,6 +12,8 @@ from scaler.lab.streaming import stream
 if TYPE_CHECKING:
     from pathlib import Path
 
+pytestmark = pytest.mark.system
+
 
 def ignore(_line: str) -> None:
     pass

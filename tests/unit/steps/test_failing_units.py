@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.steps.base import StepContext
 
+pytestmark = pytest.mark.system
+
 UNIT, NODE = "kube-proxy.service", host("n1", 11, python=sys.executable)
 HARMLESS = 'E0301 02:00:00.1 7 server.go:256] "Configuration may be incomplete" err="nodePortAddresses is unset"'
 FATAL = 'E0301 02:00:00.2 7 server.go:135] "Error running ProxyServer" err="open nf_conntrack_max: no such file"'

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host
 
+pytestmark = pytest.mark.system
+
 M1, M2, W1 = host("m1", 1), host("m2", 2), host("w1", 41)
 KUBE_LB = b"# \xe8\x8a\x82 \xff\r\nupstream backend {\r\n\tserver 10.0.0.1:6443   max_fails=2;\r\n}\r\n"
 

@@ -25,6 +25,8 @@ from tests.unit.examples import node
 if TYPE_CHECKING:
     from tests.unit.gateways.tunnel.private_site import PrivateSite
 
+pytestmark = pytest.mark.system
+
 CAUSE = "its jump host|the ticket has expired"
 
 

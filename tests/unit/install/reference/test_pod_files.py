@@ -31,6 +31,8 @@ from tests.unit.install.reference.workers import worker
 if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
+pytestmark = pytest.mark.system
+
 HOSTS = {each.name: each for each in (host("n1", 1), host("n2", 2), host("m1", 21), host("new", 9))}
 NODES = ("n1", "n2", "m1")
 CERTIFICATE, KEY, CONFLIST = "/etc/calico/ssl/calico.pem", "/etc/calico/ssl/calico-key.pem", "/etc/cni/net.d/1.conflist"

@@ -17,6 +17,8 @@ from tests.fakes.ssh import FakeMachine, FakeSsh, ThisMachine
 if TYPE_CHECKING:
     from scaler.install.transfer import HostFile
 
+pytestmark = pytest.mark.system
+
 W1 = host("w1", 1)
 
 

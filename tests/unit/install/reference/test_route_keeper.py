@@ -23,6 +23,8 @@ from tests.unit.install.reference.workers import OTHER, model_of, worker
 if TYPE_CHECKING:
     from pathlib import Path
 
+pytestmark = pytest.mark.system
+
 NEW = host("n9", 9)
 UNIT = "routes.service"
 UNIT_PATH = f"/etc/systemd/system/{UNIT}"

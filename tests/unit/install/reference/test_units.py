@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
     from scaler.model.worker_model import WorkerModel
 
+pytestmark = pytest.mark.system
+
 INSTALL = "\n[Install]\nWantedBy=multi-user.target\n"
 PROGRAM = "\x7fELF\0"
 KUBELET = "ExecStart=ROOT/bin/kubelet --kubeconfig=ROOT/kubeconfig" + INSTALL
