@@ -32,8 +32,9 @@ def strings(path: Path) -> Iterator[tuple[int, str]]:
     nodes = list(ast.walk(ast.parse(source)))
     docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
     for node in nodes:
-        is_string = isinstance(node, ast.Constant) and isinstance(node.value, str)
-        if is_string and node not in docstrings and " " in node.value.strip():
+        if node in docstrings or not isinstance(node, ast.Constant):
+            continue
+        if isinstance(node.value, str) and " " in node.value.strip():
             yield node.lineno, node.value
 
 
@@ -50,7 +51,7 @@ def text_of(page: Path) -> Iterator[tuple[int, str]]:
 def texts() -> Iterator[tuple[str, str]]:
     """Yield each text that people read, with its place."""
     for name, command in COMMANDS.items():
-        yield f"{name} --help", " ".join(command.help.split())
+        yield f"{name} --help", " ".join((command.help or "").split())
     for path in SOURCES.rglob("*.py"):
         yield from ((f"{path}:{line}", text) for line, text in strings(path))
     for path in (*DOCS, *PLAYBOOKS):
