@@ -13,6 +13,7 @@ import pytest
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.tools import wait_until
+from scaler.lab.vm.host import has_kvm
 from tests.lab.conftest import Cluster, create_hosts, keep_labs
 from tests.lab.judge import assert_cluster_works, is_ready
 from tests.lab.masters import members, read_until, voters
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from subprocess import Popen
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
+needs_kvm = pytest.mark.skipif(not has_kvm(), reason="an emulated API server misses its own deadline for RBAC")
 
 NAME = "cuts"
 UP = ("--masters=3", "--workers=0", "--vm=m2", "--set=etcd_stall_seconds=60", "--set=reconnect_seconds=10")
@@ -160,6 +162,7 @@ def test_a_learner_without_power_is_removed(cluster: Cluster) -> None:
     assert_files_are_whole(cluster)
 
 
+@needs_kvm
 def test_the_same_command_adds_the_master_which_survives_a_cut(cluster: Cluster) -> None:
     succeed(cluster, *ADD_MASTER)
     assert_survives_a_cut(cluster, ADD_MASTER)
@@ -168,11 +171,13 @@ def test_the_same_command_adds_the_master_which_survives_a_cut(cluster: Cluster)
     shell(cluster, "test -e /sys/fs/cgroup/kubepods.slice/cgroup.controllers")
 
 
+@needs_kvm
 def test_the_master_reboots(cluster: Cluster) -> None:
     succeed(cluster, "reboot", "m2")
     assert shell(cluster, "systemctl --failed --no-legend") == ""
 
 
+@needs_kvm
 def test_a_removed_master_stays_reset_after_a_cut(cluster: Cluster) -> None:
     succeed(cluster, "remove-master", "m2", "m3")
     cut_power(cluster)
