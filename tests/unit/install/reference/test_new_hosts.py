@@ -145,6 +145,7 @@ def test_a_host_that_differs_only_in_what_each_host_has_of_its_own_gets_no_warni
         "etc/udev/rules.d/90-disks.rules",
         "etc/cron.d/prune-images",
         "etc/kubernetes/ssl/ca-key.pem",
+        "etc/kubernetes/pki/ca-k8s-apiserver-key.pem",
         "opt/kube/bin/calicoctl",
         "root/.kube/config",
         "etc/modprobe.d/sctp.conf",
@@ -157,7 +158,7 @@ def test_the_plan_names_the_host_name_and_each_file_that_stays_different(tmp_pat
     assert name == naming("new", "localhost", "hostnamectl set-hostname new")
     assert files.partition(";")[0].endswith(f"missing or differ on new: /{path}")
     assert ("scaler adopt --refresh" in files) is ("modprobe" in path)
-    assert ("CA's private key" in files) is path.endswith("ca-key.pem")
+    assert ("CA's private key" in files) is path.endswith("-key.pem")
 
 
 def test_only_a_load_balancer_of_the_operator_is_named_as_not_copied(tmp_path: Path) -> None:
