@@ -73,7 +73,7 @@ def main(reports: Path) -> None:
         _step("add-node", "w4", "w5", "--yes")
         _write_report(reports / "add-node.html")
 
-        _heading("Go from one master to three; etcd passes through two members, so choose a time without maintenance")
+        _heading("Go from one master to three. The warning means: let nobody restart m1 or m2 meanwhile")
         _step("add-master", "m2", "m3", "--yes")
         _write_report(reports / "add-master.html")
 
@@ -81,12 +81,12 @@ def main(reports: Path) -> None:
         _step("remove-node", "w3", "--yes")
         _write_report(reports / "remove-node.html")
 
-        _heading("Add a worker on which no pod starts: the join fails, and scaler rolls it back")
+        _heading("Add a worker that is broken on purpose: scaler rolls it back, and you have nothing to fix")
         cluster.kube.pod_starts = lambda node: node != "w6"
         _step("add-node", "w6", "--yes", expected=StepError.exit_code)
         _write_report(reports / "rolled-back.html")
 
-        _heading("Show the week of two jobs that grow and shrink a pool")
+        _heading("Show the week of two jobs that grow and shrink a pool; a third one renews certificates")
         _step("job", "next")
 
         _heading("List what was done")
