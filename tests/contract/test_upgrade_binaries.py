@@ -39,7 +39,11 @@ def programs(project: str, version: str) -> Path:
     [
         ("kube-apiserver", "--feature-gates=NetworkPolicyEndPort=true", "NetworkPolicyEndPort"),
         ("kubelet", "--feature-gates=NetworkPolicyEndPort=true", "NetworkPolicyEndPort"),
-        ("kube-scheduler", "--feature-gates=DynamicResourceAllocation=false", "locked"),
+        ("kube-scheduler", "--feature-gates=RecoverVolumeExpansionFailure=false", "locked"),
+        # This gate is locked only from Kubernetes 1.35 on.
+        pytest.param(
+            "kube-scheduler", "--feature-gates=DynamicResourceAllocation=false", "locked", marks=pytest.mark.long
+        ),
         ("kube-controller-manager", "--no-such-flag=1", "--no-such-flag"),
         ("kubelet", "--no-such-flag=1", "--no-such-flag"),
         # The help does not list a gate that is generally available.
