@@ -8,6 +8,7 @@ import io
 import json
 import shutil
 import threading
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import lru_cache
 from pathlib import Path
@@ -55,6 +56,7 @@ PORTS = {
 }
 _PKI = {"etcd_pki": "/etc/etcd/pki", "kube_apiserver_pki": "/etc/kubernetes/pki"}
 _ROLES = {"node-role.kubernetes.io/control-plane": "", "node-role.kubernetes.io/master": ""}
+_CURRENT_EVENT = ContextVar[str]("event")
 _VIP_EVENTS = {
     "vip.hold": "hold",
     "vip.release": "let go",
@@ -498,9 +500,15 @@ class FakeControlPlane:
             if name:
                 machine.files.setdefault(where, path.read_text(encoding="utf-8"))
 
+    @property
+    def current_event(self) -> str:
+        """The event that ``heard`` is called for; the last of ``events`` may be that of another thread."""
+        return _CURRENT_EVENT.get()
+
     def _did(self, event: str) -> None:
         """Remember what is about to be done; whoever listens may end scaler here."""
         self.events.append(event)
+        _CURRENT_EVENT.set(event)
         for notify in self.heard:
             notify()
 

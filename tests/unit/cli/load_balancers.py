@@ -69,7 +69,7 @@ def run(command: str, code: int = 0) -> dict[str, Any]:
 
 def at(plane: FakeControlPlane, event: str, act: Callable[[], None]) -> None:
     def listen() -> None:
-        if plane.events[-1].startswith(event):
+        if plane.current_event.startswith(event):
             plane.heard.clear()
             act()
 

@@ -38,7 +38,7 @@ def kill_at(plane: FakeControlPlane, event: str, *argv: str) -> None:
     """Run a command, and end it just before ``event``."""
 
     def kill() -> None:
-        if plane.events[-1] == event:
+        if plane.current_event == event:
             raise KilledError
 
     plane.heard = [kill]
