@@ -30,7 +30,8 @@ def strings(path: Path) -> Iterator[tuple[int, str]]:
     """Yield the strings of a module that have several words, without its docstrings."""
     source = path.read_text(encoding="utf-8")
     nodes = list(ast.walk(ast.parse(source)))
-    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    first = [node.body[0] for node in nodes if isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef)]
+    docstrings = {statement.value for statement in first if isinstance(statement, ast.Expr)}
     for node in nodes:
         if node in docstrings or not isinstance(node, ast.Constant):
             continue

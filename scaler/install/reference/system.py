@@ -79,7 +79,7 @@ def warnings(
             f"{', '.join(paths[:_MAX_LISTED_PATHS])}{more}; copy a file yourself only if your own tools need it"
             + (
                 ". Do not copy a CA's private key: it can issue any certificate"
-                if any(re.search(r"\bca\b[^/]*\bkey\b", path) for path in paths)
+                if any(re.search(r"\bca\b[^/]*\bkey", path) for path in paths)
                 else ""
             )
             + advice

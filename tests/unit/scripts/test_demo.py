@@ -18,11 +18,17 @@ def test_the_simulated_demo_shows_each_main_flow_without_any_program(
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     simulated_demo.main(tmp_path)
-    output = "".join(capsys.readouterr())
-    assert re.findall(r"(?m)^done: (.*) \(", output) == ["w4, w5", "m2, m3", "w3"]
+    printed = capsys.readouterr()
+    output = printed.out + printed.err
+    assert re.findall(r"(?m)^done: (.*) \(", printed.out) == ["w4, w5", "m2, m3", "w3"]
     assert naming("w6", "rolled back") in output.splitlines()
     assert naming("web", "▁ 3", "█ at least 5") in output.splitlines()
     assert re.findall(r"(?m)^(?:warning|later): .*", output) == [naming("quorum")]
-    reports = {"add-node": "Run smoke tests", "add-master": "Promote", "remove-node": "Drain", "rolled-back": "w6"}
+    reports = {
+        "add-node": "Run smoke tests",
+        "add-master": "Promote the learner",
+        "remove-node": "Drain",
+        "rolled-back": "w6",
+    }
     for name, text in reports.items():
         assert text in (tmp_path / f"{name}.html").read_text()
