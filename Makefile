@@ -140,7 +140,7 @@ conformance: $(BIN)/.installed packages
 ## make versions  the main flows on Kubernetes 1.20, 1.30, 1.34 and the newest, or on RELEASES="1.33 1.35.2" (takes root)
 versions: PACKAGES += $(OLD)
 versions: export RELEASES ?= 1.20 1.30 1.34 newest
-versions: store
+versions: $(BIN)/.installed packages
 	$(PYTEST) tests/lab/test_versions.py -m long --durations=0
 
 ## make soak    random commands and faults on hosts, for MINUTES, from SEED; each seed has its own lab (takes root)
