@@ -35,5 +35,5 @@
       scaler_command:
         argv: "{{ scaler_model.import_command | default(_with_ctr) + [item] }}"
       vars:
-        _with_ctr: ["{{ scaler_model.ctr | default('ctr') }}", --namespace, k8s.io, images, import]
+        _with_ctr: ["{{ scaler_model.ctr | default('ctr') }}", --namespace, k8s.io, images, import, "--platform=linux/{{ kubernetes_arch }}"]
       loop: "{{ scaler_model.images | default([]) }}"

@@ -7,7 +7,6 @@ import os
 import shlex
 import shutil
 import ssl
-import subprocess
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -21,10 +20,9 @@ from scaler.gateways.ansible.templates import render
 from scaler.gateways.local.process import run
 from scaler.lab.components.store import architecture_here
 from scaler.lab.images import TarEntry, docker_archive
-from scaler.lab.tools import within
 from scaler.model.imported_images import among
 from tests.released.shape import assert_keeps
-from tests.servers import publishers, registry
+from tests.servers import containerd, publishers, registry
 from tests.unit.releases import stand_in
 
 if TYPE_CHECKING:
@@ -43,7 +41,7 @@ class Images(NamedTuple):
     server: str
     ca: Path
 
-    def push(self, content: bytes, architectures: tuple[str, ...] = ("amd64", "arm64")) -> str:
+    def push(self, content: bytes, architectures: tuple[str, ...] = ("amd64", "arm64", "386")) -> str:
         """Push app:amd64, app:arm64, and their list app:1; return the digest of the list."""
         url = f"https://{self.server}/v2/app/manifests"
         headers = {"Authorization": f"Basic {registry.LOGIN}", "Accept": MANIFEST, "Content-Type": LIST}
@@ -132,22 +130,18 @@ def test_debians_containerd_imports_and_pins_the_images(pytestconfig: pytest.Con
     scaler("offline export prod.tar")
     scaler("offline import prod.tar")
     listed = read_cluster("./prod").settings.images
-    containerd = registry.debian_program("containerd", pytestconfig.cache.mkdir("debian"))
-    socket = tmp_path / "s"
-    ctr = [str(containerd.with_name("ctr")), f"--address={socket}"]
-    Path("config.toml").write_text('disabled_plugins = ["cri", "opt"]')
-    options = ["--config=config.toml", f"--address={socket}", f"--root={tmp_path}/root", f"--state={tmp_path}/state"]
-    unit = render("images/scaler-images.service.j2", images=listed, images_ctr=shlex.join(ctr))
-    for image in among(listed).values():
-        on_host = "/var/lib/scaler/images/" + image.path().replace("/", "_")
-        unit = unit.replace(on_host, f"cache/store/{image.path(architecture_here())}")
-    with subprocess.Popen([containerd, *options]) as process:
-        try:
-            assert within(30, socket.exists)
-            for line in unit.replace("$$", "$").replace("%%", "%").splitlines():
-                if line.startswith("ExecStart="):
-                    run(shlex.split(line.removeprefix("ExecStart=")))
-            pinned = run([*ctr, "-n", "k8s.io", "images", "check", 'labels."io.cri-containerd.pinned"==pinned']).out
-        finally:
-            process.kill()
+    program = registry.debian_program("containerd", pytestconfig.cache.mkdir("debian"))
+    arch = architecture_here()
+    with containerd.serving(program, tmp_path) as socket:
+        ctr = [str(program.with_name("ctr")), f"--address={socket}"]
+        unit = render(
+            "images/scaler-images.service.j2", images=listed, images_ctr=shlex.join(ctr), kubernetes_arch=arch
+        )
+        for image in among(listed).values():
+            on_host = "/var/lib/scaler/images/" + image.path().replace("/", "_")
+            unit = unit.replace(on_host, f"cache/store/{image.path(arch)}")
+        for line in unit.replace("$$", "$").replace("%%", "%").splitlines():
+            if line.startswith("ExecStart="):
+                run(shlex.split(line.removeprefix("ExecStart=")))
+        pinned = run([*ctr, "-n", "k8s.io", "images", "check", 'labels."io.cri-containerd.pinned"==pinned']).out
     assert {line.split()[0] for line in pinned.splitlines() if " complete " in line} == set(among(listed))

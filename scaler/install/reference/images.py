@@ -32,6 +32,11 @@ _EXPORT = """
 own=$("$1" images export --help | grep -ow -m 1 -e --local)
 { "$1" --namespace k8s.io images export $own - "$2" && echo exported >&2; } | base64
 """
+# Of an index, ctr would also want compatible platforms, which archives lack. Old releases of ctr lack the option.
+_IMPORT = """
+own=$("$1" images import --help | grep -ow -m 1 -e --platform)
+exec "$1" --namespace k8s.io images import ${own:+"--platform=linux/$(uname -m)"} "$2"
+"""
 # Matches the imageID of an imported image. The imageID of a pulled image starts with its repository.
 _NOT_PULLED = re.compile(r"(docker://)?sha256:|(.*/)?import-[\d-]+@")
 _SAVE = '{ "$1" save -- "$2" && echo exported >&2; } | base64'
@@ -47,7 +52,7 @@ def import_command(client: str) -> list[str]:
     """Return the command with which ``client`` imports an archive, without the archive's path."""
     if client.endswith("docker"):
         return [client, "load", "--input"]
-    return [client, "--namespace", "k8s.io", "images", "import"]
+    return ["sh", "-c", _IMPORT, "import", client]
 
 
 def has_image(ssh: Ssh, host: Host, client: str, image: str) -> bool:

@@ -130,7 +130,7 @@ def test_running_nodes_of_an_adopted_cluster_get_the_test_image(
     with_image = ["w4"]
 
     def ctr(host: Host, argv: list[str], _stdin: str) -> SshResult | None:
-        if argv[0] != "ctr":
+        if "ctr" not in argv:
             return None
         if "import" in argv:
             with_image.append(host.name)
