@@ -8,6 +8,7 @@ from scaler.host.change.loaders import load
 from scaler.host.change.units import begin_job, run_job
 from scaler.host.programs import run, systemctl
 from scaler.host.read.units import LOADERS
+from scaler.host.unit_paths import is_unit_file
 
 
 def unit_states(units: List[Dict[str, Any]]) -> Dict[str, Tuple[bool, bool]]:
@@ -36,7 +37,7 @@ def run_units(
     fail: Callable[..., NoReturn],
 ) -> List[str]:
     """Enable and start or restart the ``running`` units in order; return the names of the units that changed."""
-    if any("/systemd/" in name for name in changed):
+    if any(map(is_unit_file, changed)):
         systemctl("daemon-reload")
     acted = []
     now = unit_states(units)

@@ -16,7 +16,7 @@ from scaler.app.installer import Tracker
 from scaler.app.runs import checkout
 from scaler.app.runs.commit import Committer
 from scaler.app.worker_backends import plan_check
-from scaler.app.workers import next_spare
+from scaler.app.workers import next_spare, running_pods
 from scaler.cloud import session as cloud_session
 from scaler.drivers import installer
 from scaler.engine import history, journal, lease, lock, pod_admission, same_cluster
@@ -328,7 +328,7 @@ class Change:
         ``installer_tracker`` maintains the inventory of the installer that built the cluster.
         If the plan is not going to run, an InputError is only a warning.
         """
-        self._check_worker_backends(session, plan)
+        self._check_running_workers(session, plan)
         try:
             session.check(plan)
             if installer_tracker and not plan.empty:
@@ -340,15 +340,15 @@ class Change:
             self.report.warn(e.message)
         return None
 
-    def _check_worker_backends(self, session: Runner, plan: AnyPlan) -> None:
+    def _check_running_workers(self, session: Runner, plan: AnyPlan) -> None:
         if isinstance(session, sessions.Session) and isinstance(plan, Plan):
-            for warning in plan_check.check(session, plan):
+            for warning in (*plan_check.check(session, plan), *running_pods.check(session, plan)):
                 if warning not in self.report.warnings:
                     self.report.warn(warning)
 
     def resume(self, session: Runner, plan: AnyPlan) -> Outcome | None:
         """Check, confirm and run the rest of an earlier run; an empty ``plan`` records that the run is complete."""
-        self._check_worker_backends(session, plan)
+        self._check_running_workers(session, plan)
         plan = _with_inventory_mode(session, plan)
         installer_tracker, committer = self.check_inventory(session, plan)
         proposal = Proposal(plan, run=partial(session.run, plan), needs_confirmation=not plan.empty)

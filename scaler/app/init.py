@@ -20,7 +20,7 @@ from scaler.install.binaries import binaries_for, etcd_binaries, kubectl_binary,
 from scaler.install.credentials import check_extra_files
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.recipes import init
-from scaler.preflight import NEXT_STEP
+from scaler.preflight import NEXT_STEP, priorities
 from scaler.steps.cluster import pki
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 
@@ -76,7 +76,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     session.check(preflight.with_preparation(session, plan, ()))
     own = must_be_new(session, plan, progress=progress)
     progress("checking the hosts")
-    findings = _run_preflight(session, own)
+    findings = [*_run_preflight(session, own), *priorities.findings({}, priorities.of_new_cluster(cluster))]
     warnings = [*plan.warnings, *pki.warnings(cluster.settings), *preflight.warnings_or_raise(findings)]
     if later:
         names = ", ".join(host.name for host in later)

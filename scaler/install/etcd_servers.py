@@ -40,7 +40,7 @@ def write(ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
     """Set --etcd-servers to ``urls`` in the API server's files, without a restart."""
     for change in find_changes(ssh, host, urls):
         if change.new != change.old:
-            host_files.replace(ssh, host, change, reload=host_files.RELOAD_SYSTEMD)
+            host_files.replace_for_service(ssh, host, change)
 
 
 def stop_or_restart_api_server(ssh: Ssh, host: Host, verb: Literal["stop", "restart"]) -> None:

@@ -87,6 +87,8 @@ class Boot(Value):
     swap_commands: tuple[tuple[str, ...], ...] = (("systemctl", "mask", "swap.target"),)
     sysctls: dict[str, str] = Field(default={})
     modules: dict[str, str] = Field(default={})
+    # Whether the module is built in, or is in one of the host's own lists.
+    has_br_netfilter: bool = False
 
 
 class Firewall(Value):

@@ -57,15 +57,16 @@ def _manages_network(pod: Pod) -> bool:
     for container in pod.spec.containers:
         if container.privileged or _NETWORK_CAPABILITIES.intersection(container.capabilities):
             return True
-    return pod.metadata.namespace == "kube-system" or _is_critical(pod)
+    return pod.metadata.namespace == "kube-system" or is_critical(pod)
 
 
 def _supports_pods(pod: Pod) -> bool:
     for container in pod.spec.containers:
         if any(mount.propagation == "Bidirectional" for mount in container.mounts):
             return True
-    return _is_critical(pod) and not host_ports(pod)
+    return is_critical(pod) and not host_ports(pod)
 
 
-def _is_critical(pod: Pod) -> bool:
+def is_critical(pod: Pod) -> bool:
+    """Return whether ``pod`` has the priority class of what a node cannot do without."""
     return pod.spec.priority_class == "system-node-critical"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.model.resources import Resources, amount
+from scaler.model.resources import ONE, Resources, amount
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -23,11 +23,19 @@ def defaults(*, master: bool) -> dict[str, dict[str, str]]:
     return {"systemReserved": _SYSTEM, "kubeReserved": _MASTER if master else _NODE}
 
 
-def total(kubelet_config: object, own: Mapping[str, Mapping[str, str]]) -> Resources:
+def threshold(limit: str, capacity: int) -> int:
+    """Return the amount of an eviction threshold, which is a quantity or a percentage of ``capacity``."""
+    if not limit.endswith("%"):
+        return amount(limit)
+    # 100% switches a threshold off.
+    return 0 if limit == "100%" else capacity * amount(limit[:-1]) // (100 * ONE)
+
+
+def total(kubelet_config: object, own: Mapping[str, Mapping[str, str]], memory: int = 0) -> Resources:
     """Return what a node does not offer to pods; ``kubelet_config`` overrides scaler's ``own`` fields."""
     given = _as_map(kubelet_config)
     eviction = _as_map(given.get("evictionHard")).get("memory.available", _EVICTION_MEMORY)
-    reserved = Resources(memory=amount(str(eviction)))
+    reserved = Resources(memory=threshold(str(eviction), memory))
     for field in ("systemReserved", "kubeReserved"):
         # null removes the field.
         if given.get(field, {}) is not None:

@@ -54,6 +54,11 @@ class HostChange(Value):
     dns: ForwardChange | None = None
 
     @property
+    def restarts_kubelet(self) -> bool:
+        """Whether the kubelet restarts."""
+        return "kubelet.service" in self.restarts.get("node", ())
+
+    @property
     def rolling(self) -> list[ServiceGroup]:
         """The groups that change in their turn, and must work afterwards."""
         return [group for group in self.restarts if group not in self.unhealthy]

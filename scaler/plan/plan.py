@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pydantic import Field
 
+from scaler.host.unit_paths import is_unit_file
 from scaler.model.base import AliasedValue, Value
 from scaler.model.certificates import Renewal
 from scaler.model.etcd import Database
@@ -394,6 +395,34 @@ class Plan(AnyPlan):
         for change in self.settings_change.hosts.values() if self.settings_change else ():
             units.update(*change.restarts.values())
         return units
+
+    @property
+    def restarted_kubelets(self) -> set[str]:
+        """Return the running nodes whose kubelet restarts; a restore finds its own only during the run."""
+        names = set(self.rejoins)
+        for change in (self.renewal, self.endpoint):
+            if change:
+                names.update(name for name, services in change.restarts.items() if "kubelet" in services)
+                # A kubelet's unit usually requires that of the runtime.
+                names.update(change.runtime_restarts)
+        if self.upgrade:
+            names.update(self.upgrade.with_any(("kubelet", "containerd")))
+        if self.settings_change:
+            names.update(name for name, host in self.settings_change.hosts.items() if host.restarts_kubelet)
+        return names
+
+    @property
+    def hosts_with_new_units(self) -> set[str]:
+        """Return the running hosts on which a unit's file changes, so that systemd is reloaded."""
+        paths: dict[str, Iterable[str]] = {}
+        if self.entries:
+            paths |= dict.fromkeys(self.entries.routes_on, (self.entries.file,))
+        if self.upgrade:
+            paths |= {name: host.files for name, host in self.upgrade.hosts.items()}
+        if self.settings_change:
+            for name, change in self.settings_change.hosts.items():
+                paths[name] = [file.path for file in change.files]
+        return {name for name in paths if any(map(is_unit_file, paths[name]))}
 
     @property
     def named_hosts(self) -> set[str]:

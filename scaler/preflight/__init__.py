@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+import re
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any, Literal, NamedTuple
 
 from scaler.discovery import find_modules
@@ -21,6 +22,14 @@ from scaler.model.worker_model import WorkerModel
 # The hint of an error whose lines each have their own remedy.
 NEXT_STEP = "fix the listed problems, then repeat the command; nothing was changed"
 _OFFER = "scaler fixes this with --prepare or prepare_hosts: true"
+# The kubelet's flags that override a field which checks read.
+_MAP_FLAGS = {
+    "eviction-hard": "evictionHard",
+    "eviction-soft": "evictionSoft",
+    "system-reserved": "systemReserved",
+    "kube-reserved": "kubeReserved",
+}
+_BOOLEAN_FLAGS = {"fail-swap-on": "failSwapOn", "fail-cgroupv1": "failCgroupV1"}
 
 
 class Finding(Value):
@@ -87,9 +96,18 @@ class NewHost(NamedTuple):
 
     @property
     def kubelet_config(self) -> dict[str, Any]:
-        """Return the settings of the host's kubelet that are the operator's."""
+        """Return the settings of the host's kubelet that are the operator's; a flag overrides its field."""
         own = self.model.kubelet_config if self.model else self.variables.get("kubelet_config")
-        return own if isinstance(own, dict) else {}
+        config = dict(own) if isinstance(own, dict) else {}
+        flags = self.variables.get("kubelet_extra_args")
+        if not (self.gets_own_files and isinstance(flags, dict)):
+            return config
+        for flag, value in flags.items():
+            if flag in _MAP_FLAGS and isinstance(value, str):
+                config[_MAP_FLAGS[flag]] = dict(re.findall(r"([^\s,=<]+)[=<]([^,]*)", value))
+            elif flag in _BOOLEAN_FLAGS and value is not None:
+                config[_BOOLEAN_FLAGS[flag]] = str(value).lower() != "false"
+        return config
 
     @property
     def cgroup_driver(self) -> str:
@@ -113,6 +131,13 @@ class NewHost(NamedTuple):
         return claim.get("node") == self.host.name and claim.get("ca") == self.ca_digest
 
 
+class Shortfall(NamedTuple):
+    """The ``amount`` of a ``resource`` that a host lacks."""
+
+    resource: str
+    amount: float
+
+
 class Violation(NamedTuple):
     """A finding as a check returns it; the caller adds the host and the check's name."""
 
@@ -121,10 +146,20 @@ class Violation(NamedTuple):
     warning: bool = False
     # The remedy, if scaler can apply it.
     preparation: Preparation | None = None
+    shortfall: Shortfall | None = None
+
+    def is_no_worse_than(self, other: Violation) -> bool:
+        """Return whether ``other`` is the same problem, and at least as large."""
+        if self.shortfall and other.shortfall:
+            return (
+                self.shortfall.resource == other.shortfall.resource and self.shortfall.amount <= other.shortfall.amount
+            )
+        return self.message == other.message
 
     def as_finding(self, check: str, host: str, *, prepare: bool) -> Finding:
         """Return the finding about ``host``; with ``prepare``, scaler may apply the remedy."""
         fields = self._asdict()
+        del fields["shortfall"]
         if self.preparation and prepare:
             fields["warning"] = True
         elif self.preparation:
@@ -143,13 +178,16 @@ class Check(NamedTuple):
 
 def examine(subject: NewHost, *, prepare: bool = False) -> list[Finding]:
     """Return the findings about ``subject`` of the ``CHECKS`` of all modules, by the name of their check."""
+    return [violation.as_finding(name, subject.host.name, prepare=prepare) for name, violation in run_checks(subject)]
+
+
+def run_checks(subject: NewHost, without: Collection[str] = ()) -> Iterator[tuple[str, Violation]]:
+    """Yield each violation with the name of its check."""
     checks = [check for checks in find_modules(__name__, "CHECKS").values() for check in checks]
-    return [
-        violation.as_finding(check.name, subject.host.name, prepare=prepare)
-        for check in sorted(checks, key=lambda check: check.name)
-        if subject.is_node or not check.of_nodes
-        for violation in check.inspect(subject)
-    ]
+    for check in sorted(checks, key=lambda check: check.name):
+        if check.name not in without and (subject.is_node or not check.of_nodes):
+            for violation in check.inspect(subject):
+                yield check.name, violation
 
 
 def refusals(findings: Iterable[Finding]) -> dict[str, str]:

@@ -7,9 +7,10 @@ import shlex
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any
 
-from scaler.model import containerd_config
+from scaler.model import containerd_config, reservations
 from scaler.model.docker import docker_of
-from scaler.preflight import Check, NewHost, Violation, cni_plugins
+from scaler.model.resources import ONE
+from scaler.preflight import Check, NewHost, Shortfall, Violation, cni_plugins
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -69,7 +70,7 @@ def _runtime_root(cluster: Cluster, variables: dict[str, Any], model: WorkerMode
 
 
 def _check(subject: NewHost) -> Iterator[Violation]:
-    """Yield the mounts with noexec, and the first violation of each directory that the host will fill."""
+    """Yield the mounts with noexec, and the violations of each directory that the host will fill."""
     node_directories = _node_directories(subject.cluster, subject.variables, subject.model)
     program_directories = _program_directories(subject.cluster, subject.host, subject.model)
     yield from _noexec(subject, node_directories, program_directories)
@@ -83,13 +84,9 @@ def _check(subject: NewHost) -> Iterator[Violation]:
         if space.path in skipped:
             continue
         file_system = node_directories.get(space.path, "")
-        violations = [
-            *_free_space(space, file_system),
-            *_access(subject, space, file_system),
-            *_eviction(subject, space, file_system),
-        ]
-        if violations:
-            yield violations[0]
+        violations = [*_free_space(space, file_system), *_access(subject, space, file_system)]
+        yield from violations[:1]
+        yield from _eviction(subject, space, file_system)
 
 
 def _noexec(subject: NewHost, node_directories: dict[str, str], program_directories: list[str]) -> Iterator[Violation]:
@@ -143,19 +140,23 @@ def _access(subject: NewHost, space: Space, name: str) -> Iterator[Violation]:
 def _eviction(subject: NewHost, space: Space, name: str) -> Iterator[Violation]:
     own = subject.kubelet_config.get("evictionHard")
     merged = not isinstance(own, dict) or subject.kubelet_config.get("mergeDefaultEvictionSettings")
-    limits = (_EVICTION if merged else {}) | (own if isinstance(own, dict) else {})
+    hard = (_EVICTION if merged else {}) | (own if isinstance(own, dict) else {})
+    soft = subject.kubelet_config.get("evictionSoft")
+    limits_by_field = {"evictionHard": hard, "evictionSoft": soft if isinstance(soft, dict) else {}}
     for signal, what, free, total in (
         (f"{name}.available", "space", space.free, space.size),
         (f"{name}.inodesFree", "inodes", space.free_inodes, space.inodes),
     ):
-        limit = re.fullmatch(r"(\d+(?:\.\d+)?)(%|[KMGT]i|)", str(limits.get(signal)))
-        units = {"%": total / 100, "": 1, "Ki": 1 << 10, "Mi": MIB, "Gi": 1 << 30, "Ti": 1 << 40}
-        # 100% switches a threshold off.
-        if total and limit and limit[0] != "100%" and free < float(limit[1]) * units[limit[2]]:
-            yield Violation(
-                f"{space.path} has {100 * free // total}% of its {what} free: the kubelet evicts pods below {limit[0]}",
-                f"free or add {what}, or lower {signal} in the kubelet's evictionHard",
-            )
+        for field, limits in limits_by_field.items():
+            limit = str(limits.get(signal))
+            lacking = reservations.threshold(limit, total * ONE) - free * ONE
+            if total and lacking > 0:
+                yield Violation(
+                    f"{space.path} has {100 * free // total}% of its {what} free: "
+                    f"the kubelet evicts pods below {limit}",
+                    f"free or add {what}, or lower {signal} in the kubelet's {field}",
+                    shortfall=Shortfall(signal, lacking),
+                )
 
 
 CHECKS = [Check("disk", _check)]

@@ -7,6 +7,7 @@ import shlex
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
+from scaler.host.read.boot import parse_sysctl
 from scaler.host.unit_files import parse_unit
 from scaler.model import kernel_packages, versions
 from scaler.model.preparation import Preparation
@@ -18,7 +19,9 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.worker_model import WorkerModel
 
-SYSCTLS = ("net.ipv4.ip_forward", "net.bridge.bridge-nf-call-iptables")
+_BRIDGE_SYSCTL = "net.bridge.bridge-nf-call-iptables"
+SYSCTLS = ("net.ipv4.ip_forward", _BRIDGE_SYSCTL)
+_IPV6_SYSCTLS = ("net.ipv6.conf.all.forwarding", "net.bridge.bridge-nf-call-ip6tables")
 # Without one of these the kubelet stops at once ("cgroups not enabled").
 CONTROLLERS = {1: {"cpu", "cpuacct", "cpuset", "memory", "devices", "freezer"}, 2: {"cpu", "cpuset", "memory", "pids"}}
 # The default of host_modules.
@@ -103,7 +106,7 @@ def _not_loaded(subject: NewHost, module: str, effect: str) -> Iterator[Violatio
         yield Violation(effect, by_hand if subject.model else f"add {module} to host_modules, or run there: {by_hand}")
 
 
-def _modules_in(texts: dict[str, str]) -> Iterator[str]:
+def modules_in(texts: dict[str, str]) -> Iterator[str]:
     """Yield the modules that the files ``texts`` load: as a list of modules, or as a unit that runs modprobe."""
     for path, text in texts.items():
         if path.startswith("/etc/modules"):
@@ -116,7 +119,7 @@ def _modules_in(texts: dict[str, str]) -> Iterator[str]:
 def loaded_at_join(cluster: Cluster, host: Host, model: WorkerModel | None) -> set[str]:
     """Return the modules that the host's new files load: host_modules, or the lists and units of the worker model."""
     if model:
-        names = list(_modules_in(model.texts))
+        names = list(modules_in(model.texts))
     else:
         given = cluster.variables_of(host).get("host_modules")
         names = list(map(str, given)) if isinstance(given, list) else HOST_MODULES
@@ -173,6 +176,35 @@ def _check_reboot(subject: NewHost) -> Iterator[Violation]:
             yield Violation(f"{path} sets {name} to 0 at boot: pods would lose their network", "remove that line")
     for module, path in boot.modules.items():
         yield Violation(f"{path} keeps the kernel module {module} from loading at boot", "remove that line")
+    if subject.gets_own_files:
+        yield from _missing_at_boot(subject)
+        yield from _disabled_sysctls(subject)
+
+
+def _missing_at_boot(subject: NewHost) -> Iterator[Violation]:
+    """Yield a violation if br_netfilter is loaded only until the next reboot; the kernel never loads it on demand."""
+    facts = subject.facts
+    # The check "kernel" reports a module that is not loaded now.
+    if facts.container or facts.boot.has_br_netfilter or facts.sysctls.get(_BRIDGE_SYSCTL) == "absent":
+        return
+    if "br_netfilter" not in loaded_at_join(subject.cluster, subject.host, None):
+        yield Violation(
+            "nothing would load br_netfilter at boot: pods would lose Services and DNS after a reboot",
+            f"host_modules replaces the default list: keep {', '.join(HOST_MODULES)} in it",
+        )
+
+
+def _disabled_sysctls(subject: NewHost) -> Iterator[Violation]:
+    """Yield a violation for each sysctl that pods need, and that host_sysctls switches off."""
+    lines = subject.variables.get("host_sysctls")
+    values = dict(map(parse_sysctl, map(str, lines))) if isinstance(lines, list) else {}
+    needed = (*SYSCTLS, *_IPV6_SYSCTLS) if subject.cluster.settings.dual_stack else SYSCTLS
+    for name in needed:
+        if values.get(name) == "0":
+            yield Violation(
+                f"the inventory sets {name} to 0: pods would lose their network",
+                "remove that line from host_sysctls or worker_files",
+            )
 
 
 def _order(path: str) -> tuple[bool, str]:

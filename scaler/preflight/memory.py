@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.model import reservations
 from scaler.model.resources import ONE, amount, quantity
-from scaler.preflight import Check, NewHost, Violation
+from scaler.preflight import Check, NewHost, Shortfall, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -17,15 +17,16 @@ _FOR_PODS = "140Mi"
 
 def _check(subject: NewHost) -> Iterator[Violation]:
     memory = subject.facts.memory_bytes * ONE
-    if not (subject.reserves and memory):
+    if not (subject.gets_own_files and memory):
         return
-    own = reservations.defaults(master=subject.becomes == "masters")
-    reserved = reservations.total(subject.kubelet_config, own)["memory"]
+    own = reservations.defaults(master=subject.becomes == "masters") if subject.reserves else {}
+    reserved = reservations.total(subject.kubelet_config, own, memory)["memory"]
     if memory - reserved < amount(_FOR_PODS):
         yield Violation(
             f"it has {quantity('memory', memory)} of memory, and its kubelet would reserve "
             f"{quantity('memory', reserved)}: too little is left for pods",
-            "add memory, lower kubeReserved in kubelet_config, or set reserve_resources: false",
+            "add memory, lower kubeReserved or systemReserved in kubelet_config, or set reserve_resources: false",
+            shortfall=Shortfall("memory", reserved + amount(_FOR_PODS) - memory),
         )
 
 

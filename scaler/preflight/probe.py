@@ -93,7 +93,7 @@ def request(
         "services": services,
         "balancers": components.balancer_programs(cluster, host, worker=True) if becomes == "workers" else [],
         "mirrors": variables.get("registry_mirrors", settings.registry_mirrors),
-        "registries": {} if becomes == "etcd" else _registries(cluster, host, master=is_master),
+        "registries": {} if becomes == "etcd" else registries(cluster, host, master=is_master),
         "containerd_root": containerd_config.root_of(variables),
         "environments": {"containerd.service": _proxy(settings, host)},
         "api_clients": [name for name in services if name.startswith(("kube", "etcd")) and not local],
@@ -122,15 +122,15 @@ def _images_to_pull(settings: Settings) -> list[str]:
     return [image for image in needed if imported_images.full_name(image) not in imported]
 
 
-def _registries(cluster: Cluster, host: Host, *, master: bool) -> dict[str, dict[str, str]]:
+def registries(cluster: Cluster, host: Host, *, master: bool) -> dict[str, dict[str, str]]:
     """Return the CA and the login that containerd gets for each server."""
     try:
-        registries = node_inputs.read_registries(cluster, host, master=master)
+        accesses = node_inputs.read_registries(cluster, host, master=master)
     except InputError:
         # The check "runtime" reports it.
         return {}
-    logins = encode_logins(registries)
-    by_server = {server_of(name): access for name, access in registries.items()}
+    logins = encode_logins(accesses)
+    by_server = {server_of(name): access for name, access in accesses.items()}
     return {name: {"ca": access.get("pem", ""), "login": logins.get(name, "")} for name, access in by_server.items()}
 
 

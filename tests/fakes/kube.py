@@ -440,7 +440,7 @@ class FakeKube(Kube):
             if status := self.pod_statuses.get(pod["metadata"]["name"]):
                 pod["status"] = status
                 continue
-            if wanted := pod["spec"].get("affinity"):
+            if "matchFields" in str(wanted := pod["spec"].get("affinity")):
                 terms = wanted["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]
                 pod["spec"]["nodeName"] = self._scheduled(terms[0]["matchFields"])
             runs = bool(pod["spec"].get("nodeName")) and self.pod_starts(pod["spec"]["nodeName"])

@@ -178,7 +178,7 @@ def test_no_write_is_lost_while_the_control_plane_gets_new_settings(cluster: Clu
 @pytest.mark.usefixtures("variables_restored")
 def test_a_kubelet_that_does_not_start_gets_its_files_back_and_no_other_node_changes(cluster: Cluster) -> None:
     before = host_states(cluster, *cluster.hosts)
-    set_variables(cluster, kubelet_config={"systemReserved": {"memory": "900Ti"}})
+    set_variables(cluster, kubelet_config={"systemReserved": {"cpu": "9000"}})
 
     code, envelope = cluster.change("apply")
 

@@ -381,6 +381,7 @@ runc_version: "1.4.5"
 # prepare_hosts: false
 
 # Kernel modules loaded at boot on workers. Use [] if modules cannot be loaded, as on a host that is a container.
+# Your list replaces this one, so keep these three in it.
 # host_modules: [overlay, br_netfilter, nf_conntrack]
 
 # Further lines for /etc/sysctl.d/90-kubernetes.conf on workers, like "vm.max_map_count = 262144".

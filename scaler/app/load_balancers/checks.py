@@ -11,9 +11,10 @@ from scaler.drivers import lb
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.facts import balancer_host
 from scaler.gateways.ssh import on_each, vrrp
+from scaler.model import edited_files
 from scaler.plan.recipes import member_lists, prepare_hosts
-from scaler.preflight import Finding, balancers, preparations, selinux
-from scaler.steps.load_balancers.install import validate_balancers
+from scaler.preflight import Finding, balancers, preparations, priorities, selinux
+from scaler.steps.load_balancers.install import planned_priorities, validate_balancers
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -41,6 +42,11 @@ def with_checks(session: Session, target: Cluster, plan: Plan, *, progress: Call
     findings: list[Finding] = []
     for host in hosts:
         findings += _check_host(session, target, plan, host, facts[host.name])
+    # The priorities that scaler chooses itself are close to each other.
+    if target.settings.vip and priorities.of_inventory(target, hosts):
+        present = {name: edited_files.priority(found.files.get("keepalived", "")) for name, found in facts.items()}
+        before = {name: priority for name, priority in present.items() if priority}
+        findings += priorities.findings(before, planned_priorities(session.context(plan), target, hosts))
     warnings = warnings_or_raise(findings)
     to_prepare = preparations(findings)
     if target.settings.vip:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app.control_plane import balancer_checks
 from scaler.app.inventory import running
 from scaler.app.runs import copies
+from scaler.app.workers import running_pods
 from scaler.engine import history
 from scaler.engine.undo import commit_reason
 from scaler.errors import InputError, PreflightError, ScalerError
@@ -97,6 +98,8 @@ def prepare(
     if joining and intended.kind.effect != "maintenance" and intended.adds_to != "loadbalancers":
         progress("reading " + host_list(host.name for host in joining))
         keeps |= _in_use(context, joining)
+    undone_steps = {host.name: begun[host.name] for host in hosts if host.name not in keeps}
+    pod_warnings = running_pods.check_rollback(session, context.plan, undone_steps)
     plan = Plan(
         change=ROLLBACK,
         cluster=intended.cluster,
@@ -107,7 +110,7 @@ def prepare(
         joins=intended.joins,
         dead=intended.dead,
         rolls_back=run.name,
-        warnings=balancer_checks.inspect_for_rollback(context),
+        warnings=(*balancer_checks.inspect_for_rollback(context), *pod_warnings),
     )
     return PreparedRollback(run, plan, {host.name: begun[host.name] for host in hosts}, keeps, before, context.plan)
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import StepError
 from scaler.gateways.ssh import host_script
+from scaler.host.unit_paths import is_unit_file
 from scaler.model import setting_lines
 from scaler.model.base import Value
 from scaler.model.logs import cause
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 
-RELOAD_SYSTEMD = ("systemctl", "daemon-reload")
+_RELOAD_SYSTEMD = ("systemctl", "daemon-reload")
 RELOAD_KEEPALIVED = ("systemctl", "try-reload-or-restart", "keepalived")
 
 
@@ -75,6 +76,11 @@ def replace(ssh: Ssh, host: Host, change: TextChange, *, check: Sequence[str] = 
     send_text(ssh, host, "configuration.replace", change, old_sha256=change.old_sha256, check=check, reload=reload)
 
 
+def replace_for_service(ssh: Ssh, host: Host, change: TextChange) -> None:
+    """Replace a file that a service gets at its next start; only a unit's file needs a reload of systemd."""
+    replace(ssh, host, change, reload=_RELOAD_SYSTEMD if is_unit_file(change.path) else ())
+
+
 def send_text(ssh: Ssh, host: Host, operation: str, change: TextChange, **options: object) -> None:
     """Call an ``operation`` that takes the path and the new text; raises StepError with the cause."""
     failed = f"{change.path} stays as it was"
@@ -96,4 +102,4 @@ def write_setting(ssh: Ssh, host: Host, paths: Iterable[str], setting: UnitSetti
     """Change ``setting`` in those of a component's files that have it, without a restart."""
     for change in setting_changes(ssh, host, paths, setting):
         if change.new != change.old:
-            replace(ssh, host, change, reload=RELOAD_SYSTEMD)
+            replace_for_service(ssh, host, change)

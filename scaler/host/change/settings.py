@@ -29,6 +29,7 @@ from scaler.host.read.records import (
     written_entries,
 )
 from scaler.host.read.units import is_active
+from scaler.host.unit_paths import is_unit_file
 
 SYSCTLS = "/proc/sys"
 _KUBELET = "kubelet.service"
@@ -173,7 +174,8 @@ class _KeptGroup:
 
     def prepare_restarts(self, units: List[str]) -> Json:
         """Let the units find the present files; return the ``units``, and which of them only need a ``reload``."""
-        systemctl("daemon-reload")
+        if any(map(is_unit_file, self.record["files"])):
+            systemctl("daemon-reload")
         if self.record["state_files"]:
             # A running kubelet would write its state again.
             run_job("stop", _KUBELET)

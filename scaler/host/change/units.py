@@ -82,11 +82,16 @@ def _listens(process: Process) -> bool:
     return not listening.isdisjoint(process.open_files())
 
 
+def start_verb(unit: str) -> str:
+    """Return the verb that leaves ``unit`` enabled and running; ``enable`` always reloads systemd."""
+    return "start" if systemctl("is-enabled", unit).stdout.strip() == "enabled" else "enable --now"
+
+
 def start(units: List[str]) -> None:
     """Enable and start ``units`` in this order; skip a unit that does not exist, as ``stop`` does."""
     for unit in units:
         if load_state(unit) != "not-found":
-            exit_on(run_job("enable --now", unit))
+            exit_on(run_job(start_verb(unit), unit))
 
 
 def stop(units: List[str]) -> None:

@@ -6,7 +6,7 @@ import os
 import re
 import shutil
 import subprocess
-from typing import Dict, Iterable, Iterator, List, Optional
+from typing import Dict, Iterable, Iterator, List, Optional, Tuple
 
 from scaler.host.common import (
     COMPONENTS,
@@ -126,14 +126,29 @@ def swaps() -> Iterator[str]:
     yield from ("the unit " + name for name in swap_units())
 
 
+def parse_sysctl(line: str) -> Tuple[str, str]:
+    """Return the usual name and the value of a line of sysctl.d."""
+    key, _, value = line.partition("=")
+    name = key.strip(" \t-").replace("/", ".").replace("ipv4.conf.all.forwarding", "ipv4.ip_forward")
+    return name, value.strip()
+
+
 def sysctls(names: Iterable[str]) -> Dict[str, str]:
     """Return, for each sysctl that is 0 after a boot, the file that sets it last."""
     disabled_by = {}
     for path in (*configuration("/sysctl.d"), "/etc/sysctl.conf"):
-        for key, _, value in (line.partition("=") for line in lines(path)):
-            name = key.strip(" \t-").replace("/", ".").replace("ipv4.conf.all.forwarding", "ipv4.ip_forward")
-            disabled_by[name] = path if value.strip() == "0" else ""
+        for name, value in map(parse_sysctl, lines(path)):
+            disabled_by[name] = path if value == "0" else ""
     return {name: disabled_by[name] for name in names if disabled_by.get(name)}
+
+
+def has_br_netfilter() -> bool:
+    """Return whether the kernel has br_netfilter after a boot without scaler's list of modules."""
+    # Only a loadable module has the file initstate.
+    if os.path.isdir("/proc/sys/net/bridge") and not os.path.exists("/sys/module/br_netfilter/initstate"):
+        return True
+    lists = [path for path in configuration("/modules-load.d") if os.path.basename(path) != "kubernetes.conf"]
+    return any({"br_netfilter", "br-netfilter"}.intersection(lines(path)) for path in lists)
 
 
 def blocked_modules() -> Dict[str, str]:
@@ -175,6 +190,7 @@ def read(names_of_sysctls: Iterable[str]) -> Json:
             "swap_commands": swap_commands(),
             "sysctls": sysctls(names_of_sysctls),
             "modules": blocked_modules(),
+            "has_br_netfilter": has_br_netfilter(),
         },
         "firewall": {"rules": rules(), "dropping": dropping_chains()},
     }

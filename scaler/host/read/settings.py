@@ -72,7 +72,10 @@ def read_records(records: str) -> Json:
         "deleted": {path: _recorded_text(entries[path]) for path in missing if "text" in entries[path]},
         "upgrading": sorted(os.path.dirname(path).rpartition("/upgrade-")[2] for path in upgrades),
         "unfinished": unfinished_settings(records),
-        "previous": _kept_texts(listed, directory_of("node", records, "apply")),
+        "previous": {
+            **_kept_texts(listed, directory_of("node", records, "apply")),
+            **_kept_texts(listed, directory_of("apiserver", records, "apply")),
+        },
         **read_files([path for path in listed if _is_small(path)], records),
     }
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import dns_spread
 from scaler.app.control_plane import balancer_checks
+from scaler.app.workers.running_pods import KubeletRestarts
 from scaler.engine import history
 from scaler.engine.pod_evictions import read_workload
 from scaler.errors import ScalerError
@@ -260,6 +261,17 @@ class _Planner:
 
     # Steps.
 
+    def _drain_for_kubelets(self) -> KubeletRestarts:
+        """Drain the Ready nodes whose restarted kubelet would kill pods."""
+        names = {name for name, change in self.changes.items() if change.restarts_kubelet and not change.drain_reason}
+        nodes = [node for node in self.state.nodes if node.ready and node.name in names]
+        restarts = KubeletRestarts(self.session.kube, nodes, self.marks)
+        for name in restarts.rejected:
+            reason = "its restarted kubelet would reject pods"
+            self.changes[name] = self.changes[name].model_copy(update={"drain_reason": reason})
+        self.warnings += restarts.drain_warnings()
+        return restarts
+
     def _node_work(self) -> recipe.NodeWork:
         """Return what each node gets. It gets the steps of an unfinished rollout again, so that they can be undone."""
         configured = {name for name, change in self.changes.items() if "node" in change.rolling}
@@ -314,10 +326,12 @@ class _Planner:
     def plan(self) -> Plan:
         """Return the plan for the differences that were found."""
         drain = self.request.drain.model_copy(update={"nodes_return": True})
+        restarts = self._drain_for_kubelets()
         work = self._node_work()
         begun = set(filter(self._is_in_rollout, self._available()))
         begun |= {name for name, change in self.changes.items() if "node" in change.unfinished}
-        forecast = self._forecast(work, begun, drain)
+        with restarts.explaining_drains():
+            forecast = self._forecast(work, begun, drain)
 
         differing = {*self.changes, *self.marks, *self.annotations}
         names = [name for name in self._available() if name in differing or self._earlier_runs(name)]

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import dns_spread
 from scaler.app.offline.needs import is_offline
+from scaler.app.workers.running_pods import KubeletRestarts
 from scaler.app.workers.scale import find_pool
 from scaler.engine import history
 from scaler.errors import PreflightError, ScalerError
@@ -290,6 +291,10 @@ class _Planner:
         begun = {n for n in upgrade.hosts if self._has_begun(n, "cordons-for-maintenance", "upgrades-node")}
         names = [name for name, each in upgrade.hosts.items() if each.among(NODE) or name in begun]
         drained = {name for name in upgrade.with_any(NODE) if self._needs_drain(name, upgrade)}
+        undrained = set(upgrade.with_any(["kubelet"])) - drained
+        ready_nodes = [node for node in self.state.nodes if node.ready and node.name in undrained]
+        restarts = KubeletRestarts(self.session.kube, ready_nodes)
+        drained.update(restarts.rejected)
         masters = [host.name for host in cluster.masters if host.name in names]
         control_plane = cluster.control_plane
         others = sorted((name for name in names if name not in masters), key=lambda name: name in control_plane)
@@ -304,7 +309,8 @@ class _Planner:
             drained=drained,
             returning=drained,
         )
-        obstacles.refuse(forecast.obstacles)
+        with restarts.explaining_drains():
+            obstacles.refuse(forecast.obstacles)
         batches = forecast.batches
         first = recipe.control_plane_steps(cluster, upgrade, snapshot=self._needs_snapshot(upgrade))
         first += recipe.dns_steps(upgrade, [host.name for host in cluster.masters if host.name not in self.refused])
@@ -323,7 +329,7 @@ class _Planner:
                 *(spec for batch in batches for spec in recipe.node_steps(cluster, upgrade, batch, states)),
             ),
             present=tuple(name for name in self.found if name not in planned and name not in self.refused),
-            warnings=tuple(dict.fromkeys((*warnings, *forecast.warnings))),
+            warnings=tuple(dict.fromkeys((*warnings, *restarts.drain_warnings(), *forecast.warnings))),
             untouched=add_ons + (f"; workers {host_list(other_workers)}" if other_workers else ""),
             on_failure="undo",
             adds_to="",

@@ -26,6 +26,7 @@ Tag = Literal[
     "upgrades-node",
     "configures-node",
     "configures-unhealthy",
+    "undo-restarts-kubelet",  # On those of its hosts that are among the plan's restarted_kubelets.
     "restarts-dns",
     "sets-marks",
     "resets",
@@ -290,10 +291,13 @@ STEPS = {
         "maintenance.certs.steps.control_plane:RENEW_CONTROL_PLANE",
         "Renew",
         "Control plane ({hosts}), one at a time: replace files, disable, restart, enable",
-        {"disables-backend"},
+        {"disables-backend", "undo-restarts-kubelet"},
     ),
     "worker_certs_renewed": StepEntry(
-        "maintenance.certs.steps.renew:RENEW_WORKERS", "Renew", "Workers ({hosts}), in batches: replace files, restart"
+        "maintenance.certs.steps.renew:RENEW_WORKERS",
+        "Renew",
+        "Workers ({hosts}), in batches: replace files, restart",
+        {"undo-restarts-kubelet"},
     ),
     "renewal_verified": StepEntry(
         "maintenance.certs.steps.verify:VERIFY_RENEWAL", "Renew", "Verify: start a pod, read its logs"
@@ -324,7 +328,7 @@ STEPS = {
         "maintenance.endpoint.steps.kubeconfigs:MOVE_KUBECONFIGS",
         "Move hosts",
         "one first, then batches: test the connection, change kubeconfigs, restart, verify",
-        {"moves-kubeconfigs"},
+        {"moves-kubeconfigs", "undo-restarts-kubelet"},
     ),
     "endpoint_confirmed": StepEntry(
         "maintenance.endpoint.steps.verify:CONFIRM_ENDPOINT", "Finish", "confirm the endpoint"

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
+from scaler.model import node_agents
 from scaler.model.summaries import FEW, host_list, shown
-from scaler.plan.drain.scheduling import PodRules, is_evicted_by
+from scaler.plan.drain.scheduling import PodRules, is_evicted_by, selects
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -27,6 +28,7 @@ def check(workload: Workload, changes: Mapping[str, MarksChange], *, allow_pendi
 
     Without ``allow_pending``, raises PreflightError if a taint evicts a pod that no Node accepts afterwards.
     """
+    _must_keep_critical_daemons(workload, changes)
     nodes = nodes_after(workload.by_name.values(), changes)
     pods_by_warning: dict[str, list[Pod]] = {}
     pending = []
@@ -49,6 +51,10 @@ def check(workload: Workload, changes: Mapping[str, MarksChange], *, allow_pendi
                 continue
             elif is_daemon:
                 warning = f"DaemonSets may delete their pods, and cannot start them there again ({reason})"
+            elif not selects(pod, after):
+                warning = (
+                    f"running pods cannot be scheduled there again ({reason}), and a restart of the kubelet kills them"
+                )
             else:
                 warning = f"running pods cannot be scheduled there again ({reason})"
             pods_by_warning.setdefault(warning, []).append(pod)
@@ -58,6 +64,38 @@ def check(workload: Workload, changes: Mapping[str, MarksChange], *, allow_pendi
             hint="give the pods a toleration, or use the effect NoSchedule; to evict them anyway, use --allow-pending",
         )
     return [_about(pods, warning) for warning, pods in pods_by_warning.items()]
+
+
+def _must_keep_critical_daemons(workload: Workload, changes: Mapping[str, MarksChange]) -> None:
+    """Raise PreflightError if a node would lose a DaemonSet's pod that its other pods need."""
+    evicted = []
+    deselected = []
+    for name, change in changes.items():
+        node = workload.by_name[name]
+        for pod in workload.pods.get(name, ()):
+            if pod.finished or pod.metadata.deleted or not pod.owner or pod.owner.kind != "DaemonSet":
+                continue
+            role = node_agents.role_of(pod, has_external_service=False)
+            is_needed = role is not node_agents.DaemonRole.workload or node_agents.is_critical(pod)
+            if is_needed and any(is_evicted_by(pod, taint) for taint in change.added.taints):
+                evicted.append(pod)
+            # A label is the usual switch for other agents, like a device plugin.
+            if (
+                role is node_agents.DaemonRole.network
+                and selects(pod, node)
+                and not selects(pod, change.applied_to(node))
+            ):
+                deselected.append(pod)
+    if evicted:
+        raise PreflightError(
+            _about(evicted, "a new NoExecute taint would delete pods of node-critical DaemonSets"),
+            hint="give the DaemonSets a toleration, or use the effect NoSchedule; nothing was changed",
+        )
+    if deselected:
+        raise PreflightError(
+            _about(deselected, "with the new labels, DaemonSets of the network would delete their pods"),
+            hint="change the node selector or affinity of the DaemonSets first; nothing was changed",
+        )
 
 
 def _as_schedulable(node: Node) -> Node:

@@ -19,6 +19,7 @@ from scaler.gateways.inventory import fenced
 from scaler.gateways.ssh import host_script, on_each, vrrp
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model import edited_files
+from scaler.preflight import priorities
 from scaler.preflight.balancers import default_maxconn
 from scaler.steps.base import hosts_except, run_playbook
 from scaler.steps.control_plane.api_servers import is_ready
@@ -58,6 +59,11 @@ def validate_balancers(context: StepContext, target: Cluster, hosts: Sequence[Ho
     """Return why ``hosts`` would refuse their configuration in ``target``; nothing is changed."""
     own = _context_for(context, target)
     return driver_of(own).validate(driver_clients(own), [_balancer(own, host) for host in hosts], target.masters)
+
+
+def planned_priorities(context: StepContext, target: Cluster, hosts: Sequence[Host]) -> dict[str, int]:
+    """Return the priority that Keepalived gets on each of ``hosts`` in ``target``."""
+    return priorities.of_inventory(target, _with_vrrp(_context_for(context, target), hosts))
 
 
 def undo_install(context: StepContext, target: Cluster, host: Host) -> None:

@@ -125,7 +125,7 @@ def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -
         route_unit.save(context.ssh, host, new_text)
     elif new_text != old_text:
         change = host_files.TextChange(entries.file, old_text, new_text)
-        host_files.replace(context.ssh, host, change, reload=host_files.RELOAD_SYSTEMD)
+        host_files.replace_for_service(context.ssh, host, change)
     # The file comes first, since scaler-keep-routes restores a deleted route that is still in it.
     for address, cidr, pod_network in kernel_routes:
         _set_kernel_route(context, host, address, cidr, pod_network)

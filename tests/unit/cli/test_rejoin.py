@@ -162,3 +162,11 @@ def test_a_worker_replaces_a_master(plane: WholeCluster) -> None:
 def test_no_master_is_added_before_a_missing_node_is_repaired(plane: WholeCluster) -> None:
     plane.kube.delete(resources.NODES, ["m1"])
     assert "scaler add-master m1" in run_json("add-master", "m6", "--allow-even", "--plan")["error"]["hint"]
+
+
+def test_a_repair_refuses_to_kill_a_pod_whose_label_the_node_has_lost(plane: WholeCluster) -> None:
+    plane.fakes.ssh.machines["w4"].bridge = [OLD_CIDR]
+    plane.kube.add_pod("cart", "w4", "ReplicaSet/shop", namespace="shop", nodeSelector={"tier": "shop"})
+    ended = run_json("add-node", "w4", "--yes")
+    assert ended["exit_code"] == 4
+    assert "would kill shop/cart" in ended["error"]["message"]

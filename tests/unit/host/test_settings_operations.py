@@ -94,10 +94,39 @@ def test_a_second_run_keeps_the_first_files_and_finishes_the_first_restarts(work
     worker.install(worker.config, "worse")
     pending = worker.call("activate", deleted=[])
     assert (pending["units"], pending["reload"]) == (["kube-lb.service", KUBELET], ["kube-lb.service"])
-    assert (worker.calls(), state.exists()) == (["daemon-reload", f"stop {KUBELET}"], False)
+    assert (worker.calls(), state.exists()) == ([f"stop {KUBELET}"], False)
     worker.call("restore")
     worker.call("forget")
     assert (worker.config.read_text(), worker.unfinished()) == ("old", {})
+
+
+@pytest.mark.parametrize(
+    ("name", "calls"),
+    [
+        ("etc/containerd/certs.d/docker.io/hosts.toml", []),
+        ("etc/systemd/journald.conf", []),
+        ("etc/systemd/system/kubelet.service.d/proxy.conf", ["daemon-reload"]),
+        ("opt/kubernetes/kubelet.service", ["daemon-reload"]),
+    ],
+)
+def test_systemd_is_reloaded_only_for_a_unit(worker: Worker, name: str, calls: list[str]) -> None:
+    path = worker.write(name, "old")
+    worker.keep({path: "new"})
+    worker.install(path, "new")
+    worker.call("activate", deleted=[])
+    assert worker.calls() == calls
+    worker.call("restore")
+    assert worker.calls() == calls
+    files = {"kubelet": [str(path)]}
+    worker.change("upgrade.previous.keep", files=files, versions={"kubelet": "1.30.5"}, records=worker.records)
+    worker.change("upgrade.previous.restore", components=["kubelet"], records=worker.records)
+    assert worker.calls() == calls
+
+
+def test_an_enabled_unit_is_started_without_the_reload_that_enabling_causes(worker: Worker) -> None:
+    worker.stand_in("systemctl", "is-enabled*) echo enabled;;")
+    worker.change("units.start", units=[KUBELET])
+    assert worker.calls() == [f"start {KUBELET}"]
 
 
 def test_nothing_restarts_if_nothing_was_written(worker: Worker) -> None:
@@ -165,7 +194,7 @@ def test_a_unit_that_did_not_run_cannot_fail_the_rollback(worker: Worker) -> Non
     worker.keep({}, units=("typo.service", KUBELET))
     assert worker.call("activate", deleted=[])["units"] == ["typo.service", KUBELET]
     assert worker.call("restore")["units"] == [KUBELET]
-    assert worker.calls()[-2:] == ["daemon-reload", "try-restart --no-block typo.service"]
+    assert worker.calls() == ["try-restart --no-block typo.service"]
 
 
 def test_an_edited_file_is_saved_before_its_deletion(worker: Worker) -> None:

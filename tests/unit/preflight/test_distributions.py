@@ -119,7 +119,7 @@ def test_modules_of_iptables_and_host_modules_are_installed(tmp_path: Path, modu
     files = {f"{index}.order": f"kernel/{module}.ko\nkernel/xt_nat.ko\n", f"{index}.dep": "kernel/xt_nat.ko.xz:\n"}
     uninstalled = below(tmp_path, probe, files).uninstalled_modules([module, "xt_nat", "never_built"])
     assert uninstalled == [module]
-    variables = with_variables(host_modules=["sctp"])
+    variables = with_variables(host_modules=["br_netfilter", "sctp"])
     assert (
         prepared_packages(os_id="rocky", uninstalled_modules=uninstalled, **variables) == "kernel-modules-extra-6.1.0"
     )

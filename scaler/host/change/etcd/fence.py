@@ -49,7 +49,7 @@ def block(addresses: List[str]) -> Json:
             files.write(_PATH, text.encode(), mode=0o644)
         _systemctl("daemon-reload")
     if text:
-        _systemctl("enable --now", UNIT)
+        _systemctl(units.start_verb(UNIT), UNIT)
     return {}
 
 

@@ -5,6 +5,7 @@ import os
 from scaler.host.change import files, written
 from scaler.host.common import RECORDS, digest
 from scaler.host.programs import error_of, exit_on, run_checked, systemctl
+from scaler.host.read.units import is_enabled
 from scaler.host.static_routes import UNIT, UNIT_PATH
 
 
@@ -23,7 +24,9 @@ def write_unit(text: str) -> None:
     old_sha256 = digest(UNIT_PATH)
     files.write(UNIT_PATH, text.encode("latin-1"), mode=0o644)
     written.replace_digest(UNIT_PATH, old_sha256, digest(UNIT_PATH), RECORDS)
-    exit_on(error_of(systemctl("enable", UNIT)))
+    if digest(UNIT_PATH) != old_sha256 or not is_enabled(UNIT):
+        # This also reloads systemd.
+        exit_on(error_of(systemctl("enable", UNIT)))
 
 
 def delete_unit() -> None:

@@ -8,6 +8,7 @@ from scaler.host.change import kept_files, written
 from scaler.host.change.files import link_or_copy, write_record
 from scaler.host.common import RECORDS, Json, output
 from scaler.host.read.records import directory_of, load, receipt_of
+from scaler.host.unit_paths import is_unit_file
 
 
 def keep(files: Dict[str, List[str]], versions: Dict[str, str], records: str = RECORDS) -> Json:
@@ -27,11 +28,14 @@ def keep(files: Dict[str, List[str]], versions: Dict[str, str], records: str = R
 
 def restore(components: List[str], records: str = RECORDS) -> Json:
     """Put the kept files of ``components`` back, with scaler's record of each; delete the files that are new."""
+    paths = []
     for directory in (directory_of(component, records) for component in components):
         for path, entry in load(os.path.join(directory, "record")).get("files", {}).items():
             kept_files.restore_file(path, directory, link_or_copy)
             written.set_entry(path, entry, records)
-    output("systemctl", "daemon-reload", seconds=60)
+            paths.append(path)
+    if any(map(is_unit_file, paths)):
+        output("systemctl", "daemon-reload", seconds=60)
     return {}
 
 

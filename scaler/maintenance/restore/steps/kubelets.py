@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import StepError
+from scaler.app.workers.running_pods import NOT_CHECKED, KubeletRestarts
+from scaler.errors import ScalerError, StepError
+from scaler.gateways.kube import nodes
 from scaler.maintenance.restore.steps.nodes import REPAIRED, leave_cordoned
 from scaler.maintenance.restore.steps.observe import READ_HOSTS
 from scaler.steps import units
@@ -29,9 +31,22 @@ class ReconnectNodes(FixedDescription, NoUndo):
         del hosts
         if not context[REPAIRED]:
             context.step_result = "No node to reconnect"
+        else:
+            _warn_of_rejected_pods(context)
         for action in (_restart_kubelets, DELETE_DAEMON_PODS.apply, RESET_POD_NETWORK.apply):
             leave_cordoned(context, action(context, list(context[REPAIRED].values())))
         return {}
+
+
+def _warn_of_rejected_pods(context: StepContext) -> None:
+    """Name the pods that do not survive; a node does not work with its new Node without the restart."""
+    try:
+        restarts = KubeletRestarts(context.kube, nodes(context.kube, context[REPAIRED].keys()))
+    except ScalerError as e:
+        context.warn(f"{NOT_CHECKED}: {e.message}")
+        return
+    for name in restarts.rejected:
+        context.warn(restarts.message(name))
 
 
 def _restart_kubelets(context: StepContext, hosts: Sequence[Host]) -> Failures:

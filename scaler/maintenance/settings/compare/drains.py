@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING
 from scaler.maintenance.settings.compare.facts import CNI_CONFIGURATION
 from scaler.maintenance.settings.compare.lines import have_same_effect
 from scaler.maintenance.settings.compare.values import EffectiveValues
+from scaler.model import reservations
 from scaler.model.resources import ONE, Resources, amount
+from scaler.plan.drain import readmission
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -79,11 +81,7 @@ class DrainCheck:
 
 def rejection_reason(allocatable: Mapping[str, int], pods: Iterable[Pod]) -> str:
     """Return why a restarted kubelet, which admits all ``pods`` again, would reject some; empty if they fit."""
-    requested = Resources()
-    for pod in pods:
-        if not pod.finished:
-            requested.add(pod.requests)
-    exceeded = [name for name, value in allocatable.items() if requested[name] > value]
+    exceeded = readmission.exceeded_resources(allocatable, pods)
     return f"its pods exceed the new allocatable {' and '.join(exceeded)}" if exceeded else ""
 
 
@@ -114,11 +112,7 @@ def _allocatable(kubelet: EffectiveValues, capacity: Resources) -> Resources:
     allocatable.add(_reserved(kubelet), -1)
     thresholds = kubelet.entries("--eviction-hard", "evictionHard") or _DEFAULT_EVICTION
     for signal, resource in _EVICTED_RESOURCES.items():
-        threshold = thresholds.get(signal, "0")
-        if threshold.endswith("%"):
-            allocatable[resource] -= capacity[resource] * amount(threshold[:-1]) // (100 * ONE)
-        else:
-            allocatable[resource] -= amount(threshold)
+        allocatable[resource] -= reservations.threshold(thresholds.get(signal, "0"), capacity[resource])
     allocatable["pods"] = amount(kubelet.first("--max-pods", "maxPods", default="110"))
     if per_core := amount(kubelet.first("--pods-per-core", "podsPerCore")):
         allocatable["pods"] = min(allocatable["pods"], per_core * capacity["cpu"] // ONE)

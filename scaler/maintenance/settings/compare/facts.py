@@ -78,7 +78,7 @@ class InstalledHost(_Files):
     deleted: dict[str, str] = Field(default={}, repr=False)
     # The components whose upgrade was interrupted.
     upgrading: tuple[str, ...] = ()
-    # The units that an interrupted apply still has to restart, and the texts that the node had before it.
+    # The units that an interrupted apply still has to restart, and the earlier texts of node and API server.
     unfinished: dict[ServiceGroup, tuple[str, ...]] = Field(default={})
     previous: dict[str, str] = Field(default={}, repr=False)
 

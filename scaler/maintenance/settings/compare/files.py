@@ -9,6 +9,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import PreflightError, ScalerError
+from scaler.host.unit_files import parse_unit
 from scaler.install import role_files
 from scaler.install.binaries import worker_binaries
 from scaler.install.role_files import BundleName, RoleFile
@@ -152,14 +153,23 @@ class HostFiles:
         """Return each group with changes, or with an interrupted run, and its units to restart in order."""
         restarts: dict[ServiceGroup, tuple[str, ...]] = dict.fromkeys(self.installed.unfinished, ())
         restarts |= {change.group: () for change in self.changes.values()}
+        restarted = self._with_dependent_kubelet()
         for name, bundle in self.bundles.items():
             for unit in (entry["name"] for entry in bundle.units):
                 service = unit.removesuffix(".service")
                 # worker_files may name any unit, also the user's own haproxy.service.
                 group = "node" if name == "worker" else group_of(service)
-                if service in self._restarted or unit in self.installed.unfinished.get(group, ()):
+                if service in restarted or unit in self.installed.unfinished.get(group, ()):
                     restarts[group] = (*restarts.get(group, ()), unit)
         return restarts
+
+    def _with_dependent_kubelet(self) -> set[str]:
+        """Return the restarted services; systemd restarts the kubelet together with a unit that it requires."""
+        unit = parse_unit(*(file.text for file in self.installed.unit("kubelet", self.new_texts).files))
+        required = unit.words("Requires", "BindsTo", "PartOf")
+        if any(f"{service}.service" in required for service in self._restarted):
+            return self._restarted | {"kubelet"}
+        return self._restarted
 
     @property
     def is_master_or_member(self) -> bool:

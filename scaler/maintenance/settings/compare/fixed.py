@@ -70,10 +70,12 @@ _FIXED = {
         _Fixed("service_cidr", ("--service-cluster-ip-range",), "Services keep their addresses"),
         _Fixed("the prefix in etcd", ("--etcd-prefix",), "the API server would find no objects", "/registry"),
         _Fixed("--etcd-servers-overrides", ("--etcd-servers-overrides",), "the objects would not move"),
-        _Fixed("the service account issuer", ("--service-account-issuer",), _TOKENS, may_grow=True),
-        _Fixed("the audience of tokens", ("--api-audiences", "--service-account-issuer"), _TOKENS, may_grow=True),
         _Fixed("the service accounts' public key", ("--service-account-key-file",), _TOKENS, may_grow=True),
-        _Fixed("the service accounts' key", ("--service-account-signing-key-file",), _TOKENS),
+        _Fixed(
+            "the service accounts' key",
+            ("--service-account-signing-endpoint", "--service-account-signing-key-file"),
+            _TOKENS,
+        ),
         _Fixed("the CA", ("--client-ca-file",), _CA),
     ),
     "kube-controller-manager": (
@@ -82,6 +84,11 @@ _FIXED = {
         _Fixed("pod_cidr_node_mask_ipv6", ("--node-cidr-mask-size-ipv6",), _POD_ADDRESSES, "64"),
         _Fixed("the CA", ("--cluster-signing-cert-file",), _CA),
         _Fixed("the CA's key", ("--cluster-signing-key-file",), _CA),
+        _Fixed(
+            "the service accounts' key",
+            ("--service-account-private-key-file",),
+            "the API servers would reject its tokens",
+        ),
         _Fixed("the CA for pods", ("--root-ca-file",), _CA),
     ),
     "kubelet": (

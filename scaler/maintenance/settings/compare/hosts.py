@@ -4,24 +4,27 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
 from scaler.errors import InputError, IntegrityError, PreflightError, ScalerError, StepError
 from scaler.facts.etcd_data import QUOTA_BYTES
 from scaler.gateways.kube import kubeconfig, pods
 from scaler.gateways.ssh import on_each
 from scaler.host.unit_files import parse_unit
 from scaler.install.masters import QUOTA
-from scaler.maintenance.settings.compare import credentials, drains, fixed, installation, objects
+from scaler.maintenance.settings.compare import credentials, drains, fixed, installation, join_checks, objects, tokens
 from scaler.maintenance.settings.compare.facts import unit_path
 from scaler.maintenance.settings.compare.files import HostFiles
 from scaler.maintenance.settings.compare.fixed import SettingsRefusal
 from scaler.maintenance.settings.compare.validation import FileValidator
 from scaler.maintenance.settings.compare.values import EffectiveValues
+from scaler.model import edited_files
 from scaler.model.settings_change import HostChange
 from scaler.model.summaries import as_lines, host_list
+from scaler.preflight import priorities
 from scaler.preflight import settings as own_settings
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.facts.components.collect import Unit
@@ -30,6 +33,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.settings_change import ServiceGroup
     from scaler.model.state import ClusterState
+    from scaler.preflight import Finding, Violation
 
 
 class HostComparison(NamedTuple):
@@ -78,6 +82,11 @@ def compare_hosts(
     validator = FileValidator(session.store)
     masters = [files for files in compared.values() if "master" in files.bundles]
     _refuse(cluster, {name: list(_file_refusals(files, masters, validator)) for name, files in compared.items()})
+    _refuse(cluster, _priority_refusals(cluster, compared))
+    for name, error in _check_as_joins(session, state, compared).items():
+        results[name] = error
+        del compared[name]
+    masters = [files for files in masters if files.host.name in compared]
 
     changes = _changes(session, state, compared)
     if masters:
@@ -167,7 +176,44 @@ def _file_refusals(
             files.warnings.append("kube-proxy may leave rules of its old mode; afterwards run: scaler reboot --all")
     if "master" in files.bundles:
         yield from credentials.unsafe_encryption(files, masters)
-    for violation in own_settings.check_running(files.cluster, files.host, files.services):
+        yield from tokens.refusals(files, masters)
+    yield from _as_refusals(files, own_settings.check_running(files.cluster, files.host, files.services))
+
+
+def _check_as_joins(session: Session, state: ClusterState, compared: Mapping[str, HostFiles]) -> dict[str, ScalerError]:
+    """Refuse the new settings of nodes that a join would refuse; return the errors of hosts that cannot be probed."""
+    # For a node that is not Ready, the new settings may be the repair.
+    hosts = [compared[node.name].host for node in state.nodes if node.ready and node.name in compared]
+    outcomes = on_each(hosts, lambda host: join_checks.new_violations(session.ssh, compared[host.name]))
+    errors = {}
+    refusals = {}
+    for name, outcome in outcomes.items():
+        if isinstance(outcome, ScalerError):
+            errors[name] = outcome
+        else:
+            refusals[name] = list(_as_refusals(compared[name], outcome))
+    _refuse(session.cluster, refusals)
+    return errors
+
+
+def _priority_refusals(cluster: Cluster, compared: Mapping[str, HostFiles]) -> dict[str, list[SettingsRefusal]]:
+    """Check Keepalived's priorities; a load balancer that was not read counts with that of the inventory."""
+    before = priorities.of_inventory(cluster, cluster.loadbalancers)
+    after = dict(before)
+    balancers = [files for files in compared.values() if KEEPALIVED_CONFIGURATION in files.wanted]
+    for files in balancers:
+        for by_host, texts in ((before, files.old_texts | files.before_edits), (after, files.new_texts)):
+            if priority := edited_files.priority(texts[KEEPALIVED_CONFIGURATION]):
+                by_host[files.host.name] = priority
+    if not balancers:
+        return {}
+    first = max(balancers, key=lambda files: after.get(files.host.name, 0))
+    return {first.host.name: list(_as_refusals(first, priorities.findings(before, after)))}
+
+
+def _as_refusals(files: HostFiles, violations: Iterable[Violation | Finding]) -> Iterator[SettingsRefusal]:
+    """Yield the ``violations`` that fail preflight, and add the others to the host's warnings."""
+    for violation in violations:
         if violation.warning:
             files.warnings.append(violation.message)
         else:

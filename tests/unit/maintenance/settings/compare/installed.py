@@ -16,6 +16,7 @@ from scaler.install import credentials, role_files
 from scaler.maintenance.settings.compare.hosts import compare_hosts, files_to_write
 from scaler.model.inventory import Settings
 from scaler.pki.certificates import SERVER, issue, new_ca
+from tests.fakes.session import facts
 from tests.fakes.ssh import request_of, returned
 from tests.unit import examples, workloads
 
@@ -69,6 +70,8 @@ class InstalledCluster:
             **variables,
         }
         self.pods: list[dict[str, Any]] = []
+        # What the probe finds on a host, beside the facts of one that passes preflight.
+        self.facts: dict[str, dict[str, Any]] = {}
         self.hosts: dict[str, dict[str, Any]] = {}
         cluster = self.inventory()
         for host in cluster.hosts().values():
@@ -133,10 +136,14 @@ class InstalledCluster:
         groups = {"masters": [master], "etcd": [master], "workers": [worker], "loadbalancers": [balancer]}
         return examples.cluster(settings=examples.settings(**settings), standby=(), **groups)
 
-    def run(self, host: Host, argv: list[str], *, stdin: str, **_: object) -> SshResult:
+    def run(self, host: Host, argv: list[str], *, stdin: str = "", **_: object) -> SshResult:
         if host.name not in self.hosts:
             raise UnreachableError(f"{host.name}: timed out")
         state = self.hosts[host.name]
+        if argv == ["true"]:
+            return returned()
+        if argv[2] == "probe.read":
+            return returned(**facts(host, time=0, **self.facts.get(host.name, {})))
         if argv[2] == "settings.read_files":
             paths = state["files"].keys() & request_of(stdin)["paths"]
             return returned(files={path: state["files"][path] for path in paths})

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -11,6 +11,9 @@ from scaler.pki.certificates import new_ca
 from tests.messages import naming
 from tests.unit import examples
 from tests.unit.maintenance.settings.compare.installed import ENCRYPTION, NOW, VERSION, InstalledCluster
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 NEW_PROVIDER = f"      - aesgcm: {{keys: [{{name: key2, secret: {'B' * 43}=}}]}}\n"
 STORE = {"runtime_source": "store", "containerd_version": "1.7.27", "runc_version": "1.2.6"}
@@ -34,6 +37,8 @@ STORE = {"runtime_source": "store", "containerd_version": "1.7.27", "runc_versio
         ({"kube_apiserver_extra_args": {"encryption-provider-config": None}}, "key1"),
         ({"kube_apiserver_extra_args": {"encryption-provider-config": "/etc/none"}}, "/etc/none"),
         ({"kube_apiserver_issuer": "https://other"}, "issuer"),
+        ({"kube_apiserver_extra_args": {"api-audiences": "vault"}}, "audience"),
+        ({"kube_controller_manager_extra_args": {"service-account-private-key-file": "/etc/own.key"}}, "tokens"),
         ({"kubelet_extra_args": {"cluster-dns": "10.96.0.11"}}, "cluster_dns"),
         ({"cluster_domain": "other"}, "cluster_domain"),
         ({"etcd_config": {"data-dir": "/data"}}, "/var/lib/etcd/data"),
@@ -131,3 +136,25 @@ def test_no_key_is_written_with_while_a_master_may_lack_it(
 @pytest.mark.parametrize("reserved", [{"reserve_resources": True}, {"kubelet_extra_args": {"kube-reserved": "cpu=1"}}])
 def test_the_static_cpu_manager_is_accepted_with_reserved_cpu(cluster: InstalledCluster, reserved: Any) -> None:
     assert cluster.compare(kubelet_config={"cpuManagerPolicy": "static"}, **reserved)["w1"].change.drain_reason
+
+
+@pytest.mark.parametrize("flag", ["service-account-signing-key-file", "service-account-key-file"])
+def test_a_key_of_service_accounts_is_not_replaced_under_its_path(tmp_path: Path, flag: str) -> None:
+    path = "/etc/kubernetes/own.pem"
+    source = tmp_path / "own.pem"
+    source.write_text("first")
+    cluster = InstalledCluster(
+        tmp_path, kube_apiserver_files={path: str(source)}, kube_apiserver_extra_args={flag: path}
+    )
+    source.write_text("second")
+    assert cluster.refusal() == naming(path, "tokens")
+
+
+def test_an_issuer_of_an_interrupted_run_can_be_removed(cluster: InstalledCluster) -> None:
+    unit = "/etc/systemd/system/kube-apiserver.service"
+    previous = {unit: cluster.text("m1", unit)}
+    flags = {"service-account-issuer": ["https://kubernetes.default.svc.cluster.local", "https://other"]}
+    cluster.apply(cluster.compare(kube_apiserver_extra_args=flags), kube_apiserver_extra_args=flags)
+    assert cluster.refusal() == naming("https://other", "cannot be removed")
+    cluster.hosts["m1"] |= {"unfinished": {"apiserver": []}, "previous": previous}
+    assert cluster.compare()["m1"].change.files
