@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from scaler import __version__
 from scaler.app import session as sessions
+from scaler.app.applied.review import InventoryReview
 from scaler.app.identities import read_identities
 from scaler.app.installer import Tracker
 from scaler.app.runs import checkout
@@ -22,6 +23,7 @@ from scaler.drivers import installer
 from scaler.engine import history, journal, lease, lock, pod_admission, same_cluster
 from scaler.errors import GuardError, InputError, LockedError, PlanChangedError, PreflightError, ScalerError, StepError
 from scaler.gateways.clock import SystemClock, retry
+from scaler.gateways.local.scaler_process import runs_as_job
 from scaler.model.clouds import CloudCluster
 from scaler.plan.digest import digest_of
 from scaler.plan.plan import AnyPlan, CombinedPlan, Plan
@@ -44,13 +46,19 @@ _REFUSALS = (PreflightError, GuardError, LockedError)
 
 
 class ChangeOptions(NamedTuple):
-    """The options that apply to any change: --plan, --expect, --commit, --prepare and --allow-untested."""
+    """The options that apply to any change: --plan, --expect, --commit, --prepare, --allow-untested and --yes."""
 
     plan_only: bool
     expect: str | None
     commit: bool
     prepare: bool
     allow_untested: bool
+    yes: bool
+
+    @property
+    def is_reviewed(self) -> bool:
+        """Whether a person sees the plan before it runs."""
+        return not runs_as_job() and (self.plan_only or bool(self.expect) or not self.yes)
 
 
 class PlanDigest(NamedTuple):
@@ -350,6 +358,8 @@ class Change:
         """Check, confirm and run the rest of an earlier run; an empty ``plan`` records that the run is complete."""
         self._check_running_workers(session, plan)
         plan = _with_inventory_mode(session, plan)
+        if isinstance(session, sessions.Session) and isinstance(plan, Plan) and plan.applies_inventory:
+            plan = InventoryReview(session).annotate(plan, is_reviewed=self.options.is_reviewed)
         installer_tracker, committer = self.check_inventory(session, plan)
         proposal = Proposal(plan, run=partial(session.run, plan), needs_confirmation=not plan.empty)
         if installer_tracker:

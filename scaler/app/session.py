@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 from scaler.app import addresses, host_checks
+from scaler.app.applied import record as applied_record
 from scaler.app.certs import last_seen
 from scaler.app.control_plane import balancer_checks, balancer_files, failover
 from scaler.app.inventories import argument, place_of, read_managed
@@ -30,6 +31,7 @@ from scaler.gateways.ansible.playbooks import RunnerPlaybooks
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.etcd import Etcdctl
 from scaler.gateways.kube import Kube, SilentServerError, endpoint, kubeconfig
+from scaler.gateways.kube.applied import AppliedRecord
 from scaler.gateways.local.files import private_directory
 from scaler.gateways.local.store import Store
 from scaler.gateways.routes import Routes
@@ -59,6 +61,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import AnyPlan
     from scaler.preflight import Finding
+    from scaler.steps.context import RunContext
 
 
 @dataclass
@@ -327,12 +330,20 @@ class Session(Runner):
         if edited_balancers:
             balancer_files.must_validate(self.context(plan), self.ssh, edited_balancers)
 
+    def begin_run(self, plan: AnyPlan, context: RunContext) -> None:
+        """Record the inventory before a host gets it, since the run may be killed."""
+        is_recorded = not (plan.empty or plan.rolls_back or plan.without_api)
+        if isinstance(plan, Plan) and plan.applies_inventory and is_recorded:
+            context.warn(applied_record.add_run(self, context.run))
+
     def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
         """Run ``plan``, record its failed joins, and forget the cached dates of the certificates that it renews."""
         if not isinstance(plan, Plan):
             return super().run(plan, observers)
         join_recorder = JoinRecorder(plan)
         outcome = super().run(plan, [*observers, join_recorder])
+        if plan.creates_cluster and not outcome.failed:
+            applied_record.add_matching(self, AppliedRecord())
         if plan.kind.renews_certificates:
             # outcome.later has the hosts with work left for a later command; they can also be listed as succeeded.
             postponed_hosts = outcome.later.keys()

@@ -58,6 +58,7 @@ class ChangeCommand:
             commit=self.flags.commit,
             prepare=self.flags.prepare,
             allow_untested=self.flags.allow_untested,
+            yes=self.flags.yes,
         )
         return Change(
             options,

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from typing import TYPE_CHECKING, Any, Protocol
 
 from scaler.errors import PreflightError
 from scaler.gateways.kube import KubeError
-from scaler.gateways.local.scaler_process import JOB_VARIABLE
+from scaler.gateways.local.scaler_process import runs_as_job
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.state import Taint
 from scaler.plan.plan import Plan
@@ -142,8 +141,7 @@ def _check_smoke_pod_admission(plan: AnyPlan, pods: admission.Needed, submit: _S
             raise _preflight_error(refused_error) from e
         if plan.allow_untested:
             return f"smoke tests that cannot run are left for later{drain_caveat}: {refused_error.message}"
-        runs_as_job = bool(os.environ.get(JOB_VARIABLE))
-        how = "set allow_untested: true in the job's action" if runs_as_job else "add --allow-untested"
+        how = "set allow_untested: true in the job's action" if runs_as_job() else "add --allow-untested"
         raise _preflight_error(refused_error, f"; to continue without the smoke tests, {how}{drain_caveat}") from e
 
 

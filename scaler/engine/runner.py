@@ -111,6 +111,10 @@ class Runner(Protocol):
         """Raise an error if it is already known that a step of ``plan`` cannot succeed; nothing is changed."""
         del plan
 
+    def begin_run(self, plan: AnyPlan, context: RunContext) -> None:
+        """Act between taking the Lease and the first step of ``plan``."""
+        del plan, context
+
     def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
         """Run ``plan`` with a journal and the cluster's Lease, and continue what earlier runs left incomplete.
 
@@ -153,6 +157,7 @@ class Runner(Protocol):
             with self._holding_lease(plan, run, context, observers):
                 # Store the cluster's identity, so that the run cannot be continued in another cluster.
                 run_clusters.record(self.cluster, run)
+                self.begin_run(plan, context)
                 uploader = Uploader(self.name, context, journal, self.shared_journals)
                 all_observers: list[Observer] = [journal, uploader, *observers]
                 engine = Engine(context, all_observers, interrupts, run=run, earlier_runs=earlier_runs)

@@ -6,6 +6,7 @@ import base64
 import gzip
 import json
 from contextlib import contextmanager, suppress
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -14,6 +15,7 @@ from typer.testing import CliRunner
 from scaler.app import session as sessions
 from scaler.cli.main import app
 from scaler.cli.output.progress import ProgressPrinter
+from scaler.engine.shared import origin
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
 
@@ -81,6 +83,7 @@ class Controllers:
         if not pull:
             self.inventory.write_bytes(self._checkouts.get(name, self._cloned))
         self._monkeypatch.setenv("SCALER_STATE_DIR", str(self.state.parent))
+        self._monkeypatch.setattr(origin, "socket", SimpleNamespace(gethostname=lambda: name))
 
     def scaler(self, *argv: str, exit_code: int | None = 0) -> dict[str, Any]:
         """Run a command, and return its envelope."""
@@ -126,7 +129,8 @@ class Controllers:
         return self.kube.of("Secret")[f"scaler-run-{run}"]
 
     def shared_runs(self) -> list[str]:
-        return [name.removeprefix("scaler-run-") for name in sorted(self.kube.of("Secret").keys() - self.kube.tokens())]
+        names = sorted(name for name in self.kube.of("Secret") if name.startswith("scaler-run-"))
+        return [name.removeprefix("scaler-run-") for name in names]
 
     def events(self, run: str) -> list[JsonObject]:
         """Return the events that the cluster has of ``run``."""

@@ -109,8 +109,8 @@ class FakeKube(Kube):
         return {name: item for (k, _, name), item in self.objects.items() if k == kind}
 
     def tokens(self) -> set[str]:
-        """Return the names of the Secrets, except those with journals."""
-        return {name for name in self.of("Secret") if not name.startswith("scaler-run-")}
+        """Return the names of the Secrets, except the journals and the record of what was applied."""
+        return {name for name in self.of("Secret") if not name.startswith(("scaler-run-", "scaler-applied"))}
 
     def add_node(self, name: str, **changes: Any) -> JsonObject:
         item = node(name, **changes)

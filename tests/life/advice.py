@@ -1,8 +1,8 @@
 """An operator who knows only what scaler prints after ``next:`` and ``later:``.
 
 Commands are pasted. Of advice in words, the operator understands: wait, repeat the command, add an option, power a host
-on, start its services, correct a setting that an error names, and revert the edit of a host. Of several ways the first
-is taken, and the next one if the same advice is printed again.
+on, start its services, correct a setting that an error names, revert the edit of a host, and review a plan. Of several
+ways the first is taken, and the next one if the same advice is printed again.
 """
 
 from __future__ import annotations
@@ -141,12 +141,21 @@ class Operator:
         elif wait := re.search(r"try again in (\d+) s", hint):
             self._site.sleep(int(wait[1]) + 1)
             self._run_one([result.line], depth)
+        elif "--expect DIGEST" in hint:
+            self._review(result.line, depth)
         elif "scaler unlock" in hint:
             self._run_one(list(self._commands(hint))[:1], depth)
             self._run_one([result.line], depth)
         else:
             again = [result.line] if "same command again" in hint else []
             self._run_one([*again, *self._commands(hint)], depth)
+
+    def _review(self, line: str, depth: int) -> None:
+        """Plan a command, and run that plan."""
+        result = self._site.run(f"{line} --plan")
+        if not result.code:
+            result = self._site.run(f"{line} --expect {result.data['digest']}")
+        self._follow(result._replace(line=line), depth)
 
     def _run_one(self, commands: list[str], depth: int) -> bool:
         """Run the command that was tried least often, and follow its advice."""

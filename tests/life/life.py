@@ -100,7 +100,7 @@ class Life:
             self._may_be_lost |= at_risk | _named_as_lost(plan)
         self._write()
         # A host that dies during a run may do so after the run has finished with it.
-        if result.code == 0 and was_off == set(self.cluster.off):
+        if result.code == 0 and "--plan" not in line and was_off == set(self.cluster.off):
             _must_be_none("exit code 0", truth.unmet(self.cluster, request, result))
         return result
 

@@ -6,10 +6,11 @@ import shlex
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.runs.inventory_history import InventoryHistory
+from scaler.app.applied.host_history import HostHistory, PastInventory
+from scaler.app.applied.record import read_runs
+from scaler.app.applied.working_copy import WorkingCopy
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.gateways import kube
-from scaler.gateways.local.git import FileHistory
 from scaler.model.endpoints import join_host_port
 from scaler.model.summaries import host_list
 from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
@@ -21,9 +22,12 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
     from scaler.app.session import Session
-    from scaler.gateways.kube.journals import InventoryChange, StoredJournal
+    from scaler.gateways.kube.journals import InventoryChange, JournalSummary
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import AnyPlan
+
+    # The runs with the last change of each host and of the endpoint, oldest first.
+    Runs = Mapping[str, JournalSummary]
 
 # With more names, one list is faster than a request for each.
 _FEW = 20
@@ -47,74 +51,46 @@ def must_be_current(session: Session, plan: AnyPlan) -> None:
     Such a change is a new API endpoint, or added or removed hosts. A ``plan`` that repeats the change is allowed.
     """
     new_endpoint = plan.new_endpoint if isinstance(plan, Plan) else ""
-    if error := _outdated_endpoint_error(session, planned=new_endpoint):
+    runs = read_runs(session)
+    if error := _outdated_endpoint_error(session, runs, planned=new_endpoint):
         raise error
-    unseen, edited = _split_missing_changes(session)
+    unseen, edited = _split_missing_changes(session, WorkingCopy(session.cluster), runs)
     missing_host_changes = unseen | edited
     if not missing_host_changes or _repairs_inventory(plan, set(missing_host_changes)):
         return
     # The first check excused an outdated endpoint that the plan corrects. Without ``planned``, it reports that case.
-    plan_corrects_endpoint = bool(new_endpoint) and _outdated_endpoint_error(session) is not None
+    plan_corrects_endpoint = bool(new_endpoint) and _outdated_endpoint_error(session, runs) is not None
     if plan_corrects_endpoint:
         # A later command can correct the hosts.
         return
     raise _hosts_error(session.cluster, unseen) if unseen else _edits_error(session.cluster, edited)
 
 
-def must_have_seen_changes(session: Session) -> list[str]:
-    """Raise OutdatedInventoryError unless this inventory has the changes of all runs, or had them before an edit.
+def describe_unseen_changes(session: Session, copy: WorkingCopy, runs: Runs) -> list[str]:
+    """Return a line for each change of hosts that ``copy`` lacks, and may never have had.
 
-    Returns a warning if it may lack the settings that were applied last.
+    Raises OutdatedInventoryError if it lacks a new API endpoint.
     """
-    if error := _outdated_endpoint_error(session):
+    if error := _outdated_endpoint_error(session, runs):
         raise error
-    unseen, _ = _split_missing_changes(session)
-    if not unseen:
-        return _check_applied_commit(session)
-    cluster = session.cluster
-    error = _hosts_error(cluster, unseen)
-    if FileHistory(cluster.hosts_file).is_shallow():
-        error.hint += "; this clone may lack the commit with the change: git fetch --unshallow"
-    if command := _reversing_command(cluster, unseen):
-        error.hint += f"; if you mean to undo the change: {command}"
-    raise error
+    unseen, _ = _split_missing_changes(session, copy, runs)
+    return _describe_changes(copy.cluster, unseen)
 
 
-def _split_missing_changes(session: Session) -> tuple[dict[str, RecordedChange], dict[str, RecordedChange]]:
-    """Return the missing changes that this inventory may never have had, and those that an edit has reversed."""
-    history = InventoryHistory(session.cluster, _shared_journals(session))
+def _split_missing_changes(
+    session: Session, copy: WorkingCopy, runs: Runs
+) -> tuple[dict[str, RecordedChange], dict[str, RecordedChange]]:
+    """Return the missing changes that ``copy`` may never have had, and those that an edit has reversed."""
+    history = HostHistory(copy, runs)
     unseen = {}
     edited = {}
-    for name, record in missing_changes(session).items():
-        if history.had(record.run, record.change, name):
+    for name, record in missing_changes(session, runs).items():
+        summary = runs[record.run]
+        if history.had(PastInventory(record.run, summary.order, summary.origin), record.change, name):
             edited[name] = record
         else:
             unseen[name] = record
     return unseen, edited
-
-
-def _check_applied_commit(session: Session) -> list[str]:
-    """Raise OutdatedInventoryError if the checkout is older than the commit whose settings were applied last.
-
-    A newer checkout without that commit gets only a warning, since a rebase or a squash replaces commits.
-    """
-    applied = [journal for journal in _shared_journals(session) if journal.summary.applied_settings]
-    origin = applied[-1].summary.origin if applied else None
-    if origin is None or origin.committed_at is None:
-        return []
-    history = FileHistory(session.cluster.hosts_file)
-    head = history.head()
-    if head is None or history.contains(origin.commit):
-        return []
-    cause = f"run {applied[-1].run} applied the settings of commit {origin.commit[:12]}, which this checkout lacks"
-    if head.committed <= origin.committed_at:
-        raise OutdatedInventoryError(
-            f"{session.cluster.directory} is out of date: {cause}",
-            hint="git pull; to return to the older settings: git commit --allow-empty -m 'Return to these settings'",
-        )
-    if history.is_shallow():
-        return []
-    return [f"{cause}; unless that commit was rebased or squashed, run git pull first"]
 
 
 def _repairs_inventory(plan: AnyPlan, outdated: set[str]) -> bool:
@@ -150,29 +126,21 @@ def explaining_refusals(session: Session, *, applies_edits: bool = False) -> Ite
 
 def _find_outdated(session: Session, *, applies_edits: bool) -> OutdatedInventoryError | None:
     """Return the error for an outdated endpoint, or else for outdated hosts; None if the inventory is current."""
-    unseen, edited = _split_missing_changes(session)
-    if error := _outdated_endpoint_error(session):
+    runs = read_runs(session)
+    unseen, edited = _split_missing_changes(session, WorkingCopy(session.cluster), runs)
+    if error := _outdated_endpoint_error(session, runs):
         return error
     if unseen:
         return _hosts_error(session.cluster, unseen)
     return _edits_error(session.cluster, edited) if edited and not applies_edits else None
 
 
-def _shared_journals(session: Session) -> list[StoredJournal]:
-    """Return the journals that the cluster had when planning began, oldest first."""
-    return list(session.shared_journals.stored.values()) if session.shared_journals else []
-
-
-def _outdated_endpoint_error(session: Session, planned: str = "") -> OutdatedInventoryError | None:
+def _outdated_endpoint_error(session: Session, runs: Runs, planned: str = "") -> OutdatedInventoryError | None:
     """Return an error if a run has moved the cluster away from the inventory's API endpoint.
 
     Returns None if the new endpoint does not answer, or if it is the ``planned`` endpoint of this command.
     """
-    moves = []
-    for journal in _shared_journals(session):
-        endpoint_move = journal.summary.endpoint
-        if endpoint_move:
-            moves.append((journal.run, endpoint_move))
+    moves = [(run, summary.endpoint) for run, summary in runs.items() if summary.endpoint]
     inventory_endpoint = session.cluster.settings.api_endpoint
     cluster_has_moved_away = any(move.old == inventory_endpoint for _, move in moves)
     if not cluster_has_moved_away:
@@ -199,24 +167,24 @@ def _answers(session: Session, server: str) -> bool:
     return False
 
 
-def missing_changes(session: Session) -> dict[str, RecordedChange]:
-    """Return the additions and removals of hosts that journals record but the inventory lacks, by host name.
+def missing_changes(session: Session, runs: Runs) -> dict[str, RecordedChange]:
+    """Return the additions and removals of hosts that ``runs`` have made but the inventory lacks, by host name.
 
     A change counts only if the cluster still shows it, since people and older releases can undo it without a record.
     """
-    return _missing_balancers(session) | _missing_members(session)
+    return _missing_balancers(session, runs) | _missing_members(session, runs)
 
 
-def _missing_balancers(session: Session) -> dict[str, RecordedChange]:
+def _missing_balancers(session: Session, runs: Runs) -> dict[str, RecordedChange]:
     """Return the recorded additions and removals of load balancers that the inventory lacks, by host name.
 
     An addition counts only if the host still serves the API, and a removal only if it does not.
     """
-    cluster = session.cluster
+    cluster = session.cluster.listed or session.cluster
     hosts = cluster.hosts()
     listed = {host.name for host in cluster.loadbalancers}
     missing = {}
-    for name, record in _last_balancer_changes(session).items():
+    for name, record in _last_balancer_changes(runs).items():
         was_added = record.change.joins
         is_listed = name in listed
         inventory_has_change = is_listed == was_added
@@ -230,21 +198,21 @@ def _missing_balancers(session: Session) -> dict[str, RecordedChange]:
     return missing
 
 
-def _last_balancer_changes(session: Session) -> dict[str, RecordedChange]:
+def _last_balancer_changes(runs: Runs) -> dict[str, RecordedChange]:
     """Return the last recorded addition or removal of each load balancer, by the host's name."""
     records: dict[str, RecordedChange] = {}
-    for journal in _shared_journals(session):
+    for run, summary in runs.items():
         # A move of the endpoint can replace the load balancers, so it outdates all earlier records.
-        moved_endpoint = bool(journal.summary.endpoint)
+        moved_endpoint = bool(summary.endpoint)
         if moved_endpoint:
             records.clear()
         # A host that joins or leaves the cluster can gain or lose a load balancer, which outdates its record.
-        membership_changes = journal.summary.inventory
-        joined_or_left = _records_by_host(journal.run, membership_changes)
+        membership_changes = summary.inventory
+        joined_or_left = _records_by_host(run, membership_changes)
         for name in joined_or_left:
             records.pop(name, None)
-        balancer_changes = journal.summary.balancers
-        records |= _records_by_host(journal.run, balancer_changes)
+        balancer_changes = summary.balancers
+        records |= _records_by_host(run, balancer_changes)
     return records
 
 
@@ -257,16 +225,16 @@ def _records_by_host(run: str, changes: Collection[InventoryChange]) -> dict[str
     return records
 
 
-def _missing_members(session: Session) -> dict[str, RecordedChange]:
+def _missing_members(session: Session, runs: Runs) -> dict[str, RecordedChange]:
     """Return the recorded additions and removals of workers, masters and etcd members that the inventory lacks.
 
     Only the last change of each host counts, and only if the running cluster still shows it.
     """
     records: dict[str, RecordedChange] = {}
-    for journal in _shared_journals(session):
-        membership_changes = journal.summary.inventory
-        records |= _records_by_host(journal.run, membership_changes)
-    unwritten = _unwritten_records(session.cluster, records)
+    for run, summary in runs.items():
+        membership_changes = summary.inventory
+        records |= _records_by_host(run, membership_changes)
+    unwritten = _unwritten_records(session.cluster.listed or session.cluster, records)
     if not unwritten:
         return {}
     group_by_host = {name: record.change.group for name, record in unwritten.items()}
@@ -386,17 +354,3 @@ def _repair_advice(cluster: Cluster, missing: Mapping[str, RecordedChange]) -> s
     commands = ADD_COMMANDS if change.joins else REMOVE_COMMANDS
     dead = " --dead" if change.dead else ""
     return f"repeat it here: scaler {commands[change.group]} {shlex.join(names)}{dead}"
-
-
-def _reversing_command(cluster: Cluster, missing: Mapping[str, RecordedChange]) -> str:
-    """Return the command that reverses the first of the ``missing`` changes; empty if its hosts are unknown."""
-    record, names = next(iter(_hosts_by_record(missing).items()))
-    if not set(names).issubset(cluster.hosts()):
-        return ""
-    change = record.change
-    commands = REMOVE_COMMANDS if change.joins else ADD_COMMANDS
-    command = f"scaler {commands[change.group]} {shlex.join(names)}"
-    # Only the commands for workers accept an inventory that was edited ahead of them.
-    if change.group != "workers":
-        return f"first revert your edit of {host_list(names)} in the inventory, then run: {command}"
-    return command

@@ -13,14 +13,15 @@ from typing import TYPE_CHECKING
 
 from scaler.engine import history, prune
 from scaler.engine.journal import MAX_BYTES
-from scaler.engine.shared import index
+from scaler.engine.shared import index, last_changes
 from scaler.engine.shared.content import Filter
 from scaler.engine.shared.download import KEPT_JOURNAL_COUNT
 from scaler.engine.shared.index import IndexEntry
 from scaler.engine.shared.origin import read_origin
 from scaler.errors import ScalerError
 from scaler.gateways.clock import retry
-from scaler.gateways.kube import ForbiddenError, InvalidError, journals
+from scaler.gateways.inventory.definitions import last_modified_ns
+from scaler.gateways.kube import ForbiddenError, InvalidError, applied, journals
 from scaler.gateways.kube.journals import InventoryChange, InventoryOrigin, JournalSummary, StoredJournal
 from scaler.gateways.timeouts import scaled
 from scaler.plan.catalog.steps import has_tag
@@ -161,11 +162,11 @@ class Uploader:
         self._clock = context.clock
         self._cluster_journals = dict(initial_download.stored) if initial_download else {}
         self._redacted_journal = _RedactedJournal()
-        self._first_hosts_digest = ""
+        self._hosts_digest = ""
         # A managed cluster has no inventory of hosts.
         if isinstance(context, StepContext):
             self._redacted_journal.origin = read_origin(context.cluster)
-            self._first_hosts_digest = context.cluster.hosts_digest
+            self._hosts_digest = context.cluster.hosts_digest
         self._last_upload: StoredJournal | None = None
         # The time by which all machines sort this run among the others; ``_start`` sets the final value.
         self._sort_time = context.clock.now()
@@ -257,8 +258,10 @@ class Uploader:
         """Record that the inventory differs from its commit, once the run has written the hosts file."""
         origin = self._redacted_journal.origin
         context = self._context
-        if origin and isinstance(context, StepContext) and context.cluster.hosts_digest != self._first_hosts_digest:
-            self._redacted_journal.origin = origin.model_copy(update={"is_as_committed": False})
+        if origin and isinstance(context, StepContext) and context.cluster.hosts_digest != self._hosts_digest:
+            self._hosts_digest = context.cluster.hosts_digest
+            written = {"is_as_committed": False, "modified_ns": last_modified_ns(context.cluster)}
+            self._redacted_journal.origin = origin.model_copy(update=written)
 
     def _start(self, start_event: Event) -> None:
         """Choose the run's sort time, upload its journal and missing earlier ones, and add it to the local index."""
@@ -337,10 +340,18 @@ class Uploader:
         with suppress(ScalerError):
             uploaded = self._upload(needed=is_needed, attempts=attempts)
             if uploaded and needed_runs is not None:
+                self._keep_last_changes()
                 self._delete_old_journals(needed_runs)
             if not uploaded and not is_needed:
                 # An earlier upload would still show this run as unfinished.
                 self._delete_outdated_upload(end_event.run)
+
+    def _keep_last_changes(self) -> None:
+        """Copy the changes of hosts into the record that outlasts the journals; a failure leaves a gap in it."""
+        # A restore outdates the journals that were listed before it.
+        if isinstance(self._context, StepContext) and not self._context.plan.restore:
+            with suppress(ScalerError):
+                applied.update(self._kube, partial(last_changes.merge, stored=self._cluster_journals))
 
     def _delete_outdated_upload(self, run: str) -> None:
         """Delete the earlier upload of ``run`` if the API refuses to update it: it shows the run as unfinished."""

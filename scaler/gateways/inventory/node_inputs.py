@@ -76,6 +76,18 @@ def files_of(cluster: Cluster, host: Host, *, master: bool = False) -> dict[str,
     return files
 
 
+def files_in_group(cluster: Cluster, host: Host, group: str) -> dict[str, Path]:
+    """Return the user's files that ``host`` gets as a member of ``group``, by their paths on the host."""
+    files: dict[str, Path] = {}
+    if group in {"workers", "masters"}:
+        files |= files_of(cluster, host, master=group == "masters")
+    if group == "masters":
+        files |= cluster.settings.kube_apiserver_files
+    if group == "etcd" or (group == "masters" and cluster.has_stacked_etcd):
+        files |= cluster.settings.etcd_files
+    return files
+
+
 def _own_paths(cluster: Cluster, variables: dict[str, Any]) -> set[str]:
     """Return those of scaler's paths that depend on variables; the inventory's reader has refused the others."""
     settings = cluster.settings

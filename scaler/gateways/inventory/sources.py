@@ -191,13 +191,13 @@ class Sources:
             self.warnings += [f"{other} is ignored: Ansible reads only {first.name}" for other in others]
             if name in owners:
                 yield from self._read(first, name)
-            elif _is_variables(first) or not _NO_INVENTORY.search(name):
+            elif is_variables(first) or not _NO_INVENTORY.search(name):
                 self.unmatched[first] = name
-                if self._may_have_more and _is_variables(first):
+                if self._may_have_more and is_variables(first):
                     yield from self._read(first, name)
 
     def _read(self, path: Path, owner: str) -> Iterator[VariablesFile]:
-        for file in _files(path, lambda each: _is_variables(each) and not (each.suffix and each.is_dir())):
+        for file in _files(path, lambda each: is_variables(each) and not (each.suffix and each.is_dir())):
             try:
                 content = text.read_utf8(file)
                 if content.startswith(VAULT):
@@ -226,7 +226,8 @@ def _search_order(path: Path) -> tuple[int, str]:
     return _SUFFIXES.index(path.suffix) if path.suffix in _SUFFIXES else 0, path.name
 
 
-def _is_variables(path: Path) -> bool:
+def is_variables(path: Path) -> bool:
+    """Return whether Ansible reads variables from a file with this name."""
     return path.suffix in _SUFFIXES and not path.name.startswith(".") and not path.name.endswith("~")
 
 

@@ -84,6 +84,13 @@ class InventoryOrigin(Value):
     committed_at: Moment | None = None
     # The repository had no uncommitted changes, and the run has not written the hosts file.
     is_as_committed: bool = False
+    # The commit's ancestors whose times do not show that they are older.
+    recent_ancestors: tuple[Annotated[str, Field(pattern=r"^[0-9a-f]{40,64}$")], ...] = ()
+    machine_digest: str = ""
+    # When a file of the inventory was last written.
+    modified_ns: int = 0
+    # Changes with each clone, checkout, pull, reset and stash.
+    reflog_digest: str = ""
 
 
 class JournalSummary(Value):
@@ -153,7 +160,7 @@ def read_content(kube: Kube, secret: JsonObject, limit: int) -> bytes:
     """Return the journal of ``secret``; raises ValueError with the reason if it has none of at most ``limit`` bytes."""
     version = (secret["metadata"].get("labels") or {}).get(LABEL)
     if version == FORMAT:
-        return _unpack([secret], _KEY, limit)
+        return unpack([secret], _KEY, limit)
     stored = _stored(secret)
     count = stored.summary.parts
     if version != _SPLIT_FORMAT or not count:
@@ -161,7 +168,7 @@ def read_content(kube: Kube, secret: JsonObject, limit: int) -> bytes:
     _check_size(count * PART_BYTES, limit)
     parts = kube.get(SECRETS, _part_names(stored, count), namespace=NAMESPACE)
     if len(parts) == count:
-        return _unpack([*parts, secret], _PART_KEY, limit)
+        return unpack([*parts, secret], _PART_KEY, limit)
     # The run may have ended meanwhile, and joined its parts.
     current = read(kube, stored.run)
     if current and not _stored(current).summary.parts:
@@ -169,7 +176,7 @@ def read_content(kube: Kube, secret: JsonObject, limit: int) -> bytes:
     raise ValueError(f"only {len(parts)} of its {count} parts exist")
 
 
-def _unpack(secrets: Iterable[JsonObject], key: str, limit: int) -> bytes:
+def unpack(secrets: Iterable[JsonObject], key: str, limit: int) -> bytes:
     """Return the joined contents of the gzip files that ``secrets`` have under ``key``."""
     content = bytearray()
     for secret in secrets:
@@ -242,7 +249,7 @@ def _write_in_parts(kube: Kube, upload: Upload, previous: StoredJournal, count: 
     for number in range(previous.summary.parts, count):
         meta = {"name": _part_name(previous, number), "labels": {PART_LABEL: upload.run}, "ownerReferences": [owner]}
         start = number * PART_BYTES
-        part = _pack(meta, _PART_KEY, upload.content[start : start + PART_BYTES])
+        part = pack(meta, _PART_KEY, upload.content[start : start + PART_BYTES])
         try:
             kube.create([part])
         except AlreadyExistsError:
@@ -258,14 +265,14 @@ def _write_run(kube: Kube, upload: Upload, previous: StoredJournal | None, *, pa
         "labels": {LABEL: _SPLIT_FORMAT if parts else FORMAT, _NEEDED: str(upload.needed).lower()},
         "annotations": {_SUMMARY: summary.model_dump_json(exclude_defaults=True)},
     }
-    secret = _pack(meta, _PART_KEY if parts else _KEY, upload.content[parts * PART_BYTES :])
+    secret = pack(meta, _PART_KEY if parts else _KEY, upload.content[parts * PART_BYTES :])
     if previous is None:
         return _stored(kube.create([secret])[0])
     secret["metadata"]["resourceVersion"] = previous.version
     return _stored(kube.replace(secret))
 
 
-def _pack(meta: JsonObject, key: str, content: bytes | bytearray) -> JsonObject:
+def pack(meta: JsonObject, key: str, content: bytes | bytearray) -> JsonObject:
     """Return a Secret with the gzipped ``content``; raises InvalidError if that is too large."""
     packed = gzip.compress(content, compresslevel=6, mtime=0)
     if len(packed) > MAX_PACKED_BYTES:

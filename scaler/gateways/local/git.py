@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -10,13 +11,15 @@ from scaler.errors import InputError
 from scaler.gateways.local.process import NotStartedError, ProcessError, run
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Collection, Iterable, Sequence
 
     from scaler.gateways.local.process import Completed
 
 # Hooks and a signing key may take their time.
 _SECONDS = 120
 _READ_SECONDS = 10
+# The most commits to search for one version of a file.
+_MAX_COMMITS = 50
 _UNFINISHED = ("MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "rebase-merge", "rebase-apply")
 
 
@@ -80,13 +83,17 @@ class GitCommit(NamedTuple):
 
 
 class FileHistory:
-    """The history of ``file``. Without git or a repository, it is empty; no method raises an error."""
+    """The history of ``file``. Without git or a repository, it is empty; no method raises an error.
+
+    git answers each question once, so a later commit needs a new object.
+    """
 
     def __init__(self, file: Path) -> None:
         file = file.resolve()
         self._directory = file if file.is_dir() else file.parent
         self._name = "." if file.is_dir() else file.name
         self._has_repository = any((folder / ".git").exists() for folder in (file, *file.parents))
+        self._read = cache(self._run)
 
     def head(self) -> GitCommit | None:
         """Return the commit that is checked out."""
@@ -94,7 +101,13 @@ class FileHistory:
 
     def contains(self, commit: str) -> bool:
         """Return whether ``commit`` is checked out, or is an ancestor of the one that is."""
-        return self._read("merge-base", "--is-ancestor", commit, "HEAD") is not None
+        if not commit:
+            return False
+        if self._read("merge-base", "--is-ancestor", commit, "HEAD") is not None:
+            return True
+        # The oldest commits of a shallow clone still name their parents.
+        oldest = self._read("rev-list", "--max-parents=0", "--format=raw", "HEAD") if self.is_shallow() else None
+        return f"\nparent {commit}\n" in (oldest or "")
 
     def is_shallow(self) -> bool:
         """Return whether the clone lacks older commits."""
@@ -112,15 +125,33 @@ class FileHistory:
         """Return whether the file on the disk differs from its version in ``commit``."""
         return bool(self._read("diff", "--numstat", commit, "--", self._name))
 
-    def has_only_commits_since(self, time: datetime) -> bool:
-        """Return whether the reflog shows no clone, checkout, pull, reset or stash since ``time``."""
-        reflog = self._read("reflog", "--no-show-signature", "--date=unix", "--format=%gd %gs") or ""
-        for line in reflog.splitlines():
-            selector, _, action = line.partition(" ")
-            seconds = int(selector.partition("{")[2].removesuffix("}"))
-            if seconds > time.timestamp() and not action.startswith("commit"):
-                return False
-        return bool(reflog)
+    def moves_of_head(self) -> str | None:
+        """Return the reflog's clones, checkouts, pulls, resets and stashes; None without a reflog."""
+        reflog = self._read("reflog", "--no-show-signature", "--date=unix", "--format=%gs %gd %H")
+        if not reflog:
+            return None
+        return "\n".join(line for line in reflog.splitlines() if not line.startswith("commit"))
+
+    def ancestors_since(self, time: datetime) -> tuple[str, ...]:
+        """Return the ancestors of the checked out commit that were committed at ``time`` or later."""
+        recent = self._log("--skip=1", f"--max-count={_MAX_COMMITS}")
+        return tuple(commit.id for commit in recent if commit.committed >= time)
+
+    def commits_after(self, time: datetime, earlier: Iterable[str], paths: Collection[Path]) -> list[str]:
+        """Return the first commits since ``time`` that change ``paths``, and are no ancestors of ``earlier``."""
+        root = self._root()
+        inside = sorted(str(path) for path in paths if path.is_relative_to(root) and path.parent not in paths)
+        options = ("--full-history", "--reverse", "--ignore-missing", f"--max-age={int(time.timestamp())}")
+        commits = self._log(*options, "HEAD", "--not", *earlier, "--", *inside)
+        return [commit.id for commit in commits[:_MAX_COMMITS]]
+
+    def tracked_files(self) -> set[Path]:
+        """Return all files that the repository tracks."""
+        return self._list_files("ls-files", "-z") or set()
+
+    def files_changed_since(self, commit: str) -> set[Path] | None:
+        """Return the repository's files that differ between ``commit`` and the disk; None if it lacks the commit."""
+        return self._list_files("diff", "--name-only", "--no-renames", "-z", commit, "--")
 
     def last_change_before(self, time: datetime) -> GitCommit | None:
         """Return the commit whose version of the file the branch had at ``time``."""
@@ -132,9 +163,22 @@ class FileHistory:
         since = f"--max-age={int(time.timestamp())}"
         return self._log("--full-history", "--reverse", since, "--", self._name)
 
-    def text_at(self, revision: str) -> str:
-        """Return the file as it is in ``revision``; empty if it does not exist there."""
-        return self._read("cat-file", "blob", f"{revision}:./{self._name}") or ""
+    def text_at(self, revision: str, other_file: Path | None = None) -> str:
+        """Return the file, or another one of the repository, as it is in ``revision``; empty if it is not there."""
+        root = self._root()
+        path = (other_file or self._directory / self._name).relative_to(root)
+        return self._read("-C", str(root), "cat-file", "--filters", f"{revision}:{path}") or ""
+
+    def _root(self) -> Path:
+        way_up = self._read("rev-parse", "--show-cdup") or ""
+        return (self._directory / way_up.strip()).resolve()
+
+    def _list_files(self, *argv: str) -> set[Path] | None:
+        root = self._root()
+        output = self._read("-C", str(root), *argv)
+        if output is None:
+            return None
+        return {root / name for name in output.split("\0") if name}
 
     def _log(self, *argv: str) -> list[GitCommit]:
         output = self._read("log", "--no-show-signature", "--format=%H %at %ct", *argv) or ""
@@ -145,7 +189,7 @@ class FileHistory:
             commits.append(GitCommit(name, *times))
         return commits
 
-    def _read(self, *argv: str) -> str | None:
+    def _run(self, *argv: str) -> str | None:
         """Return the output of git; None if it fails."""
         if not self._has_repository:
             return None

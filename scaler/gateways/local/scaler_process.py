@@ -25,6 +25,11 @@ GRACE_SECONDS = 600.0
 _LAST_LINES = 5
 
 
+def runs_as_job() -> bool:
+    """Return whether a scheduled job has started this command."""
+    return bool(os.environ.get(JOB_VARIABLE))
+
+
 class ErrorDetail(BaseModel):
     """The field ``error`` of an envelope."""
 

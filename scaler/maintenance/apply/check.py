@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.app.applied.review import InventoryReview
 from scaler.app.worker_backends import compare as worker_backends
 from scaler.engine import history
 from scaler.errors import ScalerError
@@ -37,9 +38,20 @@ class CheckResult(NamedTuple):
 def compare(session: Session, report: ChangeReport) -> CheckResult:
     """Find the differences, and warn of the edits by hand that are kept."""
     differences = read_differences(session, report)
+    review = InventoryReview(session)
+    if review.lacks_hosts:
+        raise review.error()
+    result = _find_reasons(session, differences, report)
+    if not (result.reasons and review.lines):
+        return result
+    for line in review.lines:
+        report.warn(f"this inventory may be out of date: {line}")
+    return result._replace(next_step=f"{review.update_advice}; otherwise {result.next_step}")
+
+
+def _find_reasons(session: Session, differences: HostDifferences, report: ChangeReport) -> CheckResult:
     cluster = differences.running.cluster
     state = differences.running.state
-    session.cluster = cluster
     reasons = {}
     for name, open_runs in history.open_runs_by_host(history.runs(cluster.name)).items():
         for run in open_runs:

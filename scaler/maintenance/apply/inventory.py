@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from scaler.app import addresses, returned_hosts
 from scaler.app.inventory import running
-from scaler.app.runs import checkout
 from scaler.app.runs.commit import InventoryEdits
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
@@ -40,16 +39,15 @@ def must_have_cluster(cluster: Cluster) -> None:
 
 
 def read_differences(session: Session, report: ChangeReport) -> HostDifferences:
-    """Compare the inventory's groups with the hosts that run; raises an error if the inventory is out of date."""
+    """Compare the inventory's groups with the hosts that run, and give these to the session."""
     session.cluster = session.cluster.listed or session.cluster
     session.require_local_files()
     addresses.must_be_known(session.cluster.control_plane.values())
     report.say(f"comparing cluster {session.name} with its inventory")
     found = running.inspect(session)
-    for warning in checkout.must_have_seen_changes(session):
-        report.warn(warning)
     found.stale_balancers.extend(_find_stale_workers(session, found.cluster))
     returned = returned_hosts.among(session.for_next_plan(found.cluster), found.cluster.hosts().values())
+    session.cluster = found.cluster
     return HostDifferences(found, returned)
 
 

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
+from scaler.app.applied import record
+from scaler.app.applied.review import InventoryReview
 from scaler.app.change import CombinedResult, Proposal
 from scaler.app.inventory.groups import cluster_after, names_by_group, with_groups
 from scaler.errors import GuardError, PartialError, ScalerError
@@ -42,14 +44,13 @@ class Applier:
 
     def apply(self) -> CombinedResult:
         """Plan, confirm and run all rounds; an error is raised only if no run has ended before it."""
-        planner = self._new_planner()
-        result = CombinedResult(planner.plan_all())
+        planner, plan = self._plan()
+        result = CombinedResult(plan)
         try:
             self._carry_out(planner, result.plan, result)
             while planner.is_partial and result.runs and not result.has_failed:
                 self.session.begin_planning()
-                planner = self._new_planner()
-                rest = planner.plan_all()
+                planner, rest = self._plan()
                 result.skipped = dict(rest.skipped)
                 if rest.empty:
                     break
@@ -61,11 +62,19 @@ class Applier:
             result.error = e
         return result
 
-    def _new_planner(self) -> RoundPlanner:
+    def _plan(self) -> tuple[RoundPlanner, CombinedPlan]:
+        """Plan all rounds; refuse to undo a change that this inventory never had, unless a person reviews that."""
         report = self.change.report
+        options = self.change.options
         differences = read_differences(self.session, report)
-        self.session.cluster = differences.running.cluster
-        return RoundPlanner(self.session, differences, self.options, report.say)
+        review = InventoryReview(self.session)
+        if review.lacks_hosts and not options.is_reviewed:
+            raise review.error()
+        planner = RoundPlanner(self.session, differences, self.options, report.say)
+        plan = planner.plan_all()
+        if plan.empty and not options.plan_only and (not review.lines or review.is_settled_by(plan)):
+            record.add_matching(self.session, review.record)
+        return planner, review.annotate(plan, is_reviewed=options.is_reviewed)
 
     def _must_be_able_to_continue(self, rest: CombinedPlan, result: CombinedResult) -> None:
         """Refuse a second plan that --expect has not covered, or that repeats a run."""
@@ -104,6 +113,8 @@ class Applier:
         finally:
             if committer and (result.runs or plan.empty):
                 change.commit(committer)
+                if result.runs and change.report.commit_id:
+                    record.add_matching(session, reviewed=None)
 
     def _run_rounds(
         self,

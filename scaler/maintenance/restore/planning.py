@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from datetime import UTC
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -15,7 +14,7 @@ from scaler.engine.shared.download import SharedJournals
 from scaler.errors import GuardError, LockedError, PreflightError, ScalerError
 from scaler.facts.running import APISERVER
 from scaler.gateways.inventory import fenced
-from scaler.gateways.local.scaler_process import JOB_VARIABLE
+from scaler.gateways.local.scaler_process import runs_as_job
 from scaler.gateways.ssh import host_files
 from scaler.maintenance.restore import checks, earlier, encryption, nodes, recipe, replacement, source, standby, survey
 from scaler.maintenance.restore.steps.data import etcdutl_for
@@ -56,7 +55,7 @@ class RestoreRequest(NamedTuple):
 def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[str], None]) -> Plan:
     """Read the hosts and the snapshot, and return the plan; nothing is changed."""
     cluster = session.cluster
-    if os.environ.get(JOB_VARIABLE):
+    if runs_as_job():
         raise GuardError("a job cannot restore a control plane", hint="run the command by hand")
     must_have_etcd_tls(cluster, "restore")
     session.require_local_files()

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.gateways.kube import journals, lease, nodes, pods, resources
+from scaler.gateways.kube import KubeError, applied, journals, lease, nodes, pods, resources
 from scaler.gateways.kube.lease import LeaseChangedError
 from scaler.maintenance.restore.recipe import new_balancers
 from scaler.maintenance.restore.steps.data import restore_of
@@ -19,6 +20,7 @@ from scaler.steps.workers.network import LEAVE_NETWORK
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.gateways.kube.applied import AppliedRecord
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
@@ -50,10 +52,21 @@ class DeleteOldJournals(FixedDescription, NoUndo):
         del hosts
         for run, each in journals.list_stored(context.kube).items():
             summary = each.summary
-            outdated = each.needed or summary.endpoint or not _matches_inventory(context, summary)
+            outdated = each.needed or not _matches_inventory(context, summary)
             if outdated and summary.order < restore_of(context).began and run not in context.runs:
                 journals.delete(context.kube, run)
+        try:
+            applied.update(context.kube, partial(_without_outdated, context))
+        except KubeError as e:
+            # A webhook for Secrets may not run yet.
+            context.warn(f"the cluster has the snapshot's record of what was applied: {e.message}")
         return {}
+
+
+def _without_outdated(context: StepContext, record: AppliedRecord) -> AppliedRecord:
+    """Return what still holds of the snapshot's record; the hosts keep the settings that they got after it."""
+    runs = {run: summary for run, summary in record.runs.items() if _matches_inventory(context, summary)}
+    return record.with_gap().model_copy(update={"runs": runs})
 
 
 def _matches_inventory(context: StepContext, summary: journals.JournalSummary) -> bool:
@@ -65,7 +78,7 @@ def _matches_inventory(context: StepContext, summary: journals.JournalSummary) -
             is_listed = name in listed
             if is_listed != change.joins or name in lost_or_rebuilt:
                 return False
-    return True
+    return not summary.endpoint
 
 
 class WriteRebuiltHosts(FixedDescription, NoUndo):

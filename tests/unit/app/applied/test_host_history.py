@@ -11,10 +11,9 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
+from scaler.app.applied.review import InventoryReview
 from scaler.app.runs import checkout
 from scaler.gateways.local.process import run
-from scaler.model.settings_change import SettingsChange
-from scaler.plan.plan import Plan
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers
 from tests.messages import naming
@@ -56,14 +55,11 @@ def commit(machines: Controllers) -> None:
 
 def touch(machines: Controllers, path: Path) -> None:
     machines.fakes.clock.sleep(1)
-    now = machines.fakes.clock.now().timestamp()
-    os.utime(path, (now, now))
+    path.touch()
 
 
 def change(machines: Controllers, *argv: str) -> str:
-    name = str(machines.scaler(*argv, "--yes")["data"]["run"])
-    touch(machines, machines.state / "runs" / f"{name}.jsonl")
-    return name
+    return str(machines.scaler(*argv, "--yes")["data"]["run"])
 
 
 def move(machines: Controllers, name: str, *targets: str) -> None:
@@ -85,21 +81,22 @@ def comment(machines: Controllers) -> None:
     touch(machines, machines.inventory)
 
 
-def check(machines: Controllers) -> list[str]:
+def review(machines: Controllers) -> InventoryReview:
     session = machines.connect()
     session.begin_planning()
-    return checkout.must_have_seen_changes(session)
+    return InventoryReview(session)
 
 
 def assert_accepted(machines: Controllers) -> None:
-    assert check(machines) == []
-    assert list(checkout.missing_changes(machines.connect())) == ["n1"]
+    found = review(machines)
+    assert found.lines == []
+    assert list(checkout.missing_changes(machines.connect(), found.record.runs)) == ["n1"]
 
 
 def refusal(machines: Controllers) -> str:
-    with pytest.raises(checkout.OutdatedInventoryError) as caught:
-        check(machines)
-    return caught.value.hint
+    found = review(machines)
+    assert found.lacks_hosts
+    return found.error().hint
 
 
 def edit_summary(machines: Controllers, name: str, **fields: object) -> None:
@@ -115,12 +112,12 @@ def test_an_edit_on_the_same_machine_needs_no_git(machines: Controllers, groups:
     assert machines.scaler("add-node", "n2", "--yes", exit_code=3)["error"]["hint"] == naming("scaler apply --prune")
 
 
-def test_after_a_run_of_an_older_release_the_file_must_be_newer(machines: Controllers) -> None:
-    edit_summary(machines, change(machines, "add-node", "n1"), origin=None)
+def test_an_older_file_that_was_restored_is_no_edit(machines: Controllers) -> None:
+    change(machines, "add-node", "n1")
     move(machines, "n1", "standby")
     assert_accepted(machines)
     os.utime(machines.inventory, (0, 0))
-    assert refusal(machines) == naming("git pull")
+    assert refusal(machines) == naming("copy the inventory")
 
 
 def test_another_copy_on_the_same_machine_is_refused(machines: Controllers, tmp_path: Path) -> None:
@@ -130,30 +127,30 @@ def test_another_copy_on_the_same_machine_is_refused(machines: Controllers, tmp_
     touch(machines, copy)
     session = machines.connect()
     session.cluster = session.cluster.model_copy(update={"hosts_file": copy})
-    assert refusal(machines) == naming("git pull")
+    assert refusal(machines) == naming("copy the inventory")
 
 
-def test_the_advised_commands_work_without_evidence(machines: Controllers) -> None:
+def test_explicit_commands_work_without_evidence(machines: Controllers) -> None:
     change(machines, "add-node", "n1")
     machines.use("second")
-    assert refusal(machines) == naming("git pull", "scaler remove-node n1")
+    assert refusal(machines) == naming("--expect")
     change(machines, "remove-node", "n1")
-    assert (check(machines), "n1" in machines.kube.of("Node")) == ([], False)
+    assert (review(machines).lines, "n1" in machines.kube.of("Node")) == ([], False)
     machines.use("first")
-    assert refusal(machines) == naming("git pull", "scaler add-node n1")
+    assert refusal(machines) == naming("--expect")
     change(machines, "add-node", "n1")
-    assert (check(machines), "n1" in machines.kube.of("Node")) == ([], True)
+    assert (review(machines).lines, "n1" in machines.kube.of("Node")) == ([], True)
 
 
-def test_the_advised_commands_work_for_a_master(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_explicit_commands_work_for_a_master(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plane = FakeControlPlane(tmp_path, "m4", masters=3)
     machines = Controllers(tmp_path, monkeypatch, plane.session)
     change(machines, "add-master", "m4", "--allow-even")
     machines.use("second")
-    assert refusal(machines) == naming("git pull", "scaler add-master m4", "first", "scaler remove-master m4")
+    assert refusal(machines) == naming("--expect")
     change(machines, "add-master", "m4", "--allow-even")
     change(machines, "remove-master", "m4")
-    assert (check(machines), plane.etcd.voters) == ([], ["m1", "m2", "m3"])
+    assert (review(machines).lines, plane.etcd.voters) == ([], ["m1", "m2", "m3"])
 
 
 def test_uncommitted_edits_in_a_repository_are_accepted(repository: Controllers) -> None:
@@ -245,16 +242,3 @@ def test_a_generated_inventory_must_come_from_a_later_commit(machines: Controlle
     assert_accepted(machines)
     os.utime(machines.inventory, (0, 0))
     assert refusal(machines) == naming("git pull")
-
-
-def test_a_checkout_from_before_the_applied_settings_is_refused(repository: Controllers) -> None:
-    commit(repository)
-    session = repository.connect()
-    session.begin_planning()
-    plan = Plan(change="apply", cluster="prod", hosts=(), steps=(), adds_to="", settings_change=SettingsChange())
-    applied = session.run(plan, []).run
-    assert check(repository) == []
-    git(repository, "reset", "--hard", "HEAD^")
-    assert refusal(repository) == naming("git pull", "git commit --allow-empty")
-    commit(repository)
-    assert check(repository) == [naming(applied, "git pull")]

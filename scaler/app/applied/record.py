@@ -1,0 +1,129 @@
+"""Read the cluster's record of what was applied last, and add an inventory to it."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from itertools import pairwise
+from typing import TYPE_CHECKING
+
+from scaler.app.applied.settings_history import SettingsHistory
+from scaler.app.applied.values import by_host
+from scaler.app.applied.working_copy import WorkingCopy
+from scaler.engine import lock
+from scaler.engine.shared import last_changes
+from scaler.errors import ScalerError
+from scaler.gateways.kube import ForbiddenError, InvalidError, applied
+from scaler.gateways.kube.applied import AppliedInventory, AppliedRecord
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from scaler.engine.runner import Runner
+    from scaler.gateways.kube.journals import JournalSummary, StoredJournal
+
+# Older inventories are only further evidence, so dropping them can cause a refusal, but no undone change.
+_MAX_INVENTORIES = 20
+_MAX_WITHOUT_RUN = 5
+
+
+def read(session: Runner) -> AppliedRecord:
+    """Return the record with the changes in the journals; raises ScalerError if one of them cannot be read."""
+    journals = session.shared_journals
+    if journals and journals.error and not journals.stored:
+        raise journals.error
+    return last_changes.merge(applied.read(session.kube), _journals_of(session))
+
+
+def read_runs(session: Runner) -> dict[str, JournalSummary]:
+    """Return the runs with the last change of each host and of the endpoint, as far as they can be read."""
+    if session.shared_journals:
+        with suppress(ScalerError):
+            return read(session).runs
+    return last_changes.merge(AppliedRecord(), _journals_of(session)).runs
+
+
+def unrecorded_run(record: AppliedRecord) -> str:
+    """Return the last run that has applied settings, if it has not added its inventory, as older releases do not."""
+    for run, summary in reversed(record.runs.items()):
+        is_replaced = record.applied_after is not None and summary.order <= record.applied_after
+        if summary.applied_settings and not is_replaced and run != record.last_run:
+            return run
+    return ""
+
+
+def add_run(session: Runner, run: str) -> str:
+    """Record that ``run`` applies the inventory. Return a warning if the cluster forbids that; raise other errors."""
+    copy = WorkingCopy(session.cluster)
+    try:
+        applied.update(session.kube, lambda record: _with_inventory(record, session, copy, run))
+    except (ForbiddenError, InvalidError) as e:
+        return f"the applied inventory is not recorded, so another checkout may undo it: {e.message}"
+    return ""
+
+
+def add_matching(session: Runner, reviewed: AppliedRecord | None) -> None:
+    """Record that the cluster matches the inventory, as evidence for later edits of this copy or its commit.
+
+    No Lease is held, so other values replace only those of the ``reviewed`` record.
+    """
+    copy = WorkingCopy(session.cluster)
+
+    def edit(record: AppliedRecord) -> AppliedRecord:
+        if (reviewed and record.last_run == reviewed.last_run) or _has_values_of(record, copy):
+            return _with_inventory(record, session, copy, run="")
+        return record
+
+    with suppress(ScalerError):
+        applied.update(session.kube, edit)
+
+
+def _journals_of(session: Runner) -> Mapping[str, StoredJournal]:
+    return session.shared_journals.stored if session.shared_journals else {}
+
+
+def _has_values_of(record: AppliedRecord, copy: WorkingCopy) -> bool:
+    return bool(record.inventories) and by_host(record.inventories[-1].hosts) == by_host(copy.values.hosts)
+
+
+def _with_inventory(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: str) -> AppliedRecord:
+    record = last_changes.merge(record, _journals_of(session))
+    if unrecorded_run(record):
+        record = record.with_gap()
+    inventories = list(record.inventories)
+    is_repeated = _has_values_of(record, copy) and inventories[-1].origin == copy.origin
+    if not is_repeated:
+        inventories.append(_describe(record, session, copy, run))
+    update = {
+        "inventories": _most_useful(inventories),
+        "applied_after": record.merged_until,
+        "last_run": run or record.last_run,
+        "has_gap": False,
+    }
+    return record.model_copy(update=update)
+
+
+def _describe(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: str) -> AppliedInventory:
+    now = session.clock.now()
+    process = lock.this_process("apply", now)
+    has_history = bool(record.inventories and copy.origin.commit)
+    return AppliedInventory(
+        run=run,
+        operator=f"{process.user}@{process.host}",
+        at=now,
+        origin=copy.origin,
+        hosts=copy.values.hosts,
+        definitions=copy.definitions,
+        uncommitted=copy.uncommitted,
+        unordered=SettingsHistory(copy, record.inventories).unordered() if has_history else frozenset(),
+    )
+
+
+def _most_useful(inventories: list[AppliedInventory]) -> tuple[AppliedInventory, ...]:
+    """Return the inventories to keep; a job that finds nothing to do must not push out those with changes."""
+    repetitions = []
+    for previous, inventory in pairwise(inventories):
+        if not inventory.run and by_host(inventory.hosts) == by_host(previous.hosts):
+            repetitions.append(inventory)
+    dropped = repetitions[:-_MAX_WITHOUT_RUN]
+    kept = [inventory for inventory in inventories if inventory not in dropped]
+    return tuple(kept[-_MAX_INVENTORIES:])

@@ -1,0 +1,295 @@
+"""An apply that nobody watches never undoes what a colleague has applied, and applies every edit that follows it."""
+
+from __future__ import annotations
+
+import base64
+import codecs
+import gzip
+import json
+import shutil
+
+import pytest
+
+from scaler.cli import run_change
+from tests.fakes.controllers import before
+from tests.fakes.kube import Status
+from tests.fakes.team import Team
+from tests.messages import naming
+
+PODS = "kubelet_max_pods"
+LOGIN = "registries: {registry.example.com: {username: ops, password: %s}}\n"
+RECORD = ("Secret", "kube-system", "scaler-applied")
+
+
+@pytest.fixture
+def team(tmp_path, monkeypatch, httpserver):
+    return Team(tmp_path, monkeypatch, httpserver)
+
+
+def refusal(team):
+    """Run the job, which must change nothing; return its error."""
+    state = team.kubelet(), set(team.workers()), list(team.hosts.files_on_hosts.log)
+    ended = team.job(exit_code=None)
+    assert (team.kubelet(), set(team.workers()), team.hosts.files_on_hosts.log) == state
+    assert ended["exit_code"] == 3
+    return f"{ended['error']['message']} {ended['error']['hint']}".replace("\n", " ")
+
+
+def push(team, value):
+    team.edit(PODS, value)
+    team.push()
+
+
+def pull(team, machine="timer"):
+    team.use(machine)
+    team.git("pull")
+
+
+def assert_job_applies(team, value):
+    team.job()
+    assert team.kubelet() == value
+
+
+def as_written_by_the_last_release(team):
+    del team.kube.objects[RECORD]
+    for secret in team.kube.of("Secret").values():
+        annotations = secret["metadata"]["annotations"]
+        summary = json.loads(annotations["scaler.dev/summary"])
+        for key in summary["origin"].keys() - {"path_digest", "commit", "committed_at", "is_as_committed"}:
+            del summary["origin"][key]
+        annotations["scaler.dev/summary"] = json.dumps(summary)
+
+
+def test_a_job_does_not_undo_apply_with_commit(team):
+    team.edit(PODS, 200)
+    run = team.apply("--commit")["data"]["run"]
+    push(team, 220)
+    team.use("timer")
+    assert refusal(team) == naming("laptop", run, PODS, "git pull")
+    assert PODS in json.dumps(team.notifications())
+    team.scaler("job", "run", "apply", "--plan", exit_code=3)
+    assert team.scaler("apply", "--check", exit_code=32)["error"]["hint"] == naming("git pull")
+    pull(team)
+    assert_job_applies(team, 220)
+
+
+def test_a_job_keeps_a_login_that_commit_has_left_out(team):
+    team.edit(PODS, 200)
+    team.write("group_vars/all/logins.yml", LOGIN % "hunter2hunter2")
+    team.apply("--commit")
+    team.git("push")
+    pull(team)
+    assert refusal(team) == naming("registries")
+    assert b"hunter2" not in gzip.decompress(base64.b64decode(team.kube.objects[RECORD]["data"]["applied.json.gz"]))
+
+
+def test_a_newer_commit_does_not_make_a_stale_checkout_acceptable(team):
+    push(team, 200)
+    team.apply()
+    team.use("timer")
+    team.job("grow")
+    assert refusal(team) == naming(PODS)
+
+
+def test_the_record_outlasts_the_journals(team):
+    push(team, 200)
+    team.apply()
+    team.scaler("add-node", "w3", "--yes", "--commit")
+    team.expire_journals()
+    team.move(w3="standby")
+    push(team, 220)
+    team.use("timer")
+    assert refusal(team) == naming("w3", PODS)
+    pull(team)
+    assert_job_applies(team, 220)
+    assert "w3" not in team.workers()
+
+
+def test_a_person_sees_what_is_undone_and_no_job_brings_it_back(team, monkeypatch):
+    team.move(w3="workers")
+    push(team, 200)
+    team.apply()
+    team.use("timer")
+    assert team.apply("--prune", exit_code=3)["error"]["hint"] == naming("git pull", "--expect")
+    monkeypatch.setattr(run_change, "confirm", lambda *_, **__: None)
+    printed = " ".join(team.text("apply", "--prune").split())
+    assert printed == naming("-maxPods: 200", "may undo", "added w3", PODS)
+    assert (team.kubelet(), set(team.workers())) == (110, {"w1", "w2"})
+    team.use("laptop")
+    assert refusal(team) == naming("removed w3", PODS)
+    team.review_and_apply()
+    assert team.kubelet() == 200
+
+
+def test_a_commit_between_a_value_and_its_return_is_refused(team):
+    push(team, 200)
+    team.apply()
+    team.edit(PODS, 110)
+    team.apply("--commit")
+    team.use("timer")
+    assert_job_applies(team, 110)
+    pull(team)
+    assert refusal(team) == naming(PODS)
+
+
+def test_a_squashed_merge_is_accepted_beside_other_edits_of_its_file(team):
+    team.apply()
+    team.git("switch", "--create", "more-pods")
+    team.edit(PODS, 200)
+    team.commit()
+    team.apply()
+    team.git("switch", "main")
+    team.edit("kubelet_config", "{eventBurst: 4321}")
+    team.commit()
+    team.git("merge", "--squash", "more-pods")
+    team.commit()
+    push(team, 220)
+    pull(team)
+    assert_job_applies(team, 220)
+    assert team.kubelet("eventBurst") == 4321
+
+
+def test_a_shallow_clone_must_reach_the_applied_commit(team):
+    team.edit(PODS, 200)
+    team.apply("--commit")
+    team.move(w3="workers")
+    push(team, 210)
+    team.clone("ci-1", "--depth=1")
+    team.apply()
+    assert (team.kubelet(), "w3" in team.workers()) == (210, True)
+    team.use("laptop")
+    team.commit()
+    push(team, 220)
+    team.clone("ci-2", "--depth=1")
+    assert refusal(team) == naming("git fetch --unshallow")
+    team.git("fetch", "--unshallow")
+    assert_job_applies(team, 220)
+
+
+def test_without_git_a_directory_must_have_had_the_applied_values(tmp_path, monkeypatch, httpserver):
+    team = Team(tmp_path, monkeypatch, httpserver, git=False)
+    for value in (150, 200):
+        team.edit(PODS, value)
+        assert_job_applies(team, value)
+    team.use("timer")
+    team.edit("kubelet_config", "{eventBurst: 4321}")
+    assert refusal(team) == naming(PODS, "copy the inventory")
+    shutil.copytree(tmp_path / "laptop", team.directory, dirs_exist_ok=True)
+    assert_job_applies(team, 200)
+    team.edit(PODS, 110)
+    assert_job_applies(team, 110)
+
+
+def test_only_a_person_discards_an_applied_edit(team):
+    team.edit(PODS, 200)
+    team.apply()
+    team.git("restore", ".")
+    assert refusal(team) == naming(PODS)
+    team.apply()
+    assert team.kubelet() == 110
+
+
+def test_line_ends_and_comments_do_not_hide_the_applied_edit(team):
+    team.edit(PODS, 200)
+    text = team.variables()
+    team.write("group_vars/all/main.yml", codecs.BOM_UTF8.decode() + "# Draft\r\n" + text.replace("\n", "\r\n"))
+    team.apply()
+    team.write("group_vars/all/main.yml", text)
+    team.commit()
+    push(team, 220)
+    pull(team)
+    assert_job_applies(team, 220)
+
+
+def test_the_content_of_a_file_is_a_setting(team):
+    team.write("group_vars/all/files.yml", "worker_files: {/etc/motd: {src: motd}}\n")
+    team.write("motd", "first\n")
+    team.push()
+    team.write("motd", "second\n")
+    team.apply()
+    pull(team)
+    assert refusal(team) == naming("/etc/motd")
+    team.use("laptop")
+    team.commit()
+    team.write("motd", "third-greeting\n")
+    team.push()
+    pull(team)
+    team.job()
+    assert "w1" in team.hosts.files_on_hosts.hosts_with("third-greeting")
+
+
+def test_a_job_does_not_restore_the_password_in_its_environment(team, monkeypatch):
+    team.write("group_vars/all/logins.yml", LOGIN % "\"{{ lookup('env', 'LOGIN') }}\"")
+    team.push()
+    monkeypatch.setenv("LOGIN", "the-new-password")
+    team.apply()
+    monkeypatch.setenv("LOGIN", "the-old-password")
+    assert refusal(team) == naming("$LOGIN")
+
+
+def test_a_killed_run_is_not_resumed_with_older_settings(team):
+    push(team, 200)
+    with team.killed(before("join_verified")):
+        team.apply()
+    team.use("timer")
+    team.clock.sleep(120)
+    team.scaler("unlock", "--i-checked")
+    assert team.scaler("runs", "resume", "--yes", exit_code=3)["error"]["message"] == naming(PODS)
+    pull(team)
+    team.scaler("runs", "resume", "--yes")
+    assert team.kubelet() == 200
+
+
+@pytest.mark.parametrize("way", ["committed first", "with --commit", "50 runs ago"])
+def test_after_the_last_release(team, way):
+    team.edit(PODS, 200)
+    if way != "with --commit":
+        team.commit()
+    team.apply("--commit")
+    team.git("push")
+    if way == "50 runs ago":
+        team.expire_journals()
+    as_written_by_the_last_release(team)
+    team.use("timer")
+    assert refusal(team) == naming("git pull")
+    pull(team)
+    if way != "committed first":
+        # A job that finds nothing to do starts the record.
+        assert_job_applies(team, 200)
+    team.use("laptop")
+    push(team, 220)
+    pull(team)
+    assert_job_applies(team, 220)
+
+
+def test_an_apply_that_is_not_in_the_record_outdates_it(team):
+    team.apply()
+    team.edit(PODS, 200)
+    denial = Status(403, "Forbidden", "denied by a policy")
+    team.kube.refuse = lambda request: denial if (request.verb, request.name) == ("update", RECORD[2]) else None
+    assert naming("not recorded", "denied by a policy") in team.apply()["data"]["warnings"]
+    team.use("timer")
+    assert refusal(team) == naming("git pull")
+
+
+def test_a_host_whose_join_is_not_recorded_is_not_pruned(team):
+    team.scaler("add-node", "w3", "--yes", "--commit")
+    team.expire_journals()
+    as_written_by_the_last_release(team)
+    team.review_and_apply()
+    team.use("timer")
+    team.apply()
+    assert refusal(team) == naming("w3")
+
+
+@pytest.mark.parametrize("fault", ["damaged", "newer"])
+def test_a_record_that_cannot_be_read_needs_a_person(team, fault):
+    team.apply()
+    secret = team.kube.objects[RECORD]
+    secret["data"] = {}
+    if fault == "newer":
+        secret["metadata"]["labels"]["scaler.dev/applied"] = "v2"
+    push(team, 200)
+    assert refusal(team) == naming("record")
+    assert naming("may undo", "record") in team.review_and_apply()
+    assert (team.kubelet(), bool(team.kube.objects[RECORD]["data"])) == (200, fault == "damaged")
