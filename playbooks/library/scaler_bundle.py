@@ -109,7 +109,7 @@ from scaler_receipts import (
 from scaler_recovery import clean_up_staging, discard_unflushed
 from scaler_rules import remove_chains
 from scaler_staging import Staging, remove_accounts
-from scaler_units import run_loaders, run_units, start_again, stop_units, units_differ, without_loaders
+from scaler_units import PreviousFiles, run_loaders, run_units, start_again, stop_units, units_differ, without_loaders
 
 from scaler.host import disk, zstd
 from scaler.host.change.files import remove
@@ -204,13 +204,14 @@ class Bundle(Staging):
             self.update_receipt(changed, before)
         if begins_join:
             joining.begin(str(self.receipt.parent))
+        previous = PreviousFiles(services, changed, str(self.receipt.parent))
         self.rename_into_place(changed)
         written.record(self.files, names)
         remove(self.intent)
         restart = {unit for file in changed for unit in file["units"]}
         self.notices += run_loaders(self.running, [file["dest"] for file in self.files], self.fail)
         self.notices += override_warnings(names)
-        started = run_units(self.units, services, restart, names, self.fail)
+        started = run_units(self.units, services, restart, names, self.fail, previous)
         answer["notices"] = self.notices
         self.module.exit_json(changed=bool(changed or started), units=started, **{**answer, "missing": []})
 

@@ -1,14 +1,40 @@
 """Decide which units of a bundle are started, reloaded and stopped, and in which order."""
 
+import os
+from pathlib import Path
 from typing import Any, Callable, Dict, List, NoReturn, Set, Tuple
 
 from scaler_pods import remove_containers, remove_docker_containers
 
+from scaler.host.change import files, written
 from scaler.host.change.loaders import load
-from scaler.host.change.units import begin_job, run_job
+from scaler.host.change.units import begin_job, reload_or_start, run_job
+from scaler.host.common import digest, read_bytes
 from scaler.host.programs import run, systemctl
+from scaler.host.read.records import written_entries
 from scaler.host.read.units import LOADERS
 from scaler.host.unit_paths import is_unit_file
+
+
+class PreviousFiles:
+    """The files of reloadable units before a change. A file that fails a reload would also fail the next start."""
+
+    def __init__(self, units: List[Dict[str, Any]], changed: List[Dict[str, Any]], records: str) -> None:
+        self._records = records
+        self._entries = written_entries(records)
+        self._contents: Dict[str, Dict[str, bytes]] = {unit["name"]: {} for unit in units if unit.get("reload")}
+        for file in changed:
+            for name in self._contents.keys() & set(file["units"]):
+                if Path(file["dest"]).is_file():
+                    self._contents[name][file["dest"]] = read_bytes(file["dest"])
+
+    def restore_from(self, unit: str) -> None:
+        """Restore the files of ``unit`` and of the later units, which the next run would otherwise not reload."""
+        names = list(self._contents)
+        for name in names[names.index(unit) :]:
+            for path, content in self._contents[name].items():
+                files.write(os.path.realpath(path), content)
+                written.set_entry(path, self._entries.get(path, {"sha256": digest(path)}), self._records)
 
 
 def unit_states(units: List[Dict[str, Any]]) -> Dict[str, Tuple[bool, bool]]:
@@ -35,6 +61,7 @@ def run_units(
     restart: Set[str],
     changed: List[str],
     fail: Callable[..., NoReturn],
+    previous: PreviousFiles,
 ) -> List[str]:
     """Enable and start or restart the ``running`` units in order; return the names of the units that changed."""
     if any(map(is_unit_file, changed)):
@@ -56,11 +83,24 @@ def run_units(
         reload = unit.get("reload") and f"/etc/systemd/system/{name}" not in changed
         verb = "start" if name not in restart else "reload" if active and reload else "restart"
         acted.append(name)
+        if verb == "reload":
+            _reload(name, previous, fail)
+            continue
         seconds = float(unit.get("start_seconds", 0))
         why = begin_job(verb, name, seconds) if seconds else run_job(verb, name)
         if why and not unit.get("may_fail"):
             fail(f"{name} does not start: {why}", log=log_of(name))
     return acted
+
+
+def _reload(unit: str, previous: PreviousFiles, fail: Callable[..., NoReturn]) -> None:
+    error = run_job("reload", unit)
+    if not error:
+        return
+    previous.restore_from(unit)
+    second_error = reload_or_start(unit)["error"]
+    result = f"its previous files fail too: {second_error}" if second_error else "it has its previous files back"
+    fail(f"{unit} does not load its files: {error}; {result}")
 
 
 def stop_units(units: List[Dict[str, Any]], *, pods: bool) -> Set[str]:

@@ -168,6 +168,8 @@ class BalancerSnapshot(Value):
     why: str = ""
     vip: bool | None = None
     keepalived_fault: KeepalivedFault | None = Field(default=None, exclude=True)
+    # The unit whose last reload has failed.
+    failed_reload: str = Field(default="", exclude=True)
 
 
 class ApiClient(Value):

@@ -234,6 +234,12 @@ def _if_endpoint_down(status: Status) -> str:
 def _balancers(status: Status, down: Collection[str]) -> Iterator[Problem]:
     for balancer in status.balancers:
         yield from _balancer(status, balancer, down)
+        if unit := balancer.failed_reload:
+            yield Problem(
+                message=f"load balancer {balancer.name}: the last reload of {unit} failed, so it may not start again",
+                next=f"see journalctl -u {unit} on {balancer.name}; correct its file and reload it, "
+                "or correct the inventory and run: scaler apply",
+            )
         if fault := balancer.keepalived_fault:
             # With one load balancer, the VIP has nowhere to move yet.
             yield Problem(message=fault.message, next=fault.advice, warning=len(status.balancers) == 1)

@@ -66,12 +66,18 @@ def violations(cluster: Cluster, target: Cluster, host: Host, facts: BalancerFac
         yield Violation(f"port {port} of a master belongs to its API server", _OTHER_HOST)
     if settings.vip and "nginx" in facts.running and f"listen {host.address}:{port};" in facts.files["nginx"]:
         yield Violation(f"nginx listens only at {host.address}, and a reload cannot add the VIP", _OTHER_HOST)
-    possible = facts.open_files // 2 - _SPARE_CONNECTIONS
-    wanted = int(str(target.variables_of(host).get("haproxy_maxconn", default_maxconn(target, facts))))
-    if program == "haproxy" and not own_ports and wanted > possible:
-        message = f"HAProxy cannot have {wanted} connections with the host's limit of {facts.open_files} open files"
-        yield Violation(message, f"set haproxy_maxconn: {possible} in the inventory")
+    if program == "haproxy" and not own_ports:
+        wanted = int(str(target.variables_of(host).get("haproxy_maxconn", default_maxconn(target, facts))))
+        yield from maxconn_violations(facts, "haproxy_maxconn", wanted)
     yield from _closed_ports(target, host, facts)
+
+
+def maxconn_violations(facts: BalancerFacts, variable: str, wanted: int) -> Iterator[Violation]:
+    """Yield a violation if HAProxy cannot open enough files for the ``wanted`` value of ``variable``."""
+    possible = facts.open_files // 2 - _SPARE_CONNECTIONS
+    if wanted > possible:
+        message = f"HAProxy cannot have {wanted} connections with the host's limit of {facts.open_files} open files"
+        yield Violation(message, f"set {variable}: {possible} in the inventory")
 
 
 def _closed_ports(target: Cluster, host: Host, facts: BalancerFacts) -> Iterator[Violation]:

@@ -197,6 +197,9 @@ class FakeControlPlane:
         self.blocked: set[tuple[str, str, int]] = set()
         self.sick: set[tuple[str, str]] = set()
         self.taken: set[str] = set()
+        # The addresses of the API servers that refuse anonymous requests, and of those that no balancer reaches.
+        self.without_anonymous: set[str] = set()
+        self.behind_firewall: set[str] = set()
         self.other_flags: dict[str, dict[str, str]] = {}
         self.outages: list[str] = []
         self.events: list[str] = []
@@ -247,6 +250,9 @@ class FakeControlPlane:
         voters = [m for m in self.etcd.all if not m.learner]
         up = {m.url.replace(":2380", ":2379") for m in voters if m.runs and m.name}
         return len(up) >= quorum(len(voters)) and bool(up & set(machine.lists))
+
+    def _passes_check(self, address: str) -> bool:
+        return self.ready(address) and address not in self.without_anonymous | self.behind_firewall
 
     def session(self) -> FakeSession:
         """Return a session that begins now: the inventory read from the disk, everything private empty."""
@@ -321,7 +327,7 @@ class FakeControlPlane:
             self.fakes.kube.add_node(each.name, address=each.address, cidr=cidr)
         fronts = slaves if self.settings.loadbalancer == "local" else lbs
         for each in fronts:
-            self.balancers[each.name] = FakeBalancer(self.ready)
+            self.balancers[each.name] = FakeBalancer(self._passes_check)
             self.balancers[each.name].servers = {m.name: m.address for m in old}
             self.balancers[each.name].port = self.settings.api_port
             self.machines[each.name].units |= {KEEPALIVED} if self.settings.vip else set()
@@ -479,7 +485,7 @@ class FakeControlPlane:
     def _balance(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
         servers = {each["name"]: each["address"] for each in variables["lb_masters"]}
         self._did(f"{'check' if check else 'put'} {host.name} {','.join(servers)}")
-        balancer = self.balancers.get(host.name) or FakeBalancer(self.ready)
+        balancer = self.balancers.get(host.name) or FakeBalancer(self._passes_check)
         if (why := balancer.put(servers, check=check)) or check:
             return why
         self.balancers[host.name], balancer.port = balancer, int(variables["api_endpoint"].rpartition(":")[2])
@@ -749,7 +755,8 @@ class FakeControlPlane:
             name = ask["name"] or ask["address"]
             if own and name not in names_in(own.encode()):
                 return f"Hostname mismatch, certificate is not valid for {name!r}"
-            return "" if self.ready(target.host.address) else "HTTP 500"
+            readiness = "" if self.ready(target.host.address) else "HTTP 500"
+            return "HTTP 401" if target.host.address in self.without_anonymous else readiness
         return ""
 
     def _listen(self, machine: Machine, variables: dict[str, Any]) -> SshResult:

@@ -121,6 +121,13 @@ class FilesOnHosts:
         """Return the hosts on which a service was last restarted with ``text`` in one of its files."""
         return {name for (name, _), loaded in self._loaded.items() if text in loaded}
 
+    def install_unverified(self, name: str, unit: str) -> None:
+        """Give a host the files of the present inventory, keep no previous ones, and restart ``unit``."""
+        inventory = self._plane.session().cluster
+        for bundle in self._bundles[name]:
+            self._files[name] |= self._render(name, bundle, inventory)
+        self._load(name, unit)
+
     def edit(self, name: str, path: str, added_line: str) -> None:
         file = self.files(name)[path]
         self._files[name][path] = replace(file, edit=f"{file.text}{added_line}\n")
@@ -293,7 +300,22 @@ class FilesOnHosts:
             if text in loaded:
                 crashing[unit] = f"Error: invalid setting {text}"
                 self._plane.sick.add((name, unit))
+        self._follow_start(name, unit, loaded, runs=unit not in crashing)
         return {"error": ""}
+
+    def _follow_start(self, name: str, unit: str, loaded: str, *, runs: bool) -> None:
+        plane = self._plane
+        address = plane.host(name).address
+        if unit == "haproxy.service" and name in plane.balancers:
+            plane.balancers[name].runs = runs
+        elif unit == ETCD and runs:
+            plane.etcd.start(name, address)
+        elif unit == ETCD:
+            plane.etcd.stop(address)
+        elif unit == APISERVER and "--anonymous-auth=false" in loaded:
+            plane.without_anonymous.add(address)
+        elif unit == APISERVER:
+            plane.without_anonymous.discard(address)
 
 
 def _followed(cluster: Cluster) -> dict[str, Any]:

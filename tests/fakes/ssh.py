@@ -43,6 +43,7 @@ class FakeMachine:
     files: dict[str, str] = field(default_factory=dict)
     running: set[str] = field(default_factory=lambda: {"kubelet.service", "kube-proxy.service"})
     stubborn: str = ""
+    failed_reload: str = ""
     log: str = "kubelet: a line of its log"
     # Units that crash, with their logs.
     crashing: dict[str, str] = field(default_factory=dict)
@@ -162,6 +163,8 @@ class FakeSsh:
                 return returned(rewrites=False, template="")
             case [_, "-", "balancers.servers.read"]:
                 return returned(running=[])
+            case [_, "-", "balancer.read_failed_reload"]:
+                return returned(unit=machine.failed_reload)
             case [_, "-", "running.read"]:
                 return machine.runs()
             case [_, "-", "node.rejoin.read"]:

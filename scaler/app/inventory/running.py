@@ -57,14 +57,19 @@ class RunningCluster(NamedTuple):
     unverified: dict[str, str]
     unknown: dict[str, str]
     stale_balancers: list[str]
+    # The command has just found that it must use a master instead of the API endpoint.
+    is_endpoint_down: bool = False
 
 
 def inspect(session: Session) -> RunningCluster:
     """Read the Nodes, etcd's members, the API servers and the load balancers; nothing is changed."""
-    if not session.has_api:
-        # The load balancers may be lost, and about to be replaced.
+    is_endpoint_down = not session.has_api
+    if is_endpoint_down:
+        # The load balancers may be about to be repaired or replaced.
         direct_api.connect(session)
-    return _RoleFinder(session).inspect()
+    else:
+        direct_api.return_to_endpoint(session)
+    return _RoleFinder(session).inspect()._replace(is_endpoint_down=is_endpoint_down)
 
 
 def use_for_lost_hosts(session: Session, names: Collection[str], group: str) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import UnreachableError
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import nodes
 from scaler.gateways.parallel import run_each
 from scaler.model.summaries import by_host
 
@@ -12,6 +14,7 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
 
 _SECONDS = 5.0
+_RETURN_SECONDS = 30.0
 
 
 def connect(session: Session) -> dict[str, str]:
@@ -27,3 +30,19 @@ def connect(session: Session) -> dict[str, str]:
         session.server = next(server for name, server in servers.items() if name not in not_ready)
         session.begin_planning()
     return not_ready
+
+
+def return_to_endpoint(session: Session) -> None:
+    """Stop using the master that ``connect`` chose, if the endpoint answers again."""
+    if not session.server or session.has_failed_over:
+        return
+    endpoint = session.kube.at("").within(_SECONDS)
+    if wait_while(session.clock, endpoint.why_not_ready, timeout=_RETURN_SECONDS, every=1.0):
+        return
+    session.server = ""
+
+    def has_unready_nodes() -> bool:
+        return not all(node.ready for node in nodes(session.kube))
+
+    # The kubelets have lost the endpoint too, and the next plan must not take their nodes for broken ones.
+    wait_while(session.clock, has_unready_nodes, timeout=_RETURN_SECONDS, every=2.0)

@@ -283,7 +283,10 @@ def _balancer(
         for b in serving
     ]
     fault = snapshot.keepalived_fault if snapshot else None
-    return BalancerSnapshot(name=balancer.name, backends=tuple(backends), vip=held, keepalived_fault=fault)
+    unit = snapshot.failed_reload if snapshot else ""
+    return BalancerSnapshot(
+        name=balancer.name, backends=tuple(backends), vip=held, keepalived_fault=fault, failed_reload=unit
+    )
 
 
 def _proxies(snapshots: Mapping[str, HostSnapshot]) -> dict[str, str]:
@@ -373,7 +376,7 @@ def _unread_balancer_advice(cluster: Cluster, name: str) -> str:
     """Return the next step for a listed load balancer that does not answer, although its host does."""
     if not any(host.name == name for host in cluster.loadbalancers):
         return ""
-    return f"check its service on {name}; or, if you have listed {name} to add it: scaler apply --plan"
+    return f"check its service on {name}; or, if you have listed {name} or corrected a setting: scaler apply --plan"
 
 
 def _membership_advice(cluster: Cluster, table: membership.MembershipTable) -> dict[str, str]:

@@ -12,8 +12,9 @@ from scaler.facts import running
 from scaler.gateways.etcd import LOCAL, EtcdError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import catch_error, timeout_error
-from scaler.gateways.ssh import LostError, https
+from scaler.gateways.ssh import LostError, host_script, https
 from scaler.gateways.ssh.addresses import holds
+from scaler.model.base import Value
 from scaler.model.etcd import Member, MemberStatus
 from scaler.model.inventory import EtcdClient
 from scaler.steps.load_balancers import keepalived
@@ -33,6 +34,10 @@ SECONDS = 30.0
 T = TypeVar("T")
 
 
+class _FailedReload(Value):
+    unit: str
+
+
 @dataclass
 class HostSnapshot:
     """Hold the responses of one host so far; each response that is still missing is an error."""
@@ -44,6 +49,7 @@ class HostSnapshot:
     backends: tuple[Backend, ...] | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
     vip: bool | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
     keepalived_fault: KeepalivedFault | None = None
+    failed_reload: str = ""
 
     @property
     def ssh_error(self) -> str:
@@ -86,6 +92,7 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, snapshot: H
             lambda: read_backends(session, balancer),
             lambda first: isinstance(first, ScalerError) or not all(each.up for each in first),
         )
+        snapshot.failed_reload = _find_failed_reload(session, host)
         if vip := cluster.settings.vip:
             snapshot.vip = catch_error(lambda: holds(ssh, host, vip))
     if has_etcd:
@@ -96,6 +103,15 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, snapshot: H
         # This comes last, since a failing check takes seconds of the host's limit.
         seconds = keepalived.CHANGE_SECONDS
         snapshot.keepalived_fault = keepalived.find_fault(ssh, session.clock, cluster.settings, host, seconds)
+
+
+def _find_failed_reload(session: Session, host: Host) -> str:
+    """Return the unit of an HAProxy whose last reload has failed; empty if there is none, or if that is unknown."""
+    failed = "its last reload cannot be read"
+    try:
+        return host_script.read(session.ssh, host, "balancer.read_failed_reload", {}, _FailedReload, failed=failed).unit
+    except ScalerError:
+        return ""
 
 
 def _inspect_member(session: Session, host: Host, snapshot: HostSnapshot) -> None:
@@ -109,7 +125,7 @@ def _inspect_member(session: Session, host: Host, snapshot: HostSnapshot) -> Non
         snapshot.health = snapshot.members = snapshot.member
         return
     snapshot.health = _read_twice(
-        lambda: https.send(session.ssh, host, [_health(session.cluster, host)], seconds=3)[0],
+        lambda: https.send(session.ssh, host, [health_request(session.cluster, host)], seconds=3)[0],
         lambda first: isinstance(first, ScalerError) or first.status != HTTPStatus.OK,
     )
     snapshot.members = _read_twice(etcd.members, lambda first: snapshot.etcd_healthy and isinstance(first, ScalerError))
@@ -121,7 +137,7 @@ def _read_twice(read: Callable[[], T], needs_retry: Callable[[T | ScalerError], 
     return catch_error(read) if needs_retry(first) else first
 
 
-def _health(cluster: Cluster, host: Host) -> https.Request:
+def health_request(cluster: Cluster, host: Host) -> https.Request:
     """Return the request for the health of the member on ``host``."""
     own = cluster.settings.etcd_client or EtcdClient()
     files = {"ca_file": own.ca, "certificate": own.certificate, "key": own.key}

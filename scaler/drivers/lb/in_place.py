@@ -172,7 +172,8 @@ def _write(
             host_files.validate(clients.ssh, host, change, program.check)
             continue
         change = change._replace(new=_with_own_lines(clients, host, change, wanted))
-        host_files.replace(clients.ssh, host, change, check=program.check, reload=["sh", "-ec", program.reload])
+        reload = ["sh", "-ec", program.reload]
+        host_files.replace(clients.ssh, host, change, check=program.check, reload=reload, unit=program.unit)
 
 
 def _with_own_lines(

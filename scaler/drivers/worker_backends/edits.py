@@ -98,7 +98,7 @@ def write(ssh: Ssh, edits: Iterable[SectionEdit]) -> None:
         change = _text_change(of_file)
         reload = ["sh", "-ec", program.reload]
         if not program.socket:
-            host_files.replace(ssh, section.balancer, change, check=program.check, reload=reload)
+            host_files.replace(ssh, section.balancer, change, check=program.check, reload=reload, unit=program.unit)
             continue
         actions: dict[str, str] = {}
         for edit in of_file:
@@ -111,6 +111,7 @@ def write(ssh: Ssh, edits: Iterable[SectionEdit]) -> None:
             old_sha256=change.old_sha256,
             check=program.check,
             reload=reload,
+            unit=program.unit,
             socket=program.socket,
             actions=actions,
             text_for_reload=_text_change([_for_reload(edit) for edit in of_file]).new,

@@ -68,12 +68,17 @@ def validate(ssh: Ssh, host: Host, change: TextChange, check: Sequence[str]) -> 
     send_text(ssh, host, "configuration.validate", change, check=check)
 
 
-def replace(ssh: Ssh, host: Host, change: TextChange, *, check: Sequence[str] = (), reload: Sequence[str] = ()) -> None:
+def replace(
+    ssh: Ssh, host: Host, change: TextChange, *, check: Sequence[str] = (), reload: Sequence[str] = (), unit: str = ""
+) -> None:
     """Validate with the command ``check``, replace the file atomically, and run the command ``reload``.
 
+    With ``unit``, that load balancer must run with the new file afterwards.
     Owner and mode stay. Raises StepError, with the old file in place.
     """
-    send_text(ssh, host, "configuration.replace", change, old_sha256=change.old_sha256, check=check, reload=reload)
+    send_text(
+        ssh, host, "configuration.replace", change, old_sha256=change.old_sha256, check=check, reload=reload, unit=unit
+    )
 
 
 def replace_for_service(ssh: Ssh, host: Host, change: TextChange) -> None:

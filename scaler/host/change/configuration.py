@@ -8,6 +8,7 @@ from typing import List
 
 from scaler.host import disk
 from scaler.host.change import files, written
+from scaler.host.change.reloads import run_verified
 from scaler.host.common import RECORDS, Json, digest
 from scaler.host.programs import error_of, printable, run, use_locale_of_login
 
@@ -24,8 +25,13 @@ def validate(path: str, text: str, check: List[str]) -> Json:
         return {"error": _run_check(new, check)}
 
 
-def replace(path: str, old_sha256: str, text: str, check: List[str], reload: List[str], records: str = RECORDS) -> Json:
-    """Validate ``text``, replace the file, and run the command ``reload``; after an ``error`` the old file is there."""
+def replace(
+    path: str, old_sha256: str, text: str, check: List[str], reload: List[str], records: str = RECORDS, unit: str = ""
+) -> Json:
+    """Validate ``text``, replace the file, and run the command ``reload``; after an ``error`` the old file is there.
+
+    With ``unit``, that load balancer must run with the new file afterwards.
+    """
     _set_up_process()
     path = os.path.realpath(path)
     with files.StagedFile(path) as new:
@@ -36,7 +42,7 @@ def replace(path: str, old_sha256: str, text: str, check: List[str], reload: Lis
         # A repeated operation finds the new text.
         if digest(path) not in (old_sha256, new_sha256):
             return {"error": "somebody else has just changed it"}
-        error = _commit_and_reload(new, reload)
+        error = _commit_and_reload(new, reload, unit)
     if not error:
         written.replace_digest(path, old_sha256, new_sha256, records)
     return {"error": error}
@@ -66,12 +72,14 @@ def _run_check(new: files.StagedFile, check: List[str]) -> str:
     return _output_if_failed(["unshare", "--mount", "sh", "-ec", _BIND_AND_RUN, new.temporary, new.path, *check])
 
 
-def _commit_and_reload(new: files.StagedFile, reload: List[str]) -> str:
+def _commit_and_reload(new: files.StagedFile, reload: List[str], unit: str) -> str:
     """Put the new file in place; if ``reload`` fails, restore the old file and return the error."""
     with files.StagedFile(new.path) as old:
         old.make_hard_link(new.path)
         new.commit()
-        error = _output_if_failed(reload) if reload else ""
+        if not reload:
+            return ""
+        error = run_verified(unit, lambda: _output_if_failed(reload)) if unit else _output_if_failed(reload)
         if error:
             old.commit()
     return error

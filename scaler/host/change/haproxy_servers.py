@@ -12,13 +12,14 @@ from scaler.host.common import Json, digest, read_bytes
 from scaler.host.haproxy import AdminSocket
 
 
-def update(
+def update(  # noqa: PLR0913 - all are named
     *,
     path: str,
     old_sha256: str,
     text: str,
     check: List[str],
     reload: List[str],
+    unit: str,
     socket: str,
     actions: Dict[str, str],
     text_for_reload: str,
@@ -40,7 +41,7 @@ def update(
         with contextlib.suppress(OSError):
             _carry_out(admin, actions)
             return result
-    result = replace(path, _sha256(text), text_for_reload, check, reload)
+    result = replace(path, _sha256(text), text_for_reload, check, reload, unit=unit)
     if result["error"]:
         replace(path, _sha256(text), old_text, [], [])
         return result

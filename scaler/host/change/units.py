@@ -12,6 +12,7 @@ import time
 from typing import Iterator, List
 
 from scaler.host.change.loaders import load
+from scaler.host.change.reloads import run_verified
 from scaler.host.common import LISTEN, RECORDS, Json, Process, sockets
 from scaler.host.programs import error_of, exit_on, systemctl
 from scaler.host.read.records import listed_files
@@ -21,10 +22,14 @@ from scaler.host.timeouts import scaled
 APISERVER = "kube-apiserver.service"
 GRACE_SECONDS = 5.0
 _STOPS = ("stop", "disable --now")
+_RELOADS = ("reload", "reload-or-restart")
 
 
 def run_job(verb: str, *units: str) -> str:
     """Run systemctl with a ``verb`` like ``restart`` or ``disable --now``; return its error, or an empty string."""
+    if verb in _RELOADS:
+        (unit,) = units
+        return run_verified(unit, lambda: error_of(systemctl(verb, unit)))
     if APISERVER not in units or verb not in (*_STOPS, "restart"):
         return error_of(systemctl(*verb.split(), *units))
     with _killing_after_grace(APISERVER, spare_listener=True):

@@ -32,15 +32,10 @@ def describe(process: Process) -> Json:
         paths = [path for each in named for path in sorted(glob.glob(each + "/*.cfg")) or [each]]
         check = [program, "-c", *(word for each in named for word in ("-f", each))]
         signal = "USR2" if " -W" in command else ""
-    # Only new worker processes show that the load balancer has loaded the configuration; old ones end anyway.
-    wait = '; for i in $(seq 100); do (%s) | grep -qvxF "$old" && exit 0; sleep 0.1; done; echo no new workers; exit 1'
     if "yes" in query("systemctl", "show", "-p", "CanReload", unit):
         reload = "systemctl reload " + shlex.quote(unit)
     else:
         reload = signal and "kill -%s %s" % (signal, pid)
-    if reload and signal:
-        workers = "grep -ls '^PPid:.%s$' /proc/[0-9]*/status || true" % pid
-        reload = "old=$(%s); %s%s" % (workers, reload, wait % workers)
     texts = {os.path.realpath(path): read_bytes(path).decode("latin-1") for path in paths}
     files = {
         path: text
@@ -61,6 +56,15 @@ def read() -> Json:
     _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
     return {"running": [describe(each) for each in processes() if is_balancer(each)]}
+
+
+def read_failed_reload() -> Json:
+    """Return the ``unit`` of an HAProxy whose last reload has failed; from 2.5 on, its master process counts them."""
+    for process in processes(["haproxy"]):
+        failures = re.search(r"type=m;[^|]*failedreloads=[1-9]", process.environment().get("HAPROXY_PROCESSES", ""))
+        if failures and is_balancer(process):
+            return {"unit": process.unit()}
+    return {"unit": ""}
 
 
 def listening() -> Json:

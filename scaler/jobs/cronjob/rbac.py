@@ -192,6 +192,7 @@ def _binding(name: str, role: str) -> Iterator[Grant]:
 GRANTS: dict[Right, Callable[..., Iterable[Grant]]] = {
     "drain": lambda _: _drain(),
     "join": _join,
+    "review-access": lambda _: [Grant("create", "subjectaccessreviews", "authorization.k8s.io")],
     "evict-dns": lambda _: [Grant("create", "pods/eviction", namespace=_SYSTEM)],
     "deny-removed-nodes": lambda _: _removed_nodes("get list create patch"),
     "read-api-endpoints": lambda _: [Grant("get", "endpoints", namespace="default", names=("kubernetes",))],

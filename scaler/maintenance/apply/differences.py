@@ -32,6 +32,8 @@ class RoundRequest(NamedTuple):
 
 BACKENDS = RoundRequest("backends")
 SETTINGS = RoundRequest("configure")
+# New settings for the services that keep the API endpoint from answering.
+ENDPOINT = RoundRequest("repair")
 
 
 class HostDifferences:
@@ -74,7 +76,8 @@ class HostDifferences:
             first.append(request._replace(names=begun, was_interrupted=True))
             later.append(request._replace(names=tuple(name for name in request.names if name not in begun)))
         backends = [BACKENDS] if self.running.cluster.settings.managed_backends else []
-        in_order = (*first, repair, *backends, SETTINGS, *later)
+        endpoint = [ENDPOINT] if self.running.is_endpoint_down and not self.running.listed.settings.adopted else []
+        in_order = (*endpoint, *first, repair, *backends, SETTINGS, *later)
         return [request for request in in_order if request.names or not request.group]
 
     def without_settings(self) -> tuple[str, ...]:

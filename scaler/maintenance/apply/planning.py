@@ -19,8 +19,9 @@ from scaler.app.workers import add as add_workers
 from scaler.app.workers import remove as remove_workers
 from scaler.errors import GuardError, PreflightError, ScalerError, UnreachableError
 from scaler.gateways.ssh import on_each
-from scaler.maintenance.apply.differences import BACKENDS, SETTINGS, lost_host_command
+from scaler.maintenance.apply.differences import BACKENDS, ENDPOINT, SETTINGS, lost_host_command
 from scaler.maintenance.settings import planning as settings
+from scaler.maintenance.settings import recovery
 from scaler.maintenance.worker_backends import planning as worker_backends
 from scaler.model.summaries import host_list
 from scaler.plan.catalog.changes import REMOVE_COMMANDS
@@ -97,6 +98,8 @@ class RoundPlanner:
             leaving = self._differences.without_settings()
             wanted = settings.SettingsRequest(self._options.drain, self._options.max_unavailable, leaving=leaving)
             plan = settings.prepare(session, wanted, progress=self._progress)
+        elif request is ENDPOINT:
+            plan = recovery.plan_repair(session, without_api=False, progress=self._progress)
         elif request is BACKENDS:
             plan = worker_backends.prepare(session)
         elif request.action == "remove":

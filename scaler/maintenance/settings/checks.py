@@ -8,6 +8,7 @@ from scaler.app.control_plane import balancer_checks
 from scaler.maintenance.rolling.checks import outage_warnings
 from scaler.maintenance.settings import recipe
 from scaler.maintenance.settings.steps.control_plane import restart_for
+from scaler.plan.recipes.member_lists import balancer_warnings
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -36,4 +37,9 @@ def inspect_restarts(context: StepContext, changes: Mapping[str, HostChange]) ->
     masters = [name for name, change in changes.items() if change.restarts.get("apiserver")]
     if not (members or masters):
         return []
-    return [*balancer_checks.inspect(context), *outage_warnings(context.cluster, members, masters)]
+    warnings = [*balancer_checks.inspect(context), *outage_warnings(context.cluster, members, masters)]
+    # The run starts these load balancers first, so it does not leave them out.
+    repaired = {name for name, change in changes.items() if "loadbalancer" in change.unhealthy}
+    errors = {name: error for name, error in context.balancers_down.items() if name in repaired}
+    outdated = balancer_warnings(context.plan, context.cluster, errors)
+    return [warning for warning in warnings if warning not in outdated]

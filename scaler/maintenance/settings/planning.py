@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -90,6 +91,7 @@ class _Planner:
         # A renewal of certificates cannot finish while a service is broken. So its hosts still get the groups that
         # an earlier rollout has left unverified, and nothing else.
         self.renewing: set[str] = set()
+        self.unfinished_counts = Counter[ServiceGroup]()
 
         self.hosts = cluster.control_plane | {host.name: host for host in cluster.workers}
         for name in request.leaving:
@@ -156,6 +158,9 @@ class _Planner:
         # The first master gets the change of CoreDNS, so it should be one that is not skipped.
         hosts.sort(key=lambda host: host.name in self.renewing)
         results = compare_hosts(self.session, self.state, hosts, progress)
+        for result in results.values():
+            if not isinstance(result, ScalerError):
+                self.unfinished_counts.update(result.change.unfinished)
         comparisons = {}
         for host in hosts:
             result = results[host.name]
@@ -171,9 +176,10 @@ class _Planner:
                 comparisons[host.name] = result._replace(change=self._with_unhealthy(host.name, change))
 
         order = list(comparisons)
-        if any("loadbalancer" in comparison.change.restarts for comparison in comparisons.values()):
+        if any("loadbalancer" in comparison.change.rolling for comparison in comparisons.values()):
+            repaired = [name for name in order if "loadbalancer" in comparisons[name].change.unhealthy]
             with balancer_checks.as_preflight_error():
-                serving = backends.serving_balancers(self.context)
+                serving = backends.serving_balancers(self.context, repaired)
             # An error shows first on a load balancer without the VIP.
             last = {balancer.name for balancer in backends.vip_holder_last(self.context, serving)[-1:]}
             order.sort(key=lambda name: name in last)
@@ -206,7 +212,8 @@ class _Planner:
         was_down_before = self._has_begun(name, "configures-unhealthy") and not self._has_begun(
             name, "disables-backend"
         )
-        if change.unfinished and not was_down_before:
+        # A rollout takes only one host of the control plane out of service, and a repair may have many.
+        if change.unfinished and not was_down_before and self.unfinished_counts[group] <= 1:
             return False
         return bool(unhealthy.why_down(self.context, self.hosts[name], group))
 

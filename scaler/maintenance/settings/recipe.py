@@ -12,16 +12,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.maintenance.rolling.recipe import recovery_plan
+from scaler.model.settings_change import SettingsChange
 from scaler.plan.recipes import service, together
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.inventory import Cluster
-    from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
+    from scaler.model.settings_change import HostChange, ServiceGroup
     from scaler.plan.plan import Plan, StepSpec
 
 CHANGE = "apply"
+RECOVERY = "recover-apply"
 UNHEALTHY_STEP = "unhealthy_configured"
 DNS_STEP = "dns_configured"
 CONTROL_PLANE_STEPS: dict[ServiceGroup, str] = {
@@ -30,6 +32,7 @@ CONTROL_PLANE_STEPS: dict[ServiceGroup, str] = {
     "apiserver": "apiserver_configured",
     "controllers": "controllers_configured",
 }
+_MAY_BE_OUTDATED = "scaler cannot check that this inventory is the latest one: review each changed line"
 
 
 class NodeWork(NamedTuple):
@@ -59,7 +62,9 @@ def steps_before_nodes(changes: Mapping[str, HostChange]) -> list[StepSpec]:
     specs = list(together([name for name, change in changes.items() if change.unhealthy], UNHEALTHY_STEP))
     resumed: list[StepSpec] = []
     for name, group in control_plane_turns(changes):
-        part = resumed if group in changes[name].unfinished else specs
+        # A restart may be safe only after the same service of another host is repaired.
+        follows_repair = any(group in change.unhealthy for change in changes.values())
+        part = resumed if group in changes[name].unfinished and not follows_repair else specs
         part.extend(together([name], CONTROL_PLANE_STEPS[group]))
     specs += together([name for name, change in changes.items() if change.dns], DNS_STEP)
     return resumed + specs
@@ -96,5 +101,14 @@ def _node_steps(cluster: Cluster, batch: Sequence[str], work: NodeWork) -> tuple
 
 def recovery(cluster: Cluster, change: SettingsChange) -> Plan:
     """Return the plan that brings the API back; ``change`` has the groups whose change was interrupted."""
-    plan = recovery_plan(cluster, "recover-apply", "settings_recovered", change.hosts)
+    plan = recovery_plan(cluster, RECOVERY, "settings_recovered", change.hosts)
     return plan.model_copy(update={"settings_change": change})
+
+
+def repair(cluster: Cluster, changes: dict[str, HostChange], *, without_api: bool) -> Plan:
+    """Return the plan that brings the API back with new settings for the services that are down."""
+    plan = recovery(cluster, SettingsChange(hosts=changes))
+    # One step has all hosts, since no member of etcd finishes its start without a quorum.
+    steps = together(list(changes), "settings_repaired")
+    warnings = (*plan.warnings, _MAY_BE_OUTDATED) if without_api else ()
+    return plan.model_copy(update={"steps": steps, "without_api": without_api, "warnings": warnings})

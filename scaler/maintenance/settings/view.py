@@ -89,7 +89,7 @@ class SettingsView(ChangeView):
             if change.stale_state_files and "node" in change.restarts:
                 hosts_by_text[f"delete {', '.join(change.stale_state_files)}"].append(name)
             for group, units in change.restarts.items():
-                verb = "reload" if group == "loadbalancer" else "restart"
+                verb = "reload" if group == "loadbalancer" and group not in change.unhealthy else "restart"
                 text = f"{verb} {_service_names(units)}" if units else "write files that need no restart"
                 if group in change.unfinished:
                     text += ", to finish an interrupted run"
@@ -125,7 +125,7 @@ class SettingsView(ChangeView):
 
 
 class SettingsRecoveryView(ChangeView):
-    """The view of the run that brings the API back after an interrupted change of settings."""
+    """The view of the run that brings the API back after a change of settings."""
 
     plan: Plan
 
@@ -133,6 +133,10 @@ class SettingsRecoveryView(ChangeView):
         """Yield the goal of the run."""
         del cluster, arrow
         yield "the API answers again"
+
+    def details(self) -> list[str]:
+        """Return the changed lines of each file."""
+        return SettingsView(self.plan, verbose=self.verbose).details()
 
     def edits(self, cluster: Cluster, common: Iterable[PlannedEdit]) -> Iterator[PlannedEdit]:
         """Add the services that start, and the hosts that the command may change afterwards."""

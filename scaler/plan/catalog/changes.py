@@ -384,7 +384,7 @@ HOST_CHANGES = {
         rollback_by=None,
         view="maintenance.settings.view:SettingsRecoveryView",
         fields={"settings_change"},
-        steps={"settings_recovered"},
+        steps={"settings_recovered", "settings_repaired"},
         result="recovered",
         recovers_api="maintenance.settings.recovery:prepare",
     ),

@@ -85,7 +85,7 @@ Tag = Literal[
     "leaves-no-trace",  # The step follows a complete change, and only the journal shows whether it ran.
 ]
 # Sets of API requests that not every run makes; jobs/cronjob/rbac.py has their rules.
-Right = Literal["drain", "join", "deny-removed-nodes", "read-api-endpoints", "evict-dns"]
+Right = Literal["drain", "join", "deny-removed-nodes", "read-api-endpoints", "evict-dns", "review-access"]
 
 
 class StepEntry(NamedTuple):
@@ -492,6 +492,7 @@ STEPS = {
         "Configure",
         "configure the API server",
         {"disables-backend"},
+        rights={"review-access"},
     ),
     "controllers_configured": StepEntry(
         "maintenance.settings.steps.control_plane:CONFIGURE_CONTROLLERS",
@@ -503,6 +504,12 @@ STEPS = {
     ),
     "settings_recovered": StepEntry(
         "maintenance.settings.steps.control_plane:RECOVER_SETTINGS", "Recover", "bring the API back"
+    ),
+    "settings_repaired": StepEntry(
+        "maintenance.settings.steps.unhealthy:REPAIR_API",
+        "Recover",
+        "configure the services that are down",
+        {"configures-unhealthy"},
     ),
     "node_configured": StepEntry(
         "maintenance.settings.steps.nodes:CONFIGURE_NODES", "Configure nodes", "configure the node", {"configures-node"}

@@ -3,14 +3,16 @@
 1. Guard: the cluster can do without the host.
 2. Take it out of service: move etcd's leader if requested, and disable the master in the load balancers.
 3. Act. Only this part differs between the commands.
-4. Verify: the member has caught up, and the API server is ready.
+4. Verify: the member has caught up, and the API server is ready, and works for the same clients as before.
 5. Put it back: enable the master, and wait until the load balancers use it.
 
-A master that fails in 3 or 4 stays disabled, and so does one whose run is killed. The next run recovers from both.
+A command may have a remedy for a failure in 3 to 5, like a rollback. Otherwise a master that fails in 3 or 4 stays
+disabled, and so does one whose run is killed. The next run recovers from both.
 """
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from dataclasses import KW_ONLY, dataclass, field
 from typing import TYPE_CHECKING
 
@@ -21,6 +23,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.model.summaries import without_name
 from scaler.plan import may_stop
 from scaler.steps.base import hosts_except
+from scaler.steps.control_plane import clients
 from scaler.steps.control_plane.api_servers import READY_SECONDS, is_ready, must_be_ready, why_not_ready
 from scaler.steps.etcd.health import TIMEOUT_SECONDS, peer_url, retry_until_done
 from scaler.steps.etcd.leader import move_leader_from
@@ -28,7 +31,7 @@ from scaler.steps.load_balancers import backends
 from scaler.steps.units import log_excerpt
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from scaler.drivers.lb import Balancer
     from scaler.model.etcd import EtcdState
@@ -63,6 +66,7 @@ class HostRestart:
     _disabled_in_balancers: list[Balancer] = field(default_factory=list, init=False)
     _etcd_before: EtcdState | None = field(default=None, init=False)
     _other_ready_masters: list[Host] = field(default_factory=list, init=False)
+    _client_probes: clients.Probes = field(default_factory=dict, init=False)
 
     @property
     def is_master(self) -> bool:
@@ -117,6 +121,7 @@ class HostRestart:
         if not self.is_master:
             return False
 
+        self._client_probes = clients.passing_probes(self.context, self.host)
         self.enable_masters_left_disabled()
         self._disabled_in_balancers = backends.disable(self.context, self.host)
         if not self._disabled_in_balancers:
@@ -134,11 +139,28 @@ class HostRestart:
     def finish(self, action: Callable[[], None], remedy: Remedy | None = None) -> Failures:
         """Call ``action`` while the host is out of service, verify the host, and put it back into service.
 
-        ``remedy`` may handle an error of the action or the verification, and returns the failures to report. After an
-        unhandled error the host stays disabled, and the raised error names the load balancers concerned.
+        ``remedy`` may handle an error of any of these, and returns the failures to report.
         """
-        try:
+        with self._naming_balancers():
             failures = self._act_and_verify(action, remedy)
+        if error := catch_error(self._enable):
+            if failures or remedy is None or catch_error(self._disable_again):
+                raise error
+            with self._naming_balancers():
+                failures = remedy(error)
+            self._enable()
+        self._check_other_masters()
+        return failures
+
+    def _disable_again(self) -> None:
+        self.wait_until_safe_to_stop()
+        backends.disable(self.context, self.host)
+
+    @contextmanager
+    def _naming_balancers(self) -> Iterator[None]:
+        """Add to an error of the block in which load balancers the host stays disabled."""
+        try:
+            yield
         except ScalerError as error:
             if not self._disabled_in_balancers:
                 raise
@@ -148,14 +170,13 @@ class HostRestart:
                 f"{self.host.name}: {cause}\nit stays disabled in {balancers} until this command is run again",
                 hint=error.hint,
             ) from error
-        self.put_back()
-        return failures
 
     def verify(self) -> None:
         """Wait until the host's member and API server work again; raises StepError if one does not."""
         self.wait_for_member()
         if self.is_master:
             must_be_ready(self.context, self.host, timeout=self.api_server_seconds)
+            clients.must_pass(self.context, self.host, self._client_probes)
 
     def wait_for_member(self) -> None:
         """Wait until the stopped member has caught up; raises StepError if it does not."""
@@ -172,9 +193,15 @@ class HostRestart:
 
     def put_back(self) -> None:
         """Enable the master, and wait until it is up in the load balancers in which it was disabled."""
+        self._enable()
+        self._check_other_masters()
+
+    def _enable(self) -> None:
         if self._disabled_in_balancers:
             backends.enable(self.context, self._disabled_in_balancers, self.host)
             backends.must_be_up(self.context, self._disabled_in_balancers, self.host)
+
+    def _check_other_masters(self) -> None:
         # A master that an earlier run left disabled may have become ready only by this restart.
         self.enable_masters_left_disabled()
         # If another master has failed meanwhile, the run must not continue with the next one.

@@ -23,11 +23,30 @@ _DUMP_SECONDS = 2
 
 def read() -> Json:
     """Return the ``state`` of the check; it is unknown if Keepalived is not scaler's, does not run, or is silent."""
-    dump = ""
+    return {"state": _state_in(_read_dump())}
+
+
+def why_outdated() -> str:
+    """Return a setting of its file that the running Keepalived lacks; empty if there is none, or if that is unknown."""
+    dump = _read_dump()
+    if _state_in(dump) == "unknown":
+        return ""
+    text = read_text(_CONFIGURATION)
+    for priority in re.findall(r"(?m)^\s*priority +([1-9]\d*)$", text):
+        if not re.search(r"(?m)^ +Priority = %s$" % priority, dump):
+            return "it lacks the priority " + priority
+    peers = "".join(re.findall(r"(?m)^\s*unicast_peer \{([^}]*)", text))
+    for peer in re.findall(r"(?m)^\s*([\d.]+)$", peers):
+        if not re.search(r"\b%s\b" % re.escape(peer), dump):
+            return "it lacks the peer " + peer
+    return ""
+
+
+def _read_dump() -> str:
     if re.search(r"(?m)^\s*script\s.*" + _CHECK, read_text(_CONFIGURATION)):
         with contextlib.suppress(OSError):
-            dump = _request_dump(Process(str(main_pid("keepalived.service"))))
-    return {"state": _state_in(dump)}
+            return _request_dump(Process(str(main_pid("keepalived.service"))))
+    return ""
 
 
 def _state_in(dump: str) -> str:

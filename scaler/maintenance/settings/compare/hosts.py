@@ -11,6 +11,7 @@ from scaler.gateways.kube import kubeconfig, pods
 from scaler.gateways.ssh import on_each
 from scaler.host.unit_files import parse_unit
 from scaler.install.masters import QUOTA
+from scaler.maintenance.settings import outages
 from scaler.maintenance.settings.compare import credentials, drains, fixed, installation, join_checks, objects, tokens
 from scaler.maintenance.settings.compare.facts import unit_path
 from scaler.maintenance.settings.compare.files import HostFiles
@@ -77,16 +78,11 @@ def compare_hosts(
         else:
             compared[name] = outcome
 
-    # With another version or endpoint, the files would differ in many ways that only follow from it.
-    _refuse(cluster, {name: list(_installation_refusals(files)) for name, files in compared.items()})
-    validator = FileValidator(session.store)
-    masters = [files for files in compared.values() if "master" in files.bundles]
-    _refuse(cluster, {name: list(_file_refusals(files, masters, validator)) for name, files in compared.items()})
-    _refuse(cluster, _priority_refusals(cluster, compared))
+    _must_accept_files(session, compared)
     for name, error in _check_as_joins(session, state, compared).items():
         results[name] = error
         del compared[name]
-    masters = [files for files in masters if files.host.name in compared]
+    masters = [files for files in compared.values() if "master" in files.bundles]
 
     changes = _changes(session, state, compared)
     if masters:
@@ -106,6 +102,33 @@ def compare_hosts(
             tuple(files.kept_edits),
         )
     return {host.name: results[host.name] for host in hosts}
+
+
+def compare_without_api(
+    session: Session, hosts: Sequence[Host], progress: Callable[[str], None]
+) -> dict[str, HostFiles]:
+    """Return the files of each host that can be read; raises an error for settings that apply must refuse."""
+    progress("comparing the files of " + host_list(host.name for host in hosts))
+    compared = {}
+    for name, outcome in on_each(hosts, lambda host: HostFiles(session.cluster, session.ssh, host, {})).items():
+        if isinstance(outcome, InputError):
+            raise outcome
+        if not isinstance(outcome, ScalerError):
+            compared[name] = outcome
+    _must_accept_files(session, compared)
+    return compared
+
+
+def _must_accept_files(session: Session, compared: Mapping[str, HostFiles]) -> None:
+    """Raise PreflightError for new files that a host must not get; this needs no API."""
+    cluster = session.cluster
+    # With another version or endpoint, the files would differ in many ways that only follow from it.
+    _refuse(cluster, {name: list(_installation_refusals(files)) for name, files in compared.items()})
+    _refuse(cluster, outages.refusals(session.ssh, compared))
+    validator = FileValidator(session.store)
+    masters = [files for files in compared.values() if "master" in files.bundles]
+    _refuse(cluster, {name: list(_file_refusals(files, masters, validator)) for name, files in compared.items()})
+    _refuse(cluster, _priority_refusals(cluster, compared))
 
 
 def files_to_write(cluster: Cluster, ssh: Ssh, host: Host, change: HostChange, group: ServiceGroup) -> list[RoleFile]:

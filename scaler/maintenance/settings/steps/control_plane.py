@@ -17,6 +17,7 @@ from scaler.gateways.parallel import catch_error
 from scaler.maintenance.settings.steps import files
 from scaler.plan import may_stop
 from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext, hosts_except
+from scaler.steps.control_plane import clients
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.control_plane.start_control_plane import must_be_healthy
@@ -46,11 +47,13 @@ class _ServingRestart(HostRestart):
 
 
 class _ApiServerRestart(_ServingRestart):
-    """A restart after which the API server must also read and write."""
+    """A restart after which the API server must also read, write, and admit the cluster's own clients."""
 
     def verify(self) -> None:
         """Wait until the API server is ready, and test it."""
         super().verify()
+        # An interrupted run may have locked these clients out before this restart.
+        clients.must_pass(self.context, self.host, clients.required_probes(self.context, self.host))
         # Without the API, no other master serves, and this one may still be disabled.
         if not self.context.plan.without_api:
             backends.wait_for_api_endpoint(self.context)
@@ -217,7 +220,7 @@ CONFIGURE_API_SERVER = ConfigureServices(
     (
         "Check that another API server is ready, if there is one, and disable the master in the load balancers.",
         f"Write the files, restart the API server, and test that it is ready, reads and writes. {_RESTORES}",
-        "Enable the master in the load balancers.",
+        "Test that it admits kubelets, controllers and the load balancers' check, and enable the master again.",
     ),
 )
 CONFIGURE_CONTROLLERS = ConfigureServices(

@@ -150,9 +150,11 @@ def _restart(context: StepContext, host: Host, pending: _OperationResult) -> Non
         if unit in pending.reload:
             context.say(f"{host.name}: reloading {unit}")
             error = units.reload(context, host, unit)
+            failure = "does not load its files"
         else:
             context.say(f"{host.name}: restarting {unit}")
             error = units.restart(context, host, unit.removesuffix(".service"), unit)
+            failure = "does not start"
         if error:
-            raise StepError(f"{unit} does not start: {error}{units.log_excerpt(context, host, unit)}")
+            raise StepError(f"{unit} {failure}: {error}{units.log_excerpt(context, host, unit)}")
     units.must_stay_up(context, host, pending.units)

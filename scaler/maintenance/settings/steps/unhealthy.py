@@ -8,14 +8,21 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NoReturn
 
+from scaler.app.status.hosts import health_request
+from scaler.drivers.lb import Balancer
 from scaler.errors import StepError
 from scaler.gateways.kube import nodes
 from scaler.gateways.parallel import catch_error
+from scaler.gateways.ssh import https
 from scaler.maintenance.rolling.readiness import READY_SECONDS
 from scaler.maintenance.settings.steps import files
+from scaler.model.summaries import without_name
+from scaler.steps import units
 from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext, failures_on
-from scaler.steps.control_plane.api_servers import why_not_ready
+from scaler.steps.control_plane import clients
+from scaler.steps.control_plane.api_servers import is_ready, why_not_ready
 from scaler.steps.etcd.health import peer_url, retry_until_done
+from scaler.steps.load_balancers import backends
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -24,21 +31,62 @@ if TYPE_CHECKING:
     from scaler.model.settings_change import ServiceGroup
 
 # Each of these groups may need those before it.
-GROUPS: tuple[ServiceGroup, ...] = ("etcd", "apiserver", "node")
+API_GROUPS: tuple[ServiceGroup, ...] = ("etcd", "apiserver", "loadbalancer")
+GROUPS: tuple[ServiceGroup, ...] = (*API_GROUPS, "node")
 
 
 def why_down(context: StepContext, host: Host, group: ServiceGroup) -> str:
     """Return why one of the ``GROUPS`` of ``host`` does not serve; empty if it does."""
     if group == "etcd":
-        state = context.etcd.inspect()
-        member = state.at(peer_url(host))
-        # Without a leader in sight, it may be this machine that cannot reach the members.
-        return "its etcd member is down" if member and state.leader and member.id not in state.healthy else ""
+        return _why_member_is_down(context, host)
     if group == "apiserver":
-        why = why_not_ready(context, host)
-        return f"its API server is not ready ({why})" if why else ""
+        return _why_api_server_is_down(context, host)
+    if group == "loadbalancer":
+        return _why_balancer_is_down(context, host)
     node = next(iter(nodes(context.kube, [host.name])), None)
     return f"it is not Ready ({node.why_not_ready})" if node and not node.ready else ""
+
+
+def _why_member_is_down(context: StepContext, host: Host) -> str:
+    if context.plan.without_api:
+        (response,) = https.send(context.ssh, host, [health_request(context.cluster, host)])
+        # A restore or a removal, maybe from another machine, disables the units that must stay down.
+        is_down = response.error and units.active_units(context, host, "etcd.service")
+        return f"its etcd member is down ({response.error})" if is_down else ""
+    state = context.etcd.inspect()
+    member = state.at(peer_url(host))
+    # Without a leader in sight, it may be this machine that cannot reach the members.
+    return "its etcd member is down" if member and state.leader and member.id not in state.healthy else ""
+
+
+def _why_api_server_is_down(context: StepContext, host: Host) -> str:
+    why = why_not_ready(context, host)
+    if why and context.plan.without_api:
+        # It may be this machine that reaches no master.
+        why = clients.request_readyz(context, host).anonymous_error
+        if not units.active_units(context, host, "kube-apiserver.service"):
+            return ""
+    why = why or clients.why_check_is_refused(context, host)
+    return f"its API server is not ready ({why})" if why else ""
+
+
+def _why_balancer_is_down(context: StepContext, host: Host) -> str:
+    driver = backends.driver_of(context)
+    lb_clients = backends.driver_clients(context)
+    balancer = Balancer(host.name, host)
+    try:
+        servers = driver.serving(lb_clients, balancer)
+    except StepError as error:
+        return f"its load balancer is down ({without_name(host.name, error.message)})"
+    # Without a master that serves, no request shows whether the load balancer works.
+    if not any(server.up for server in servers) and not any(_serves(context, master) for master in context.masters):
+        return ""
+    why = driver.probe(lb_clients, balancer)
+    return f"the API does not answer through its load balancer ({why})" if why else ""
+
+
+def _serves(context: StepContext, master: Host) -> bool:
+    return is_ready(context, master) and not catch_error(partial(clients.why_check_is_refused, context, master))
 
 
 class ConfigureUnhealthyHosts(FixedDescription, NoUndo):
@@ -46,21 +94,51 @@ class ConfigureUnhealthyHosts(FixedDescription, NoUndo):
 
     title = "Configure unhealthy hosts"
     description = (
-        "Write the files of each etcd member, API server and node that is down, and restart it without a drain.",
+        "Write the files of each etcd member, API server, load balancer and node that is down, and start it.",
         "Restore the previous files if it does not start. A host that stays unhealthy is named, and the run continues.",
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Change one group after the other, on all hosts in parallel."""
-        for group in GROUPS:
-            planned = [host for host in hosts if group in files.change_on(context, host).unhealthy]
-            for name, reason in _configure(context, planned, group).items():
-                context.postpone(name, reason)
+        """Change the hosts, and leave those that stay down to the operator."""
+        for name, reason in _configure_groups(context, hosts).items():
+            context.postpone(name, reason)
         return {}
 
 
+class RepairApi(FixedDescription, NoUndo):
+    """Ensure that the API answers, with the inventory's settings for those of its services that are down."""
+
+    title = "Repair the API"
+    description = (
+        "Write the files of each etcd member, API server and load balancer that is down, and start it.",
+        "Restore the previous files if it does not start. Wait until the API answers.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Change the hosts; one that stays down is left to the next plan, if the API answers without it."""
+        faults = [f"{name}: {reason}" for name, reason in _configure_groups(context, hosts).items()]
+        backends.enable_ready_masters(context, excluding=())
+        if error := catch_error(partial(backends.wait_for_api_endpoint, context)):
+            raise StepError("\n".join([error.message, *faults]), hint="find the cause: scaler status")
+        for fault in faults:
+            context.warn(fault)
+        return {}
+
+
+def _configure_groups(context: StepContext, hosts: Sequence[Host]) -> Failures:
+    """Change one group after the other, and return the first reason why each host stays down."""
+    faults: Failures = {}
+    for group in GROUPS:
+        planned = [host for host in hosts if group in files.change_on(context, host).unhealthy]
+        # An API server that only the load balancers count as down still serves pods.
+        one_at_a_time = group == "apiserver" and not context.plan.without_api
+        for batch in [[host] for host in planned] if one_at_a_time else [planned]:
+            faults = _configure(context, batch, group) | faults
+    return faults
+
+
 def _configure(context: StepContext, hosts: Sequence[Host], group: ServiceGroup) -> Failures:
-    """Change ``group`` on all ``hosts``, and return what is left to do on each."""
+    """Change ``group`` on all ``hosts`` in parallel, and return what is left to do on each."""
     variables = {}
 
     def keep(host: Host) -> None:
@@ -78,12 +156,28 @@ def _configure(context: StepContext, hosts: Sequence[Host], group: ServiceGroup)
             _roll_back(context, host, group, not_written[host.name])
         if error := catch_error(partial(files.activate, context, host, group)):
             _roll_back(context, host, group, error.message)
+        error = catch_error(partial(_must_serve, context, host, group))
+        if error and group in files.change_on(context, host).unfinished:
+            # The files from before the interrupted run may still work.
+            _roll_back(context, host, group, error.message)
         files.forget(context, host, group)
-        read_fault = partial(why_down, context, host, group)
-        if fault := retry_until_done(context.clock, read_fault, timeout=READY_SECONDS, every=1.0):
-            raise StepError(f"{fault}, also with the inventory's settings", hint="repair it, then run: scaler apply")
+        if error:
+            raise error
 
     return not_kept | failures_on(kept, restart)
+
+
+def _must_serve(context: StepContext, host: Host, group: ServiceGroup) -> None:
+    read_fault = partial(why_down, context, host, group)
+    if fault := retry_until_done(context.clock, read_fault, timeout=READY_SECONDS, every=1.0):
+        raise StepError(f"{fault}, also with the inventory's settings", hint="repair it, then run: scaler apply")
+    if group == "apiserver":
+        clients.must_pass(context, host, clients.required_probes(context, host))
+    if group == "loadbalancer":
+        context.balancers_down.pop(host.name, None)
+        servers = backends.driver_of(context).serving(backends.driver_clients(context), Balancer(host.name, host))
+        if not {master.address for master in context.masters} <= {server.address for server in servers}:
+            raise StepError("its load balancer runs again, but lacks a master", hint="run: scaler apply")
 
 
 def _roll_back(context: StepContext, host: Host, group: ServiceGroup, cause: str) -> NoReturn:
@@ -93,4 +187,5 @@ def _roll_back(context: StepContext, host: Host, group: ServiceGroup, cause: str
     raise StepError(f"{cause}\n{host.name} has its previous files back", hint=f"repair it or {files.ADVICE}")
 
 
+REPAIR_API = RepairApi()
 CONFIGURE_UNHEALTHY_HOSTS = ConfigureUnhealthyHosts()
