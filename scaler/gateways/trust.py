@@ -65,6 +65,7 @@ class CertificateFault(NamedTuple):
     cause: str
     remedy: str = "replace that certificate"
     undecided: bool = False
+    lacks_issuer: bool = False
 
     @property
     def message(self) -> str:
@@ -101,6 +102,7 @@ def _unknown_issuer(leaf: x509.Certificate) -> CertificateFault:
     return CertificateFault(
         f"{_title(leaf)} is not signed by a trusted CA (its issuer is {leaf.issuer.rfc4514_string()!r})",
         "check that the address and the CA belong to the same cluster",
+        lacks_issuer=True,
     )
 
 

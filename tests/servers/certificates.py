@@ -228,7 +228,6 @@ def _lenient_cases() -> dict[str, Case]:
 
 
 LENIENT_CASES = _lenient_cases()
-# Hosts leave these to OpenSSL.
 CONTROLLER_CASES = CASES | _cases_that_openssl_accepts()
 
 

@@ -81,6 +81,27 @@ def test_a_host_has_kubectls_verdicts(tmp_path: Path, python: str) -> None:
         assert case.fault in response.error, name
 
 
+@pytest.mark.parametrize("python", [HOST_PYTHON, sys.executable], ids=["oldest", "own"])
+def test_a_host_has_the_controllers_verdict_where_openssl_is_more_lenient(tmp_path: Path, python: str) -> None:
+    host = HERE.model_copy(update={"connection": HERE.connection.model_copy(update={"python": python})})
+    cases = {name: case for name, case in (CONTROLLER_CASES | LENIENT_CASES).items() if name not in CASES}
+    if python != sys.executable:
+        # An old Python does not show the intermediate CA, which requires the policy.
+        cases = {name: case for name, case in cases.items() if case.fault != "polic"}
+    with ExitStack() as stack:
+        servers = [stack.enter_context(Presenter(tmp_path, case.served)) for case in cases.values()]
+        responses = https.send(Here(), host, list(map(request, servers, cases.values())), seconds=60)
+    refused = [name for name, response in zip(cases, responses, strict=True) if response.error]
+    assert refused == [name for name, case in cases.items() if case.fault]
+
+
+def test_preflight_refuses_a_ca_without_basic_constraints(tmp_path: Path) -> None:
+    case = CONTROLLER_CASES["CA without basic constraints"]
+    with Presenter(tmp_path, case.served) as server:
+        result = host_script.run(Here(), HERE, "probe.reach", {"endpoint": server.address, "ca": case.ca.decode()})
+    assert case.fault in json.loads(result.out)["error"]
+
+
 def test_an_ordinary_certificate_takes_one_handshake_and_one_command(tmp_path: Path) -> None:
     case, ssh = CASES["ordinary, valid"], ThisMachine()
     with Presenter(tmp_path, case.served) as server:
