@@ -12,6 +12,7 @@ from scaler.gateways.clock import retry
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.commands import BLOCK_BYTES, ParamikoSsh, SshResult
 from scaler.gateways.ssh.errors import (
+    AccessError,
     ForwardingProhibitedError,
     HostKeyError,
     JumpHostError,
@@ -43,6 +44,7 @@ __all__ = [
     "BUSY_TIMEOUT",
     "CONNECT_TIMEOUT",
     "SSH_PORT",
+    "AccessError",
     "BlockSsh",
     "ForwardingProhibitedError",
     "HostKeyError",

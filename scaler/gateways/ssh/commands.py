@@ -15,6 +15,7 @@ import paramiko
 from scaler.errors import IntegrityError, ScalerError, UnreachableError
 from scaler.gateways.ssh.connections import SshConnections
 from scaler.gateways.ssh.errors import (
+    AccessError,
     LoginError,
     LostError,
 )
@@ -118,6 +119,10 @@ class ParamikoSsh(SshConnections):
         """Turn the errors of a command's connection into scaler's, and close that connection."""
         try:
             yield
+        except ChannelRefusedError as e:
+            self._forget(host)
+            hint = "raise MaxSessions in its sshd_config, and reload sshd"
+            raise AccessError(f"{host.name}: no command begins there: {e}", hint=hint) from e
         except NoChannelError as e:
             self._forget(host)
             raise UnreachableError(f"{host.name}: no command begins there: {e}") from e
@@ -211,7 +216,7 @@ class ParamikoSsh(SshConnections):
             with suppress(ChannelRefusedError):
                 return self._client(host).exec_command(line, timeout=timeout)
             self._clients.retire(host.name)
-        raise NoChannelError("sshd refuses sessions; see MaxSessions")
+        raise ChannelRefusedError("sshd refuses sessions; see MaxSessions")
 
 
 def _send_blocks(channel: paramiko.Channel, blocks: Iterable[bytes]) -> None:

@@ -10,6 +10,7 @@ import paramiko
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import login
 from scaler.gateways.ssh.errors import (
+    AccessError,
     HostKeyError,
     JumpHostError,
     LoginError,
@@ -100,7 +101,7 @@ class SshConnections:
         seconds = _login_seconds(hop)
         with with_proxy_output(link):
             try:
-                return shown_key(link, seconds)
+                return shown_key(link, name, seconds)
             except (OSError, paramiko.SSHException, EOFError) as e:
                 raise UnreachableError(f"{name} shows no SSH host key: {describe_error(e, seconds)}") from e
 
@@ -149,7 +150,7 @@ class SshConnections:
             hop,
             self._known_hosts,
             login.HopNames(host.name, f"{host.name} ({hop})", trust_arguments),
-            link=self._through(host),
+            open_link=lambda: self._through(host),
             seconds=BUSY_TIMEOUT if len(self.answered) >= MANY_HOSTS else _login_seconds(hop),
             password=connection.password.get_secret_value() if connection.password else None,
         )
@@ -187,17 +188,19 @@ class SshConnections:
         names = login.HopNames(f"its jump host {jump.name}", f"its jump host ({jump})", trust_arguments)
 
         def connect() -> paramiko.SSHClient:
-            return log_in(jump, self._known_hosts, names, link=self._link_to(jump), seconds=_login_seconds(jump))
+            return log_in(
+                jump, self._known_hosts, names, open_link=lambda: self._link_to(jump), seconds=_login_seconds(jump)
+            )
 
         try:
             yield _Source(names.where, self._jumps, jump, connect)
         except (LoginError, HostKeyError) as e:
             e.is_jump_fault = True
-            if isinstance(e, LoginError):
+            if type(e) is LoginError:
                 e.hint = _JUMP_KEY
             raise
         except UnreachableError as e:
-            if type(e) is UnreachableError:
+            if type(e) in {UnreachableError, AccessError}:
                 raise JumpHostError(e.message, hint=e.hint) from e
             raise
 

@@ -10,7 +10,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
 
-class HostKeyError(UnreachableError):
+class AccessError(UnreachableError):
+    """sshd answers, but scaler cannot work there. The host is running, so nothing may count it as down."""
+
+
+class HostKeyError(AccessError):
     """The host's key is unknown or has changed."""
 
     kind = "host-key"
@@ -22,13 +26,17 @@ class LostError(UnreachableError):
     kind = "lost"
 
 
-class LoginError(UnreachableError):
+class LoginError(AccessError):
     """The host answers, but does not accept the SSH key, or runs no command for the user."""
 
     kind = "login"
 
 
-class SudoError(UnreachableError):
+class AlgorithmError(LoginError):
+    """sshd and paramiko have no algorithm in common."""
+
+
+class SudoError(AccessError):
     """The user on the host cannot become root without a password."""
 
     kind = "sudo"

@@ -15,7 +15,7 @@ from scaler.errors import InputError
 from scaler.gateways.local.ssh_arguments import PROXIES, expand_tokens, proxy_way
 from scaler.gateways.ssh.config import settings_for
 from scaler.gateways.ssh.errors import JumpHostError
-from scaler.gateways.ssh.identities import Identities
+from scaler.gateways.ssh.identities import Identities, without_configuration
 from scaler.model.endpoints import join_host_port, split_host_port
 from scaler.model.ssh_ways import MOST_JUMPS, NO_PROXY, Jump, SshWay
 
@@ -126,7 +126,7 @@ def _resolve(server: Jump, way: SshWay, usual_key: Path | None, behind: tuple[st
             way = _configured_way(settings, server.config)
             usual_key = None
     elif server.key:
-        hop = hop._replace(identities=Identities((server.key,), (), os.environ.get(_AGENT, ""), only=True))
+        hop = hop._replace(identities=without_configuration(server.key))
     if way.jumps:
         before = way.model_copy(update={"jumps": way.jumps[:-1]})
         return hop._replace(via=_resolve(way.jumps[-1], before, usual_key, behind))

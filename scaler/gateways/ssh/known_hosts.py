@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
+from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 import paramiko
@@ -21,14 +22,27 @@ _REVOKED = re.compile(r"(?m)^[ \t]*@revoked[ \t]+\S+[ \t]+\S+[ \t]+(\S+)")
 
 
 def keys_of(path: Path, name: str) -> list[paramiko.PKey]:
-    """Return the first key of each type that the file has for ``name``; lines that paramiko cannot read are skipped."""
+    """Return the first key of each type that the file has for ``name``."""
     keys = dict[str, paramiko.PKey]()
+    for key in all_keys_of(path, name):
+        keys.setdefault(key.get_name(), key)
+    return list(keys.values())
+
+
+def all_keys_of(path: Path, name: str) -> list[paramiko.PKey]:
+    """Return the keys that the file has for ``name``; lines that paramiko cannot read are skipped."""
+    keys = []
     for line in _lines_about(path, name) if path.is_file() else ():
         with suppress(InvalidHostKey, paramiko.SSHException, ValueError):
-            entry = HostKeyEntry.from_line(line)
+            entry = HostKeyEntry.from_line(" ".join(line.split()))
             if entry and entry.key:
-                keys.setdefault(entry.key.get_name(), entry.key)
-    return list(keys.values())
+                keys.append(entry.key)
+    return keys
+
+
+def has_authority(path: Path) -> bool:
+    """Return whether the file has a CA for the certificates of hosts."""
+    return path.is_file() and b"@cert-authority" in path.read_bytes()
 
 
 def revoked_keys(path: Path) -> set[str]:
@@ -69,8 +83,11 @@ def copy_other_hosts(source: Path, target: Path) -> int:
 def _lines_about(path: Path, name: str) -> Iterator[str]:
     with path.open(encoding="utf-8", errors="replace") as file:
         for line in map(str.strip, file):
-            listed = line.split()[0].split(",") if name in line or _HASHED in line else ()
-            if not line.startswith("#") and any(_is_for(each, name) for each in listed):
+            if not line or line.startswith("#"):
+                continue
+            listed = line.split(maxsplit=1)[0].split(",")
+            matching = [each for each in listed if _is_for(each.removeprefix("!"), name)]
+            if matching and not any(each.startswith("!") for each in matching):
                 yield line
 
 
@@ -79,4 +96,6 @@ def _is_for(listed: str, name: str) -> bool:
         # paramiko asserts the length of the salt.
         with suppress(ValueError, AssertionError):
             return paramiko.HostKeys.hash_host(name, listed) == listed
-    return listed == name
+    if "*" in listed or "?" in listed:
+        return fnmatchcase(name.lower(), listed.lower().replace("[", "[[]"))
+    return listed.lower() == name.lower()

@@ -5,26 +5,30 @@ from __future__ import annotations
 import socket
 import time
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import paramiko
 
 from scaler.errors import UNREACHABLE_HINT, ScalerError, UnreachableError
+from scaler.gateways.ssh.authentication import IdentityLogin, NoKeyError
 from scaler.gateways.ssh.errors import (
+    AccessError,
     HostKeyError,
     LoginError,
 )
-from scaler.gateways.ssh.hops import SSH_PORT, Hop
-from scaler.gateways.ssh.identities import IdentityLogin
-from scaler.gateways.ssh.known_hosts import keys_of
+from scaler.gateways.ssh.identities import without_configuration
+from scaler.gateways.ssh.known_hosts import all_keys_of, has_authority, revoked_keys
 from scaler.gateways.ssh.proxy_command import with_proxy_output
 from scaler.gateways.ssh.shared import begin_command, isolated
 from scaler.gateways.ssh.transport import SshTransport
 from scaler.gateways.timeouts import HINT, limit_text, scaled
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
     from pathlib import Path
+
+    from scaler.gateways.ssh.hops import Hop
 
 
 Link = socket.socket | paramiko.Channel
@@ -34,6 +38,7 @@ _KEY = (
     "give a private key: with ansible_ssh_private_key_file in the inventory, or with --key for a host that no "
     "inventory has yet; load one with a passphrase into ssh-agent"
 )
+_SSHD_LOG = "try again; if that fails too, read the log there: journalctl -u ssh -u sshd"
 SLOW_HINT = f"if the host is only slow, {HINT}"
 
 
@@ -50,7 +55,7 @@ def host_key(address: str, port: int, name: str = "") -> paramiko.PKey:
 
     try:
         with socket.create_connection((address, port), timeout=scaled(CONNECT_TIMEOUT)) as raw:
-            return shown_key(raw)
+            return shown_key(raw, named(f"{address}:{port}"))
     except socket.gaierror as e:
         raise UnreachableError(f"{named(address)} does not resolve on this machine: {e.strerror}", hint=_DNS) from e
     except (OSError, paramiko.SSHException, EOFError) as e:
@@ -70,14 +75,17 @@ def describe_error(error: Exception, seconds: float | None = None) -> str:
     return str(error) or type(error).__name__
 
 
-def shown_key(raw: Link, seconds: float | None = None) -> paramiko.PKey:
-    """Return the host key of the server at the other end of ``raw``, without verification."""
+def shown_key(raw: Link, where: str, seconds: float | None = None) -> paramiko.PKey:
+    """Return the host key of the server ``where`` at the other end of ``raw``, without verification."""
     transport = SshTransport(raw)
     try:
         transport.start_client(timeout=scaled(seconds or CONNECT_TIMEOUT))
         if transport.is_active() and not transport.initial_kex_done:
             raise TimeoutError
         return transport.get_remote_server_key()
+    except (OSError, paramiko.SSHException, EOFError):
+        transport.must_share_algorithms(where)
+        raise
     finally:
         transport.close()
 
@@ -113,18 +121,35 @@ class SshClient(paramiko.SSHClient):
         return channel.makefile_stdin("wb", -1), channel.makefile("rb", -1), channel.makefile_stderr("r", -1)
 
 
-class _Refuse(paramiko.MissingHostKeyPolicy):
-    """Refuse the unknown key of the host called ``name``, which ``scaler trust`` finds as ``target``."""
+class _KnownKeys(paramiko.MissingHostKeyPolicy):
+    """Accept the host keys that OpenSSH accepts for ``hop``; paramiko's own check knows only one of each type."""
 
-    def __init__(self, name: str, target: str) -> None:
-        self._name, self._target = name, target
+    def __init__(self, known_hosts: Path, hop: Hop, names: HopNames) -> None:
+        self._file = known_hosts
+        self._names = names
+        self._own = all_keys_of(known_hosts, hop.known_as)
+        # Like ssh, fall back on the name without its port.
+        self.accepted = self._own or all_keys_of(known_hosts, hop.host_key_alias or hop.address)
 
     def missing_host_key(self, client: paramiko.SSHClient, hostname: str, key: paramiko.PKey) -> None:  # noqa: ARG002
-        where = hostname if hostname == self._name else f"{self._name} ({hostname})"
+        name = self._names.name
+        where = hostname if hostname == name else f"{name} ({hostname})"
+        trust = f"scaler trust {self._names.trust_arguments} --fingerprint"
+        if key.get_base64() in revoked_keys(self._file):
+            raise HostKeyError(
+                f"{where}: its host key {fingerprint(key)} is revoked in {self._file}",
+                hint=f"give the host a new key, then: {trust} FINGERPRINT",
+            )
+        if key in self.accepted:
+            return
+        if self._own:
+            expected = next((own for own in self._own if own.get_name() == key.get_name()), self._own[0])
+            raise paramiko.BadHostKeyException(hostname, key, expected)
+        limit = "; scaler's SSH library paramiko cannot use @cert-authority" if has_authority(self._file) else ""
         raise HostKeyError(
-            f"{where}: unknown host key {key.get_name()} {fingerprint(key)}",
+            f"{where}: unknown host key {key.get_name()} {fingerprint(key)}{limit}",
             hint="compare it with the host's own (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then: "
-            f"scaler trust {self._target} --fingerprint {fingerprint(key)}",
+            f"{trust} {fingerprint(key)}",
         )
 
 
@@ -152,42 +177,38 @@ def log_in(
     known_hosts: Path,
     names: HopNames,
     *,
-    link: Link | None,
+    open_link: Callable[[], Link | None],
     seconds: float,
     password: str | None = None,
 ) -> SshClient:
-    """Return a client that is logged in to ``hop``, over ``link`` or else directly."""
-    client = _new_client(known_hosts, hop.address, hop.port, names.name, names.trust_arguments, hop.host_key_alias)
-    client.seconds = seconds
-    credential = "password" if password else "key"
-    with (
-        with_proxy_output(link),
-        _explained(client, names.where, names.trust_arguments, credential),
-        _timed(client, names.where, seconds),
-    ):
-        client.connect(
-            hop.address,
-            port=hop.port,
-            username=hop.user,
-            sock=link,
-            password=password,
-            **_login(hop, seconds, password),
-        )
-    if transport := client.get_transport():
-        transport.set_keepalive(5)
-    return client
-
-
-def _login(hop: Hop, seconds: float, password: str | None) -> dict[str, Any]:
-    """Return the keys and timeouts for the login of a client."""
-    return {
-        "auth_strategy": IdentityLogin(hop.user, hop.identities, password) if hop.identities else None,
-        "key_filename": str(hop.key) if hop.key else None,
-        "allow_agent": hop.key is None,
-        "look_for_keys": hop.key is None,
-        "transport_factory": SshTransport,
+    """Return a client that is logged in to ``hop``, over the result of ``open_link`` or else directly."""
+    known = _KnownKeys(known_hosts, hop, names)
+    strategy = IdentityLogin(hop.user, hop.identities or without_configuration(hop.key), password)
+    options: dict[str, Any] = {
+        "auth_strategy": strategy,
+        "transport_factory": partial(SshTransport, known_types={key.get_name() for key in known.accepted}),
         **dict.fromkeys(("timeout", "banner_timeout", "auth_timeout"), scaled(seconds)),
     }
+
+    def connect() -> SshClient:
+        link = open_link()
+        client = _new_client(known, seconds)
+        with (
+            with_proxy_output(link),
+            _explained(client, names.where, names.trust_arguments, "password" if password else "key"),
+            _timed(client, names.where, seconds),
+        ):
+            client.connect(hop.address, port=hop.port, username=hop.user, sock=link, **options)
+        if transport := client.get_transport():
+            transport.set_keepalive(5)
+        return client
+
+    try:
+        return connect()
+    except LoginError:
+        if not strategy.has_more_keys:
+            raise
+    return connect()
 
 
 @contextmanager
@@ -201,16 +222,12 @@ def _timed(client: paramiko.SSHClient, where: str, seconds: float) -> Iterator[N
         if transport is None and isinstance(e, TimeoutError):
             hint = f"{UNREACHABLE_HINT}; {SLOW_HINT}"
             raise UnreachableError(f"{where}: SSH does not answer: {describe_error(e, seconds)}", hint=hint) from e
-        if transport and time.monotonic() >= deadline and _awaits_answer(transport):
+        if isinstance(transport, SshTransport) and time.monotonic() >= deadline and transport.awaits_answer():
             why = f"it accepts connections, but the SSH login timed out after {limit_text(seconds)}"
-            raise UnreachableError(f"{where}: {why}", hint=SLOW_HINT) from e
+            # The kernel of a host that hangs accepts connections too.
+            kind = AccessError if transport.packetizer.greeting else UnreachableError
+            raise kind(f"{where}: {why}", hint=SLOW_HINT) from e
         raise
-
-
-def _awaits_answer(transport: paramiko.Transport) -> bool:
-    """Return whether the host has not finished the handshake, or has neither accepted nor refused the credential."""
-    answered = transport.auth_handler.auth_event if transport.auth_handler else None
-    return not transport.initial_kex_done or (answered is not None and not answered.is_set())
 
 
 @contextmanager
@@ -235,23 +252,26 @@ def _explained(client: paramiko.SSHClient, where: str, target: str, credential: 
         hint = f"put the public key into authorized_keys there, or {_KEY}"
         hint = hint if credential == "key" else "correct ansible_password"
         raise LoginError(f"{where}: the {credential} is not accepted: {e}", hint=hint) from e
+    except NoKeyError as e:
+        client.close()
+        raise LoginError(f"{where}: SSH answers, but there is no key to log in with: {e}", hint=_KEY) from e
     except socket.gaierror as e:
         client.close()
         why = f"its name does not resolve on this machine: {e.strerror}"
         raise UnreachableError(f"{where}: {why}", hint=_DNS) from e
     except (OSError, paramiko.SSHException, EOFError) as e:
         transport = client.get_transport()
-        answered = bool(transport and transport.is_active() and transport.initial_kex_done)
         client.close()
-        if answered:
-            raise LoginError(f"{where}: SSH answers, but there is no key to log in with: {e}", hint=_KEY) from e
+        if isinstance(transport, SshTransport) and (greeting := transport.packetizer.greeting):
+            transport.must_share_algorithms(where)
+            why = transport.packetizer.farewell or describe_error(e)
+            raise AccessError(f"{where}: sshd answers ({greeting}), but the login fails: {why}", hint=_SSHD_LOG) from e
         raise UnreachableError(f"{where}: SSH does not answer: {describe_error(e)}", hint=UNREACHABLE_HINT) from e
 
 
-def _new_client(known_hosts: Path, address: str, port: int, name: str, target: str, alias: str = "") -> SshClient:
-    """Return a client that knows only the keys that ``known_hosts`` has for ``alias``, or ``address`` and ``port``."""
-    client, entry = SshClient(), address if port == SSH_PORT else f"[{address}]:{port}"
-    for key in keys_of(known_hosts, alias or entry):
-        client.get_host_keys().add(entry, key.get_name(), key)
-    client.set_missing_host_key_policy(_Refuse(name, target))
+def _new_client(known: _KnownKeys, seconds: float) -> SshClient:
+    """Return a client without host keys of its own, so that ``known`` decides about each one."""
+    client = SshClient()
+    client.seconds = seconds
+    client.set_missing_host_key_policy(known)
     return client

@@ -20,6 +20,7 @@ from scaler.gateways.ssh import (
     on_each,
     run_with_retries,
 )
+from scaler.gateways.ssh.hops import hop_of
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import host, hosts
 
@@ -127,9 +128,10 @@ def test_a_command_that_fails_is_an_answer() -> None:
 
 
 def test_an_unknown_key_is_refused_with_its_fingerprint_and_how_to_trust_it(tmp_path: Path) -> None:
-    client = ssh.login._new_client(tmp_path / "known_hosts", "10.0.0.11", 22, "n1", "n1")
+    hop = hop_of(host("n1", 11).connection)
+    known = ssh.login._KnownKeys(tmp_path / "known_hosts", hop, ssh.login.HopNames("n1", "n1", "n1"))
     with pytest.raises(HostKeyError) as refused:
-        client._policy.missing_host_key(client, "10.0.0.11", KEY)  # type: ignore[attr-defined]
+        known.missing_host_key(paramiko.SSHClient(), "10.0.0.11", KEY)
     assert fingerprint(KEY) in refused.value.message
     assert f"scaler trust n1 --fingerprint {fingerprint(KEY)}" in refused.value.hint
     assert not (tmp_path / "known_hosts").exists()
@@ -139,14 +141,6 @@ def test_a_fingerprint_is_written_as_ssh_keygen_writes_it() -> None:
     assert fingerprint(KEY) == KEY.fingerprint
     assert fingerprint(KEY).startswith("SHA256:")
     assert fingerprint(KEY) != fingerprint(OTHER)
-
-
-def test_keys_come_from_the_inventorys_known_hosts_alone(tmp_path: Path) -> None:
-    file = tmp_path / "known_hosts"
-    file.write_text(f"10.0.0.11 {KEY.get_name()} {KEY.get_base64()}\n", encoding="utf-8")
-    client = ssh.login._new_client(file, "10.0.0.11", 22, "n1", "n1")
-    assert list(client.get_host_keys()) == ["10.0.0.11"]
-    assert list(client._system_host_keys) == []  # type: ignore[attr-defined]
 
 
 class Failing(paramiko.SSHClient):
@@ -208,15 +202,15 @@ def test_the_jump_host_is_logged_in_to_with_the_hosts_own_key(tmp_path: Path, mo
     class Jump(Failing):
         error = EOFError()
 
-        def connect(self, *address: object, **login: object) -> None:
-            logins.append((address[0], login["key_filename"]))
+        def connect(self, *address: object, **login: Any) -> None:
+            logins.append((address[0], login["auth_strategy"]._identities.files))
             super().connect()
 
     monkeypatch.setattr(ssh.login, "_new_client", lambda *_: Jump())
     key = tmp_path / "id_ops"
     with pytest.raises(UnreachableError):
         ParamikoSsh(tmp_path / "known_hosts").run(host("n1", 11, jump="10.0.0.9:22", key=key), ["true"])
-    assert logins == [("10.0.0.9", str(key))]
+    assert logins == [("10.0.0.9", (key,))]
 
 
 @pytest.mark.parametrize(("answered", "seconds"), [(3, ssh.CONNECT_TIMEOUT), (50, ssh.BUSY_TIMEOUT)])
