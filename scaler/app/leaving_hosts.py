@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways.kube.errors import TunnelError
-from scaler.gateways.ssh import AccessError, JumpHostError, on_each
+from scaler.gateways.ssh import JumpHostError, is_unanswered, on_each
 from scaler.model.names import is_address
 from scaler.plan.plan import RecordedIdentity
 from scaler.steps.host_identity import other_owner, read_identity
@@ -148,8 +148,7 @@ def running_host_hint(host: Host, group: str) -> str:
 
 def is_silent(error: ScalerError) -> bool:
     """Return whether nothing answered, as opposed to a refused key, login or sudo, or a broken way there."""
-    other_faults = AccessError | JumpHostError | TunnelError
-    return isinstance(error, UnreachableError) and not isinstance(error, other_faults)
+    return is_unanswered(error) and not isinstance(error, JumpHostError | TunnelError)
 
 
 def _belongs_elsewhere(cluster: Cluster, state: ClusterState, host: Host, identity: HostIdentity) -> str:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import difference
-from scaler.gateways.ssh import HostKeyError, on_each
+from scaler.gateways.ssh import AccessError, on_each
 from scaler.model.roster import Roster
 from scaler.plan.recipes import member_lists
 from scaler.steps.context import Failures, FixedDescription, NoUndo, RunContext, Step
@@ -217,8 +217,8 @@ def run_playbook(
         # Wait for a disconnected host only if it was reached before. A host that never answered keeps its failure.
         names_to_wait_for = disconnected_names.intersection(context.answered)
         hosts_to_wait_for = [host for host in pending if host.name in names_to_wait_for]
-        pending, host_key_failures = _reconnect(context, hosts_to_wait_for)
-        failures |= host_key_failures
+        pending, failed_logins = _reconnect(context, hosts_to_wait_for)
+        failures |= failed_logins
         if not pending:
             break
     return failures
@@ -254,14 +254,14 @@ def _play_variables(context: StepContext) -> dict[str, Any]:
 
 
 def _reconnect(context: StepContext, lost: Sequence[Host]) -> tuple[list[Host], Failures]:
-    """Wait for the ``lost`` hosts; return the hosts that answer again, and a failure for each changed host key."""
+    """Wait for the ``lost`` hosts; return the hosts that answer again, and a failure for each refused login."""
     for host in lost:
         context.say(f"lost connection to {host.name}; retrying for {context.cluster.settings.reconnect_seconds} s")
     # ssh.run itself retries the connection. A host's outcome is the command's result, or the error that was raised.
     outcomes = on_each(lost, lambda host: context.ssh.run(host, ["true"], timeout=10))
     reconnected = [host for host in lost if not isinstance(outcomes[host.name], ScalerError)]
-    host_key_failures = {name: error.with_hint for name, error in outcomes.items() if isinstance(error, HostKeyError)}
-    return reconnected, host_key_failures
+    failed_logins = {name: error.with_hint for name, error in outcomes.items() if isinstance(error, AccessError)}
+    return reconnected, failed_logins
 
 
 def _count_payload_bytes(context: StepContext, host_runs: dict[str, HostRun]) -> None:

@@ -17,6 +17,10 @@ if TYPE_CHECKING:
 ROOT = assets.PLAYBOOKS.parent
 PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
 LOCK = (ROOT / "requirements.txt").read_text(encoding="utf-8")
+WITH_PRIVATE_PARTS = (
+    *("ansible-core", "ansible-runner", "azure-mgmt-containerservice", "cryptography"),
+    *("httpx2", "paramiko", "sushy", "typer"),
+)
 PYTHONS = ("3.11.2", "3.12.1", "3.13.0", "3.14.0", "3.15.0")
 
 
@@ -46,6 +50,13 @@ def test_every_dependency_is_locked_at_a_version_that_pyproject_allows(python: s
         name = canonicalize_name(each.name)
         assert name in versions, f"{each} is not in requirements.txt: run make lock"
         assert each.specifier.contains(versions[name]), f"{each}, not {versions[name]}: run make lock"
+
+
+@pytest.mark.parametrize("name", WITH_PRIVATE_PARTS)
+def test_a_library_whose_private_parts_are_used_has_an_upper_limit(name: str) -> None:
+    requirements = [*map(Requirement, PYPROJECT["project"]["dependencies"]), *required("dev")]
+    (requirement,) = (each for each in requirements if each.name == name)
+    assert "<" in {limit.operator for limit in requirement.specifier}
 
 
 def test_the_lock_names_no_index_and_neither_scaler_nor_its_namesake() -> None:

@@ -8,9 +8,9 @@ from scaler.app import addresses
 from scaler.app.new_hosts import choose
 from scaler.app.preflight import system_findings, warnings_or_raise
 from scaler.drivers import lb
-from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
+from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.facts import balancer_host
-from scaler.gateways.ssh import on_each, vrrp
+from scaler.gateways.ssh import is_unanswered, on_each, vrrp
 from scaler.model import edited_files
 from scaler.plan.recipes import member_lists, prepare_hosts
 from scaler.preflight import Finding, balancers, preparations, priorities, selinux
@@ -106,7 +106,7 @@ def _record_down_balancers(
         if host.name not in results:
             continue
         result = results[host.name]
-        if isinstance(result, UnreachableError):
+        if is_unanswered(result):
             session.balancers_down[host.name] = result
         elif not isinstance(result, ScalerError) and host not in plan.hosts and port not in result.ports:
             session.balancers_down[host.name] = ScalerError(f"nothing listens at port {port}")

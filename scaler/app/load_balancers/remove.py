@@ -95,7 +95,10 @@ def _read_leaving(session: Session, hosts: Sequence[Host], *, dead: bool) -> dic
             if not dead:
                 raise PreflightError(found.message, hint=f"if it is permanently lost, use --dead; {_UNCHANGED}")
         elif dead:
-            raise PreflightError(f"{host.name} is not dead: SSH answers there", hint=f"leave --dead out; {_UNCHANGED}")
+            cause = f" ({found.message})" if isinstance(found, ScalerError) else ""
+            raise PreflightError(
+                f"{host.name} is not dead: SSH answers there{cause}", hint=f"leave --dead out; {_UNCHANGED}"
+            )
         elif isinstance(found, ScalerError):
             raise PreflightError(found.message, hint=found.hint)
         elif why := why_foreign(cluster, host, found):

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, BalancerClients, host_of
-from scaler.errors import ScalerError, StepError, UnreachableError
+from scaler.errors import ScalerError, StepError
 from scaler.gateways.ansible.playbooks import Lost
-from scaler.gateways.ssh import host_files, host_script, https, on_each
+from scaler.gateways.ssh import host_files, host_script, https, is_unanswered, on_each
 from scaler.model import backend_lines, frontends
 from scaler.model.base import Value
 from scaler.model.endpoints import join_host_port
@@ -196,4 +196,4 @@ def _with_own_lines(
 
 
 def _failures(results: Mapping[str, ScalerError | None]) -> dict[str, str]:
-    return {name: Lost(e.message) if isinstance(e, UnreachableError) else e.message for name, e in results.items() if e}
+    return {name: Lost(e.message) if is_unanswered(e) else e.message for name, e in results.items() if e}

@@ -5,7 +5,7 @@ Host keys come only from the inventory's known_hosts; an unknown or changed key 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeGuard, TypeVar
 
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import retry
@@ -63,6 +63,7 @@ __all__ = [
     "fingerprint",
     "host_key",
     "is_away",
+    "is_unanswered",
     "on_each",
     "run_with_retries",
 ]
@@ -157,6 +158,11 @@ def run_with_retries(
         return ssh.run(host, argv, stdin=stdin, timeout=timeout)
 
     return retry(clock, run, when=is_away, seconds=Exact(retry_seconds))
+
+
+def is_unanswered(result: object) -> TypeGuard[UnreachableError]:
+    """Return whether ``result`` is the error of a host that may be down, and not that of a failed login."""
+    return isinstance(result, UnreachableError) and not isinstance(result, AccessError)
 
 
 def is_away(error: ScalerError) -> bool:

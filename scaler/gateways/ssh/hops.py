@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError
 from scaler.gateways.local.ssh_arguments import PROXIES, expand_tokens, proxy_way
+from scaler.gateways.ssh.auth.identities import Identities, without_configuration
 from scaler.gateways.ssh.config import settings_for
 from scaler.gateways.ssh.errors import JumpHostError
-from scaler.gateways.ssh.identities import Identities, without_configuration
 from scaler.model.endpoints import join_host_port, split_host_port
 from scaler.model.ssh_ways import MOST_JUMPS, NO_PROXY, Jump, SshWay
 

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import paramiko
 
 from scaler.errors import UNREACHABLE_HINT, ScalerError, UnreachableError
-from scaler.gateways.ssh.authentication import IdentityLogin, NoKeyError
+from scaler.gateways.ssh.auth.identities import without_configuration
+from scaler.gateways.ssh.auth.strategy import IdentityLogin, NoKeyError
 from scaler.gateways.ssh.errors import (
     AccessError,
     HostKeyError,
     LoginError,
 )
-from scaler.gateways.ssh.identities import without_configuration
 from scaler.gateways.ssh.known_hosts import all_keys_of, has_authority, revoked_keys
 from scaler.gateways.ssh.proxy_command import with_proxy_output
 from scaler.gateways.ssh.shared import begin_command, isolated

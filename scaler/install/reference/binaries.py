@@ -11,7 +11,7 @@ from scaler.errors import IntegrityError, PreflightError, ScalerError
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.places import cache_dir
 from scaler.gateways.meter import Meter
-from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, host_script, on_each
+from scaler.gateways.ssh import AccessError, host_script, on_each
 from scaler.host.digests import digest_of
 from scaler.host.read.transfer import elf
 from scaler.install.transfer import HostFile
@@ -120,7 +120,7 @@ def check_logins(ssh: Ssh, hosts: Sequence[Host]) -> list[Finding]:
     return [
         Finding(check=error.kind, host=name, message=error.message, remedy=error.hint)
         for name, error in on_each(hosts, lambda host: ssh.run(host, ["true"])).items()
-        if isinstance(error, HostKeyError | LoginError | SudoError)
+        if isinstance(error, AccessError)
     ]
 
 

@@ -12,12 +12,12 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.drivers import cni
-from scaler.errors import PreflightError, ScalerError, StepError, UnreachableError
+from scaler.errors import PreflightError, ScalerError, StepError
 from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.parallel import Threads
-from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
+from scaler.gateways.ssh import is_unanswered, on_each
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.host.read.files import ACCEPT_RA
 from scaler.host.static_routes import UNIT_PATH
@@ -607,8 +607,7 @@ def entries_to_add(
         return False
 
     lacking = on_each(masters, lacks_names)
-    refused = HostKeyError | LoginError | SudoError
-    down = [name for name, e in lacking.items() if isinstance(e, UnreachableError) and not isinstance(e, refused)]
+    down = [name for name, e in lacking.items() if is_unanswered(e)]
     if warn and len(down) < len(masters):
         for name in down:
             del lacking[name]

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 
 from scaler.app.load_balancers import direct_api
 from scaler.app.load_balancers.checks import with_checks
-from scaler.errors import GuardError, InputError, ScalerError, UnreachableError
+from scaler.errors import GuardError, InputError, ScalerError
 from scaler.facts import balancer_host
 from scaler.gateways import kube
 from scaler.gateways.inventory import preview
-from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh import is_unanswered, on_each
 from scaler.maintenance.endpoint import facts, masters, recipe, target, unfinished
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.local_files import changed_files
@@ -67,7 +67,7 @@ def _keep_foreign_balancers(session: Session, change: EndpointChange) -> Endpoin
     if change.old == change.new or cluster.settings.loadbalancer not in {"existing", "existing-local"}:
         return change
     results = on_each(former, lambda host: balancer_host.inspect(session.ssh, host, cluster.settings))
-    all_are_lost = all(isinstance(found, UnreachableError) for found in results.values())
+    all_are_lost = all(map(is_unanswered, results.values()))
     if all_are_lost and not cluster.settings.balancer_on_each_node:
         # That is the reason for the move, and they would block each change of the masters.
         return change

@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers import lb
-from scaler.errors import ScalerError, StepError, UnreachableError
+from scaler.errors import ScalerError, StepError
 from scaler.facts import running
 from scaler.gateways.kube import resources
-from scaler.gateways.ssh import host_script, https, on_each
+from scaler.gateways.ssh import host_script, https, is_unanswered, on_each
 from scaler.steps import send_ahead
 from scaler.steps.base import FixedDescription, failures_on, hosts_except
 from scaler.steps.control_plane import inherited
@@ -114,7 +114,7 @@ def _must_be_reachable(context: StepContext, host: Host, new_masters: Sequence[H
     workers = {worker.name for worker in context.cluster.working()}
     for name, failure in on_each(other_hosts_by_name.values(), connect_from).items():
         # The update of the backends leaves out a worker that is down.
-        is_worker_down = name in workers and isinstance(failure, UnreachableError)
+        is_worker_down = name in workers and is_unanswered(failure)
         if failure and not is_worker_down:
             raise failure
 

@@ -40,7 +40,7 @@ def message_of(kind: int, *fields: object) -> paramiko.Message:
     return message
 
 
-class Agent(AgentSSH):
+class SshAgent(AgentSSH):
     """The agent at ``path``, for one login. paramiko's own client fails on certificates and on some comments.
 
     ``session`` is the server's host key, the session's ID and its signature, for keys that only some servers may get.

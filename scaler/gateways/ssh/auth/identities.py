@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.gateways.ssh import keys
+from scaler.gateways.ssh.auth import keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -63,7 +63,7 @@ class KeyOffer(NamedTuple):
 class KeyOffers:
     """The offers of one login. Files and the agent are read only when it is their turn."""
 
-    def __init__(self, identities: Identities, agent: keys.Agent, passphrase: str | None) -> None:
+    def __init__(self, identities: Identities, agent: keys.SshAgent, passphrase: str | None) -> None:
         self._identities = identities
         self._agent = agent
         self._passphrase = passphrase

@@ -12,8 +12,8 @@ from paramiko.auth_handler import AuthHandler
 from paramiko.common import MSG_SERVICE_REQUEST, MSG_USERAUTH_REQUEST
 from paramiko.ssh_exception import PartialAuthentication
 
-from scaler.gateways.ssh import keys
-from scaler.gateways.ssh.identities import Identities, KeyOffer, KeyOffers
+from scaler.gateways.ssh.auth import keys
+from scaler.gateways.ssh.auth.identities import Identities, KeyOffer, KeyOffers
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -46,7 +46,7 @@ class IdentityLogin:
     def authenticate(self, transport: SshTransport) -> None:
         """Try the keys and the password; raises SSHException with all reasons if they do not suffice."""
         with socket.socket(socket.AF_UNIX) as connection:
-            agent = keys.Agent(connection, self._identities.agent, transport.session_proof)
+            agent = keys.SshAgent(connection, self._identities.agent, transport.session_proof)
             offers = KeyOffers(self._identities, agent, self._password)
             self._try_keys(transport, offers)
             if self._password and _can_continue(transport) and _KEY in self._try_password(transport, self._password):

@@ -1,0 +1,1 @@
+"""Authenticate the user to sshd: read the keys, choose among them, and offer them."""
