@@ -45,6 +45,9 @@ def apply(
     masters and workers, then with --prune the removals. A Node that the inventory does not have is never removed. After
     a failure or an interruption, the same command continues.
 
+    If the inventory may lack a change that a colleague has applied, the plan names it. --yes alone is then refused with
+    exit code 3: pull, or confirm the plan at the prompt or with --expect.
+
     Exit code 0: done, or nothing to do. 2: some hosts have failed, or were left out, for example because they are down
     or a file was changed by hand. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
     32: --check found a difference.

@@ -64,9 +64,10 @@ def may_have_variables(label: Path) -> bool:
 
 
 def last_modified_ns(cluster: Cluster) -> int:
-    """Return when a file of the inventory was last written or deleted."""
+    """Return when the hosts file or group_vars were last changed; no edit moves that time back."""
     newest = 0
-    for path in paths_of(cluster).values():
+    paths = dict(_walk(Path("group_vars"), cluster.directory / "group_vars"))
+    for path in (cluster.hosts_file, cluster.directory / OWN_FILE, *paths.values()):
         with suppress(OSError):
             newest = max(newest, path.stat().st_mtime_ns)
     return newest
