@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 KEPT_JOURNALS = 50
-_JOBS = {
+_JOBS: dict[str, dict[str, Any]] = {
     "apply": {"action": {"do": "apply", "prune": True, "max_unavailable": 4}},
     "grow": {"action": {"do": "scale", "workers": "+1"}, "commit": True},
 }
@@ -87,7 +87,7 @@ class Team(Scheduled):
         monkeypatch.setattr(git_gateway, "run", self._run_on_the_clock)
         monkeypatch.setattr(socket, "gethostname", lambda: self.directory.name)
         monkeypatch.setattr(os, "fsync", lambda _: None)
-        self.write_jobs(**{name: {"schedule": "02:00", **job} for name, job in _JOBS.items()})
+        self.write_jobs("UTC", **{name: {"schedule": "02:00", **job} for name, job in _JOBS.items()})
         self.use("laptop")
         self.write("group_vars/all/main.yml", "kubelet_max_pods: 110\n\n\n\nkubelet_config: {eventBurst: 100}\n")
         for name in ("hosts.yml", "jobs.yaml"):

@@ -348,8 +348,8 @@ class Uploader:
 
     def _keep_last_changes(self) -> None:
         """Copy the changes of hosts into the record that outlasts the journals; a failure leaves a gap in it."""
-        # A restore outdates the journals that were listed before it.
-        if isinstance(self._context, StepContext) and not self._context.plan.restore:
+        # A run without the API may restore etcd, which outdates the journals that were listed before it.
+        if isinstance(self._context, StepContext) and not self._context.plan.without_api:
             with suppress(ScalerError):
                 applied.update(self._kube, partial(last_changes.merge, stored=self._cluster_journals))
 
