@@ -144,7 +144,10 @@ class HostRestart:
         with self._naming_balancers():
             failures = self._act_and_verify(action, remedy)
         if error := catch_error(self._enable):
-            if failures or remedy is None or catch_error(self._disable_again):
+            if failures or remedy is None:
+                raise error
+            # The remedy restarts the host too, which must be as safe as the first time.
+            if catch_error(self._disable_again):
                 raise error
             with self._naming_balancers():
                 failures = remedy(error)

@@ -34,11 +34,11 @@ def why_outdated() -> str:
     text = read_text(_CONFIGURATION)
     for priority in re.findall(r"(?m)^\s*priority +([1-9]\d*)$", text):
         if not re.search(r"(?m)^ +Priority = %s$" % priority, dump):
-            return "it lacks the priority " + priority
+            return f"it lacks the priority {priority}"
     peers = "".join(re.findall(r"(?m)^\s*unicast_peer \{([^}]*)", text))
     for peer in re.findall(r"(?m)^\s*([\d.]+)$", peers):
         if not re.search(r"\b%s\b" % re.escape(peer), dump):
-            return "it lacks the peer " + peer
+            return f"it lacks the peer {peer}"
     return ""
 
 
