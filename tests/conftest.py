@@ -11,6 +11,9 @@ import pytest
 import typer.testing
 from hypothesis import settings
 
+from scaler.gateways.local import user_files
+from scaler.model.redaction import SECRETS
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -38,6 +41,13 @@ def pytest_collection_finish() -> None:
     """Keep the garbage collector from reading the modules and tests again and again: they stay until the end."""
     gc.collect()
     gc.freeze()
+
+
+@pytest.fixture(autouse=True)
+def _no_secrets_of_other_tests() -> None:
+    """A process remembers each secret that it has read."""
+    SECRETS.forget()
+    user_files.forget()
 
 
 @pytest.fixture(autouse=True)

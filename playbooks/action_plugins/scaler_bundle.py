@@ -20,7 +20,7 @@ from typing import Any
 from uuid import uuid4
 
 from ansible import constants
-from ansible.errors import AnsibleActionFail, AnsibleConnectionFailure
+from ansible.errors import AnsibleActionFail, AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.utils.display import Display
 from jinja2 import UndefinedError
@@ -30,8 +30,10 @@ from scaler.gateways.ansible.host_modules import HostModule
 from scaler.gateways.ansible.payload import SENT_AHEAD, pack, wait_until_sent
 from scaler.gateways.ansible.templates import environment, variables_of
 from scaler.gateways.inventory.variables import types
+from scaler.gateways.local import vault
 from scaler.gateways.local.store import read_manifest
 from scaler.model import edited_files, node_features, profiles, role_values
+from scaler.model.redaction import SECRETS
 
 _KINDS = ("template", "src", "content", "binary", "link")
 _RECEIPT = "/var/lib/scaler/receipt.json"
@@ -184,10 +186,7 @@ class ActionModule(HostModule):
 
     def _content(self, kind: str, value: object, variables: dict[str, Any]) -> bytes:
         if kind == "src":
-            try:
-                return Path(str(value)).read_bytes()
-            except OSError as e:
-                raise AnsibleActionFail(f"{value}: {e.strerror}") from e
+            return self._read(Path(str(value)))
         if kind == "content":
             return str(value).encode()
         names = variables_of(str(value))
@@ -202,6 +201,19 @@ class ActionModule(HostModule):
             raise AnsibleActionFail(f"template {value}: {e}") from e
         except ScalerError as e:
             raise AnsibleActionFail(e.message) from e
+
+    def _read(self, path: Path) -> bytes:
+        """Return the content of a file; one of Ansible Vault is decrypted with the passwords of this play."""
+        try:
+            content = path.read_bytes()
+            if vault.is_encrypted(content):
+                # The loader's public methods take only paths, and miss ciphertext after a byte order mark.
+                return bytes(self._loader._vault.decrypt(vault.normalize(content)))  # noqa: SLF001
+        except OSError as e:
+            raise AnsibleActionFail(f"{path}: {e.strerror}") from e
+        except AnsibleError as e:
+            raise AnsibleActionFail(vault.locked(str(path)).with_hint) from e
+        return content
 
     def _send(self, blobs: dict[str, Path], *, zstd: bool) -> str:
         """Send ``blobs`` as one archive; return where it is on the host."""
@@ -258,11 +270,12 @@ def _difference(file: dict[str, Any], edit: dict[str, Any]) -> str:
 
 
 def _hide_secrets(diffs: list[dict[str, str]], files: list[dict[str, Any]]) -> None:
-    """Hide in ``diffs`` what may be secrets among the lines that somebody else wrote."""
+    """Hide in ``diffs`` passwords, and what may be secrets among the lines that somebody else wrote."""
     rendered = {file["dest"]: file.get("content", "") for file in files}
     for diff in diffs:
         for side in diff.keys() & {"before", "after"}:
             diff[side] = edited_files.without_secrets(diff[side], _decoded(rendered[diff["after_header"]], "utf-8"))
+            diff[side] = SECRETS.hide(diff[side])
 
 
 def _overwrite(dest: str) -> str:

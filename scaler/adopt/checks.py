@@ -13,7 +13,7 @@ from scaler.drivers import lb
 from scaler.drivers.lb import in_place
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways import kube
-from scaler.gateways.local import text
+from scaler.gateways.local import user_files
 from scaler.gateways.parallel import catch_error, run_each
 from scaler.install.binaries import kubectl_binary
 from scaler.install.reference import master, master_credentials, node_signer, pod_files
@@ -165,7 +165,7 @@ def _check_reference(session: Session, group: Group) -> None:
     if errors := [each for each in results if isinstance(each, ScalerError)]:
         raise _RefusalError("\n".join(each.message for each in errors), hint=errors[0].hint)
     parts = [each for each in results if isinstance(each, master.Part)]
-    master_credentials.must_have_ca_keys(parts, directory, [*map(text.read, directory.glob("*.key"))])
+    master_credentials.must_have_ca_keys(parts, directory, [*map(user_files.read_text, directory.glob("*.key"))])
 
 
 def _check_parity(session: Session, group: Group) -> None:

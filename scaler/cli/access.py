@@ -151,7 +151,7 @@ def kubeconfig(
         if path:
             text = f"{path}: {'written' if changed else 'up to date'}\n"
             text += f"next:  export KUBECONFIG={shlex.quote(str(path))}\n"
-        report.result(data, lambda: typer.echo(text, nl=False))
+        report.file_result(data, text)
 
 
 def adopt(

@@ -12,7 +12,7 @@ import typer
 
 from scaler.cli import names
 from scaler.cli.options import ClusterFlags, Commit, PlanOnly, Verbose, command_group
-from scaler.cli.output.report import reporting
+from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError, ScalerError
 
 if TYPE_CHECKING:
@@ -302,7 +302,7 @@ def install(
         service_user = find_user(run_as, own_manager=user)
         if printed:
             lines = job_install.crontab(known, service_user)
-            report.result({"crontab": lines}, lambda: typer.echo(lines, nl=False))
+            report.file_result({"crontab": lines}, lines)
             return
         place, manager = _unit_directory(directory, user=user)
         if manager:
@@ -326,15 +326,12 @@ def _print_manifest(report: Report, known: ClusterJobs, options: CronJobOptions,
     build = cronjob.access if printed is Printed.rbac else cronjob.cronjobs
     manifest = build(known, read_any(known.given), options)
 
-    def show() -> None:
-        typer.echo(manifest.text, nl=False)
-        for command in manifest.commands:
-            # Not wrapped, so that it can be copied.
-            typer.echo(f"next:  apply this with kubectl, then create the Secret with the files:\n{command}", err=True)
-
     for warning in manifest.warnings:
         report.warn(warning)
-    report.result({"objects": manifest.objects, "commands": manifest.commands, "warnings": []}, show)
+    report.file_result({"objects": manifest.objects, "commands": manifest.commands, "warnings": []}, manifest.text)
+    for command in manifest.commands if report.output is Output.text else ():
+        # Not wrapped, so that it can be copied.
+        typer.echo(f"next:  apply this with kubectl, then create the Secret with the files:\n{command}", err=True)
 
 
 @commands.command(epilog="Example: sudo scaler job uninstall --cluster prod")

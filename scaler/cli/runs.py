@@ -97,6 +97,7 @@ def show(*, run: Run, html: Html = None, local: Local = False, flags: ClusterFla
 
         name, all_runs = _read_runs(report, flags.cluster, local=local)
         found, known = history.find(all_runs, run), history.History(all_runs)
+        runs_view.learn_secrets(found)
         data = {} if flags.output is Output.text else runs_view.details(found, known)
         if html:
             from scaler.cli.output import run_report

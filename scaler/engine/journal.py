@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 import platformdirs
 
 from scaler.engine.events import Event
+from scaler.engine.redacted_events import without_secrets
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.host import disk
@@ -183,6 +184,7 @@ class Journal:
             return
         if event.kind == "run-started":
             event = self._with_job_and_operator(event)
+        event = without_secrets(event)
         line = event.model_dump_json(exclude_defaults=True).encode() + b"\n"
         if event.kind == "run-started":
             _refuse_oversized_plan(line)

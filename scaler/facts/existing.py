@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from typing import TYPE_CHECKING
 
+from scaler.gateways.local import user_files
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 from scaler.pki import bundles
@@ -110,4 +111,4 @@ def is_own(traces: ClusterTraces, host: Host, cluster: Cluster) -> bool:
 
 def _ca(cluster: Cluster) -> bytes:
     path = cluster.settings.pki_dir / "ca.crt"
-    return bundles.read(path) if path.exists() else b""
+    return user_files.read_pem(path) if path.exists() else b""

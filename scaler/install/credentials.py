@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import base64
 import ipaddress
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig
+from scaler.gateways.local import user_files
 from scaler.gateways.local.files import write_atomically
 from scaler.model.names import is_address
 from scaler.pki import bundles
@@ -32,7 +34,7 @@ _FLAGS = {"apiserver": "--tls-cert-file", "etcd-server": "--cert-file", "etcd-pe
 
 def read_pair(directory: Path, name: str) -> Pair:
     """Read ``<name>.crt`` and ``<name>.key`` into memory."""
-    return Pair(bundles.read(directory / f"{name}.crt"), bundles.read(directory / f"{name}.key"))
+    return Pair(user_files.read_pem(directory / f"{name}.crt"), user_files.read_pem(directory / f"{name}.key"))
 
 
 def must_be_private(path: Path) -> None:
@@ -44,11 +46,16 @@ def must_be_private(path: Path) -> None:
 
 
 def check_extra_files(settings: Settings) -> None:
-    """Raise InputError if a file of kube_apiserver_files or etcd_files is not on this machine."""
+    """Raise InputError if a file that the control plane gets from the user is missing, or cannot be decrypted."""
     for name, files in (("kube_apiserver_files", settings.kube_apiserver_files), ("etcd_files", settings.etcd_files)):
         for target, file in files.items():
             if not file.is_file():
                 raise InputError(f"{name}: {file}, for {target}, is missing", hint="nothing was changed")
+            user_files.read(file)
+    # A master gets these as they are, so nothing else reads them before its installation.
+    for name in ("sa.pub", "sa.key", "encryption.yaml"):
+        with suppress(OSError):
+            user_files.read(settings.pki_dir / name)
 
 
 def check_pki(cluster: Cluster, hosts: Sequence[Host], now: datetime) -> None:
@@ -186,9 +193,9 @@ def issue_files(
         )
         files |= {f"{name}.crt": pair.certificate, f"{name}.key": pair.key}
     if etcd_only:
-        return files | {name: bundles.read(pki / name) for name in ("ca.crt", "etcd-ca.crt")}
+        return files | {name: user_files.read_pem(pki / name) for name in ("ca.crt", "etcd-ca.crt")}
     for name in (*(f"{a}.crt" for a in CA_NAMES), "ca.key", "sa.pub", "sa.key", "encryption.yaml"):
-        files[name] = bundles.read(pki / name)
+        files[name] = user_files.read_pem(pki / name)
     # The controller manager's signing file must hold exactly one certificate. It uses ca-signer.crt if ca.crt is a
     # bundle.
     files["ca-signer.crt"] = bundles.as_pem(signing_certificate(ca))
@@ -209,5 +216,5 @@ def write(
 
 def render_kubeconfig(cluster: Cluster, user: str, pair: Pair, server: str) -> bytes:
     """Return a kubeconfig for ``user`` against ``server``."""
-    ca = base64.b64encode(bundles.read(cluster.settings.pki_dir / "ca.crt")).decode()
+    ca = base64.b64encode(user_files.read_pem(cluster.settings.pki_dir / "ca.crt")).decode()
     return kubeconfig.render(server, ca, kubeconfig.embedded_user(*pair), cluster=cluster.name, name=user)

@@ -12,6 +12,7 @@ from scaler.errors import PreflightError
 from scaler.facts import running
 from scaler.gateways.etcd import PKI
 from scaler.gateways.kube import node_metadata
+from scaler.gateways.local import user_files
 from scaler.gateways.ssh import host_script, on_each
 from scaler.install import credentials, etcd_servers
 from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
@@ -255,10 +256,10 @@ class TemplateMasters(MasterInstaller):
         """
         expiries = []
         for path in sorted((settings.pki_dir / "hosts" / host.name).glob("*.crt")):
-            until = x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc
+            until = x509.load_pem_x509_certificate(user_files.read(path)).not_valid_after_utc
             expiries.append(f"{path.stem} until {until:%Y-%m-%d}")
         expiries.append(f"certificates from scaler for at most {LEAF_LIFE.days} days after they were issued")
-        cas = bundles.own_cas((settings.pki_dir / ("etcd-ca.crt" if group == "etcd" else "ca.crt")).read_bytes())
+        cas = bundles.own_cas(user_files.read(settings.pki_dir / ("etcd-ca.crt" if group == "etcd" else "ca.crt")))
         keys = "" if group == "etcd" else "; and the keys of the cluster's CA and service accounts, which do not expire"
         return (
             f"{host.name} is not contacted and still holds certificates: {', '.join(expiries)} (none beyond "

@@ -16,7 +16,7 @@ import jinja2
 from scaler import assets
 from scaler.errors import InputError
 from scaler.gateways.inventory import node_inputs
-from scaler.gateways.local import safe_yaml
+from scaler.gateways.local import safe_yaml, user_files
 from scaler.install import workers
 from scaler.install.role_variables import RoleVariables
 from scaler.model import node_features, profiles
@@ -191,7 +191,7 @@ def _wanted_entries(entries: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]
 def _render_file(entry: Mapping[str, Any], role: str, variables: RoleVariables) -> RoleFile:
     source = Path(entry["src"]) if "src" in entry else None
     if source:
-        content = source.read_bytes()
+        content = user_files.read(source)
     elif "template" in entry:
         content = variables.render(entry["template"]).encode()
     else:

@@ -17,6 +17,7 @@ from jinja2 import meta
 from jinja2.nativetypes import NativeEnvironment
 
 from scaler.gateways.ansible import templates
+from scaler.gateways.local import user_files
 from scaler.model.versions import parts as version_parts
 
 if TYPE_CHECKING:
@@ -102,6 +103,6 @@ def _lookup(plugin: str, path: str, *, errors: str) -> str | None:
     if (plugin, errors) != ("ansible.builtin.file", "ignore"):
         raise NotImplementedError(f"lookup({plugin!r}, errors={errors!r})")
     try:
-        return Path(path).read_text(encoding="utf-8", errors="replace").rstrip()
+        return user_files.read(Path(path)).decode(errors="replace").rstrip()
     except OSError:
         return None

@@ -18,9 +18,10 @@ from scaler.gateways.clock import retry
 from scaler.gateways.inventory import node_inputs
 from scaler.gateways.kube import kubeconfig, nodes, resources
 from scaler.gateways.kube.watch import Watcher
-from scaler.gateways.local import safe_yaml
+from scaler.gateways.local import safe_yaml, user_files
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import run
+from scaler.gateways.local.vault import VaultError
 from scaler.gateways.ssh import host_script
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.gateways.timeouts import Exact, limit_text, scaled_int
@@ -495,8 +496,8 @@ def node_ca(settings: Settings, *, master: bool) -> bytes:
     """
     path, kubeconfig_ca = settings.pki_dir / "ca.crt", kubeconfig.read(settings.admin_kubeconfig).ca
     try:
-        pki_ca = bundles.read(path)
-    except OSError:
+        pki_ca = user_files.read_pem(path)
+    except (OSError, VaultError):
         # Workers need no pki_dir, and the user of a job may not be allowed to read it.
         return kubeconfig_ca
     return (

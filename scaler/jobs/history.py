@@ -16,6 +16,7 @@ from scaler.errors import AbortedError, BusyError, GuardError, NotNowError, Scal
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.timeouts import scaled
 from scaler.model.base import AliasedValue, Value
+from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -133,6 +134,11 @@ class JobRecord(AliasedValue):
     def seconds(self) -> float:
         """Return the duration, or 0 if it is unknown."""
         return (self.ended - self.began).total_seconds() if self.ended else 0.0
+
+    def without_secrets(self) -> JobRecord:
+        """Return the record to store or to send."""
+        texts = self.model_dump(include={"message", "hint", "later", "ran", "health", "notified"})
+        return JobRecord.model_validate(self.model_dump() | SECRETS.hide_json(texts))
 
     def with_result(self, error: ScalerError | None, now: datetime) -> JobRecord:
         """Return the record of the run that has ended ``now``."""
@@ -258,7 +264,7 @@ def write(record: JobRecord, *, keep: int = 0) -> None:
     place = directory(record.cluster, record.job)
     if record.health and record.health.outdated_nodes is not None:
         write_atomically(place / f"{record.id}{_OUTDATED_SUFFIX}", b"%d\n" % record.health.outdated_nodes, mode=0o600)
-    text = record.model_dump_json(indent=1, exclude={"health": {"outdated_nodes"}})
+    text = record.without_secrets().model_dump_json(indent=1, exclude={"health": {"outdated_nodes"}})
     write_atomically(place / f"{record.id}.json", text.encode() + b"\n", mode=0o600)
     for path in sorted(place.glob("*.json"))[:-keep] if keep else ():
         for each in (*place.glob(f"{path.stem}.*.html"), path.with_suffix(_OUTDATED_SUFFIX), path):

@@ -33,6 +33,7 @@ _SLACK_ERROR = re.compile(r"[a-z_]{1,60}")
 
 def notify(target: Target, record: JobRecord, clock: Clock) -> None:
     """Notify ``target`` about ``record``. If that fails, raise ScalerError with the reason, but without any secret."""
+    record = record.without_secrets()
     if isinstance(target, Mail):
         _mail(target, record, clock.now())
     else:

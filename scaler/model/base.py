@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 from pydantic import BaseModel, ConfigDict, ValidationError, model_validator
 
 from scaler.errors import InputError
+from scaler.model.redaction import HIDDEN, SECRETS
+from scaler.model.redaction.forms import without_logins
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from pydantic_core import ErrorDetails
 
-# USER:PASSWORD@ of a URL, whichever characters the password has.
-_LOGIN = re.compile(r"[^'\"/:@]*:(?!//)(?!\s).*@")
 _PASSWORD = re.compile(r"pas+w|\bpass\b|pwd", re.IGNORECASE)
 _SHORT = reprlib.Repr()
 _SHORT.maxstring, _SHORT.maxlevel = 300, 2
@@ -97,12 +97,14 @@ def _keys_without_secrets(finding: ErrorDetails) -> list[str]:
     if finding["type"] == "extra_forbidden" and finding["input"] is None:
         keys[-1] = "(a key without a value)"
     elif keys[-1] == "[key]" and _PASSWORD.search(keys[-2]):
-        keys[-2] = "***"
-    return [_LOGIN.sub("***@", key) for key in keys]
+        keys[-2] = HIDDEN
+    return [without_logins(key) for key in keys]
 
 
-def _without_logins(value: object) -> str:
-    return _LOGIN.sub("***@", _SHORT.repr(value))
+def _quoted(field: str, value: object) -> str:
+    """Return the invalid ``value``; its secrets are hidden first, since a shortened one would not be recognised."""
+    hidden = SECRETS.hide_variables({field: value})[field]
+    return without_logins(_SHORT.repr(hidden))
 
 
 def input_error(
@@ -125,7 +127,7 @@ def input_error(
         value = finding["input"]
         # The input of a finding about a whole model is all its fields; the message names those that matter.
         has_input = finding["type"] != "missing" and not (isinstance(value, dict) and finding["type"] == "value_error")
-        given = f" (given: {_without_logins(value)})" if has_input and not _may_have_secret(finding) else ""
+        given = f" (given: {_quoted(field, value)})" if has_input and not _may_have_secret(finding) else ""
         message = message_of(finding)
         if value is None and finding["type"].endswith("_type"):
             message, given = "has no value", ""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from codecs import BOM_UTF8
 from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING
@@ -14,16 +13,10 @@ from cryptography.hazmat.primitives import serialization
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
-    from pathlib import Path
 
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 
 _BLOCK = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
-
-
-def read(path: Path) -> bytes:
-    """Return a PEM file without what hides a block from Kubernetes: byte order marks, and missing line breaks."""
-    return path.read_bytes().replace(BOM_UTF8, b"").replace(b"----------BEGIN ", b"-----\n-----BEGIN ")
 
 
 def certificates(pem: bytes | str) -> list[x509.Certificate]:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import difference
+from scaler.gateways.local import user_files
 from scaler.gateways.ssh import AccessError, on_each
 from scaler.model.roster import Roster
 from scaler.plan.recipes import member_lists
@@ -227,7 +228,8 @@ def run_playbook(
 def _inventory_variables(context: StepContext, host: Host) -> dict[str, Any]:
     """Return the variables of ``host`` in the inventory, with its architecture."""
     arch = context.cluster.settings.for_host(host).kubernetes_arch
-    return {**context.cluster.variables_of(host, master=context.is_master(host)), "kubernetes_arch": arch}
+    variables = context.cluster.variables_of(host, master=context.is_master(host))
+    return {**user_files.with_plain_sources(variables, context.scratch), "kubernetes_arch": arch}
 
 
 def _update_failures(failures: Failures, host_runs: dict[str, HostRun]) -> None:
@@ -247,7 +249,7 @@ def _play_variables(context: StepContext) -> dict[str, Any]:
     # verify_pods and hooks are left out: Ansible would evaluate Jinja in their annotations and arguments.
     settings = context.cluster.settings.model_dump(mode="json", exclude_none=True, exclude={"verify_pods", "hooks"})
     return {
-        **settings,
+        **user_files.with_plain_sources(settings, context.scratch),
         "scaler_store": str(context.store.root),
         "scaler_operation": f"{context.run}-{secrets.token_hex(4)}",
     }

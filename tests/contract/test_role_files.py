@@ -18,6 +18,7 @@ from scaler.model.inventory import Connection, Host
 from scaler.steps.base import run_playbook
 from tests.certificates import create_ca, saved_on_windows
 from tests.fakes.context import Fakes
+from tests.vault import encrypt, give_password
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -57,8 +58,11 @@ def playbooks() -> Iterator[RunnerPlaybooks]:
 def many_settings(directory: Path, bundle: str) -> dict[str, Any]:
     users_file = directory / "{{ policy }}.yaml"
     users_file.write_bytes(b"\xef\xbb\xbf{{ kept }}\r\n\xff")
+    encrypted = directory / "encrypted"
+    encrypted.write_text(encrypt(users_file.read_bytes()))
     (directory / "registry.crt").write_bytes(saved_on_windows(create_ca("registry")))
     worker_files = {
+        "/etc/encrypted.conf": encrypted.name,
         "/etc/plain.conf": users_file.name,
         "/etc/gpu.conf": {"src": users_file.name, "mode": "0644", "units": ["gpu.service", "kubelet.service"]},
     }
@@ -83,9 +87,9 @@ def many_settings(directory: Path, bundle: str) -> dict[str, Any]:
         "registry_mirrors": {"docker.io": ["https://a.example.com/", "https://b.example.com/v2/hub"]},
         "kube_apiserver_files": {
             "/etc/kubernetes/audit-policy.yaml": users_file,
-            "/etc/kubernetes/pki/sa.pub": users_file,
+            "/etc/kubernetes/pki/sa.pub": encrypted,
         },
-        "etcd_files": {"/etc/etcd/pki/ca.crt": users_file},
+        "etcd_files": {"/etc/etcd/pki/ca.crt": users_file, "/etc/etcd/own": encrypted},
     }
 
 
@@ -101,6 +105,11 @@ def write_credentials(directory: Path, paths: set[str]) -> dict[str, Any]:
     return {
         name: directory if name.endswith("_pki") else directory / "ca.crt" for name in role_files.CREDENTIAL_VARIABLES
     }
+
+
+@pytest.fixture(autouse=True)
+def _vault_password(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    give_password(tmp_path, monkeypatch)
 
 
 @pytest.mark.parametrize("has_settings", [False, True])
@@ -160,6 +169,7 @@ def assert_equal(rendered: role_files.RoleBundle, sent: dict[str, Any]) -> None:
     assert rendered.units == sent["units"]
     entries = {entry["dest"]: entry for entry in sent["files"]}
     contents = {path: base64.b64decode(entry.pop("content")) for path, entry in entries.items() if "content" in entry}
+    assert "ANSIBLE_VAULT" not in str(contents)
     assert rendered.binaries.keys() == entries.keys() - contents.keys()
     assert (
         dict.fromkeys(rendered.credentials, ISSUED) | {file.path: file.content for file in rendered.files} == contents

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -15,7 +16,7 @@ from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import inventory
 from scaler.gateways.inventory import node_inputs
 from scaler.gateways.kube import kubeconfig, manifests
-from scaler.gateways.local import releases
+from scaler.gateways.local import releases, user_files
 from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh.hops import hop_of
@@ -145,7 +146,9 @@ def _checks(cluster: Cluster) -> Iterator[Callable[[], object]]:
     for path in settings.network_manifests:
         yield partial(manifests.read, path)
     keys = set["Path"]().union(*(host.connection.key_files for host in cluster.hosts().values()))
-    for path in (*settings.kube_apiserver_files.values(), *settings.etcd_files.values(), *sorted(keys)):
+    for path in (*settings.kube_apiserver_files.values(), *settings.etcd_files.values()):
+        yield partial(_must_be_decryptable, path)
+    for path in sorted(keys):
         yield partial(_must_exist, path)
     yield partial(hop_of, cluster.masters[0].connection)
     yield partial(_check_node_inputs, cluster)
@@ -156,6 +159,13 @@ def _check_node_inputs(cluster: Cluster) -> None:
     workers = {(host.pool, repr(host.variables)): host for host in (*cluster.working(), *cluster.waiting())}
     for host in (*cluster.masters, *workers.values()):
         node_inputs.read(cluster, host)
+
+
+def _must_be_decryptable(path: Path) -> None:
+    _must_exist(path)
+    # Only the commands that install the file must be allowed to read it.
+    with suppress(OSError):
+        user_files.read(path)
 
 
 def _must_exist(path: Path) -> None:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING, Any
+
+from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
     from scaler.gateways.inventory import Inspected
@@ -11,12 +12,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 GROUPS = ("masters", "etcd", "loadbalancers", "workers", "standby")
-HIDDEN = "***"
-_HIDES = r"(?:password|passwd|secret|token|credential|api[-_]?key|access[-_]?key|authorization)"
-_NAME = re.compile(_HIDES, re.IGNORECASE)
-# --token=VALUE, PASSWORD=VALUE, Authorization: VALUE, and the user and password in an address.
-_VALUE = re.compile(rf"([-\w]*{_HIDES}[-\w]*\s*[=:]\s*).+", re.IGNORECASE)
-_USER = re.compile(r"(://)[^/@\s]+@")
 
 
 def data(found: Inspected) -> dict[str, Any]:
@@ -30,7 +25,7 @@ def data(found: Inspected) -> dict[str, Any]:
         "groups": {group: [host.name for host in found.groups[group]] for group in GROUPS},
         "hosts": {name: _host(host) for name, host in hosts.items()},
         "ignored_hosts": [host._asdict() for host in found.ignored],
-        "variables": without_secrets(cluster.settings.model_dump(mode="json")) if cluster else {},
+        "variables": SECRETS.hide_variables(cluster.settings.model_dump(mode="json")) if cluster else {},
         "missing_variables": list(found.missing),
         "warnings": [*found.warnings, *unresolved, *([incomplete.message] if incomplete else [])],
         "next": incomplete.hint if incomplete else "",
@@ -46,29 +41,12 @@ def _host(host: Host) -> dict[str, Any]:
         "arch": host.arch,
         "pool": host.pool,
         "failure_domain": host.failure_domain,
-        "variables": without_secrets(host.variables),
-        **({"power": without_secrets(host.power.model_dump(mode="json"))} if host.power else {}),
+        "variables": SECRETS.hide_variables(host.variables),
+        **({"power": SECRETS.hide_variables(host.power.model_dump(mode="json"))} if host.power else {}),
     }
 
 
 def managed_variables(cluster: CloudCluster) -> dict[str, Any]:
     """Return the variables of a managed cluster."""
-    variables = without_secrets(cluster.settings.model_dump(mode="json"))
+    variables = SECRETS.hide_variables(cluster.settings.model_dump(mode="json"))
     return {"cluster": cluster.name, "directory": str(cluster.directory), "variables": variables}
-
-
-def without_secrets(value: Any) -> Any:  # noqa: ANN401 - any JSON
-    """Return ``value`` with passwords, tokens and the like replaced, as they are in proxies' addresses and commands."""
-    if isinstance(value, dict):
-        return {
-            k: HIDDEN if isinstance(v, str) and v and _NAME.search(str(k)) else without_secrets(v)
-            for k, v in value.items()
-        }
-    if isinstance(value, list | tuple):
-        # The value of an option can be the next word.
-        before = ["", *value]
-        return [
-            HIDDEN if str(option).startswith("-") and _NAME.search(str(option)) and "=" not in str(option) else each
-            for option, each in zip(before, map(without_secrets, value), strict=False)
-        ]
-    return _VALUE.sub(rf"\1{HIDDEN}", _USER.sub(rf"\1{HIDDEN}@", value)) if isinstance(value, str) else value

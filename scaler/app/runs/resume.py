@@ -7,7 +7,7 @@ from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
 from scaler.app.inventory import running
-from scaler.app.runs import copies
+from scaler.app.runs import copies, real_values
 from scaler.engine import history
 from scaler.engine.lease import UNLOCK
 from scaler.errors import InputError, LockedError
@@ -79,6 +79,8 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
         raise InputError(f"run {run.name} changed pools of a managed cluster")
     if intended.applies_inventory:
         session.cluster = running.inspect(session).cluster
+    if not run.is_copy:
+        intended = real_values.restore(session.cluster, intended)
     others = history.changed_later(run, all_runs)
     current = partial(_listed_host, plan=intended) if run.is_copy else _current_host
     hosts = [current(session.cluster, host) for host in intended.hosts if host.name not in others]

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.control_plane import balancer_checks
 from scaler.app.inventory import running
-from scaler.app.runs import copies
+from scaler.app.runs import copies, real_values
 from scaler.app.workers import running_pods
 from scaler.engine import history
 from scaler.engine.undo import commit_reason
@@ -91,7 +91,7 @@ def prepare(
                 keeps.setdefault(host.name, why)
 
     context = _context_of(session, run, before)
-    # For a journal from the cluster, the context has the hosts as the inventory describes them.
+    # The hosts of the context have their secrets again; for a journal from the cluster, they are the inventory's.
     allowed = {host.name: host for host in context.plan.hosts}
     hosts = [allowed.get(host.name, host) for host in hosts]
     joining = [host for host in hosts if not intended.removes(host) and host.name not in keeps]
@@ -178,8 +178,8 @@ def _has_copy(run: Run, before: history.EarlierRuns) -> bool:
 def _context_of(session: Session, run: Run, before: history.EarlierRuns) -> StepContext:
     """Return the context of ``run``, with the facts that it and the runs ``before`` it recorded."""
     plan = run.must_be_understood()
-    if run.is_copy and isinstance(plan, Plan):
-        plan = copies.from_inventory(session, plan)
+    if isinstance(plan, Plan):
+        plan = copies.from_inventory(session, plan) if run.is_copy else real_values.restore(session.cluster, plan)
     context = session.context(plan, run.name)
     before.copy_names_and_facts_to(context)
     for fact in run.facts:

@@ -17,6 +17,7 @@ from rich.console import Console, Group
 from rich.text import Text
 
 from scaler.cli.output import hints
+from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -49,6 +50,10 @@ class _Console(Console):
         if isinstance(item, str):
             item = Text(item)
         if isinstance(item, Text):
+            # A secret with a space would not be recognised on two lines.
+            hidden = SECRETS.hide(item.plain)
+            if hidden != item.plain:
+                item = Text(hidden, style=item.style)
             lines = item.split(allow_blank=True)
             return Text("\n").join(_wrapped_line(line, self.width) for line in lines)
         return item

@@ -19,9 +19,11 @@ import typer
 from typer._click.globals import get_current_context
 
 from scaler.cli import typed, unused_options
-from scaler.cli.output import hints
+from scaler.cli.output import hints, streams
 from scaler.errors import AbortedError, ScalerError
 from scaler.gateways import pins
+from scaler.gateways.local import user_files
+from scaler.model.redaction import SECRETS
 from scaler.model.summaries import shown
 
 if TYPE_CHECKING:
@@ -54,6 +56,7 @@ class Report:
         self.output = output
         self.verbose = verbose
         self.pipe_closed = False
+        self._prints_file = False
         self.warnings: list[str] = []
         # The hash of the plan; a user passes it to --expect to run only the plan that was reviewed.
         self.digest: PlanDigest | None = None
@@ -98,7 +101,7 @@ class Report:
     def _overwrite_line(self, message: str) -> None:
         """On a terminal, show ``message`` in the current line, where the next output replaces it."""
         if self.err.is_terminal:
-            one_line = message[: self.err.width - 1]
+            one_line = SECRETS.hide(message)[: self.err.width - 1]
             self.err.file.write(f"{one_line}{_CLEAR_TO_END_OF_LINE}\r")
             self.err.file.flush()
 
@@ -111,8 +114,7 @@ class Report:
     def line(self, value: dict[str, Any]) -> None:
         """Write one JSON line."""
         try:
-            sys.stdout.write(json.dumps(value) + "\n")
-            sys.stdout.flush()
+            streams.write_verbatim(json.dumps(value if self._prints_file else SECRETS.hide_json(value)) + "\n")
         except BrokenPipeError:
             self._discard_further_output()
 
@@ -141,6 +143,11 @@ class Report:
             self.line(self.envelope(data, error))
         if error is not None:
             raise typer.Exit(error.exit_code)
+
+    def file_result(self, data: dict[str, Any], text: str) -> None:
+        """Print a file that the user has requested, like a kubeconfig; it would not work with a placeholder."""
+        self._prints_file = True
+        self.result(data, lambda: streams.write_verbatim(text))
 
     def _extend_hint(self, error: ScalerError, *, has_run: bool) -> None:
         """Add advice to ``error`` if the command cannot simply be repeated: it has a relative size, or --expect."""
@@ -235,11 +242,18 @@ class Report:
 def reporting(command: str, output: Output, *, verbose: bool = False, reports_commit: bool = False) -> Iterator[Report]:
     """Provide the output of ``command``; an exception is printed and becomes the exit code."""
     report = Report(command, output, verbose=verbose, reports_commit=reports_commit)
-    try:
+    user_files.forget()
+    with streams.redacted(), _printing_errors(report):
         _check_command_line(report)
         # A kubeconfig may be edited during the command; stay with the cluster that it named when it was first read.
         with pins.for_command():
             yield report
+
+
+@contextmanager
+def _printing_errors(report: Report) -> Iterator[None]:
+    try:
+        yield
     except ScalerError as e:
         report.fail(e)
     except typer.Exit:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from scaler import steps
 from scaler.cli.output.console import lines, out, paragraph
 from scaler.engine.history import finish_or_abandon_hint
-from scaler.engine.journal import runs_dir
+from scaler.engine.journal import Reader, runs_dir
 from scaler.errors import PartialError, ScalerError, StepError
+from scaler.model.redaction import SECRETS
 from scaler.model.summaries import by_host, host_list, shown
 
 if TYPE_CHECKING:
@@ -39,6 +41,12 @@ def data(run: Run, known: History) -> dict[str, Any]:
         "problem": run.problem,
         "next": known.next_step(run),
     }
+
+
+def learn_secrets(run: Run) -> None:
+    """Keep the secrets in the journal of ``run`` out of the output; earlier releases wrote them there."""
+    for first in islice(Reader(run.path), 1):
+        SECRETS.learn_plan(first.data, is_recorded=True)
 
 
 def details(run: Run, known: History) -> dict[str, Any]:

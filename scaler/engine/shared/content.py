@@ -14,7 +14,7 @@ from pydantic import BaseModel, Field
 from scaler.engine.events import Event
 from scaler.gateways.kube.journals import RUN_NAME, Moment
 from scaler.model.pools import Operation
-from scaler.model.redaction import redact, secrets_in
+from scaler.model.redaction import SECRETS, redact
 from scaler.plan.catalog.changes import find_change
 from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS, SHARED_MAPPINGS
 
@@ -34,7 +34,6 @@ class Filter:
     """Turn the events of one journal, in their order, into the lines of its shared form."""
 
     def __init__(self) -> None:
-        self._secrets: set[str] = set()
         self._message_limit = _MAX_MESSAGE_LENGTH
 
     def line(self, event: Event) -> bytes:
@@ -56,9 +55,7 @@ class Filter:
 
     def _set_secrets_and_message_limit(self, first: Event) -> None:
         """Take from the run's ``first`` event the secrets to redact, and the length that each message may have."""
-        self._secrets = set()
-        for host in first.data.get("hosts", ()):
-            self._secrets.update(secrets_in(host.get("variables")))
+        SECRETS.learn_plan(first.data)
         # The journal must fit into a Secret even if each host fails with a long message.
         length_per_host = _MAX_TOTAL_LENGTH // max(1, len(first.hosts))
         capped_length = min(length_per_host, _MAX_MESSAGE_LENGTH)
@@ -78,7 +75,7 @@ class Filter:
         """Return ``text`` without secrets, shortened to the limit for one message."""
         # More is redacted than is kept, so that a secret which crosses the limit is still recognised.
         searched_length = 4 * self._message_limit
-        redacted = redact(text[:searched_length], self._secrets)
+        redacted = redact(SECRETS.hide(text[:searched_length]))
         if len(redacted) <= self._message_limit:
             return redacted
         return redacted[: self._message_limit - 1] + "…"

@@ -4,26 +4,27 @@ from __future__ import annotations
 
 import codecs
 import json
-import os
 import re
 import sys
-import tempfile
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import yaml
+
 from scaler import assets
 from scaler.errors import InputError
-from scaler.gateways.inventory.sources import SourceKind
+from scaler.gateways.inventory.sources import SourceKind, VariablesLoader
+from scaler.gateways.local import vault
 from scaler.gateways.local.files import private_directory
 from scaler.gateways.local.places import IGNORED
 from scaler.gateways.local.process import ProcessError, run
+from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
     from scaler.gateways.inventory.sources import Sources
-    from scaler.gateways.local.process import Completed
 
 _VAULT, _UNSAFE = "__ansible_vault", "__ansible_unsafe"
 _NESTED = (dict, list)
@@ -35,6 +36,7 @@ _NO_PASSWORD = re.compile(r"no vault secrets|vault password|vault secret", re.IG
 def inventory(path: Path, kind: SourceKind, files: Sources) -> dict[str, Any]:
     """Return the output of ``ansible-inventory --list``."""
     env = {
+        **vault.ansible_environment(),
         "ANSIBLE_INVENTORY_UNPARSED_FAILED": "True",
         "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED": "True",
         "ANSIBLE_INVENTORY_IGNORE_REGEX": ",".join(IGNORED),
@@ -44,16 +46,18 @@ def inventory(path: Path, kind: SourceKind, files: Sources) -> dict[str, Any]:
         if not files.encrypted:
             env["ANSIBLE_CONFIG"] = str(assets.PLAYBOOKS / "ansible.cfg")
     base = str(files.playbook_directory or assets.PLAYBOOKS)
+    program = str(Path(sys.executable).with_name("ansible-inventory"))
     try:
         with _without_marks(path, files.marked) as readable:
-            output = _ansible("ansible-inventory", "-i", str(readable), "--list", "--playbook-dir", base, env=env)
-        return json.loads(output.out)  # type: ignore[no-any-return]
+            output = run([program, "-i", str(readable), "--list", "--playbook-dir", base], timeout=120, env=env)
     except ProcessError as e:
         error = e.completed.err if e.completed else e.message
         if files.encrypted and _NO_PASSWORD.search(error):
-            raise _locked(f"{path}: a file of its variables") from e
+            raise vault.locked(f"{path}: a file of its variables") from e
         why = _WHY.search(_without_values(error, has_encrypted_files=bool(files.encrypted)))
         raise InputError(f"{path}: Ansible cannot read it: {why[1] or why[2] if why else e.message}") from e
+    _learn_files(files.encrypted)
+    return json.loads(output.out)  # type: ignore[no-any-return]
 
 
 def _without_values(error: str, *, has_encrypted_files: bool) -> str:
@@ -92,46 +96,49 @@ def decrypt_variables(path: Path, hosts: Mapping[str, Mapping[str, Any]]) -> dic
     known = _decrypted(path, secrets) if secrets else {}
     plain = {key: _plain(value, known) for key, (_, value) in nested.items()}
     changed = {key: value for key, value in plain.items() if value != nested[key][1]}
+    for key, value in changed.items():
+        name, written = nested[key]
+        SECRETS.learn_encrypted({name: value}, only=[known[secret] for secret in _encrypted(written)])
     if not changed:
         return {host: dict(each) for host, each in hosts.items()}
     return {host: {name: changed.get(id(value), value) for name, value in each.items()} for host, each in hosts.items()}
 
 
 def decrypt_file(path: Path) -> str:
-    """Return the text of an encrypted file, which is not written to disk; raises ProcessError."""
-    return _ansible("ansible-vault", "decrypt", "--output=-", "--", str(path), env={}).out
+    """Return the text of an encrypted file of variables, whose values are secrets; raises ProcessError."""
+    content = vault.view(path)
+    _learn_variables(content)
+    return content
+
+
+def _learn_files(paths: Collection[Path]) -> None:
+    """Remember the values in encrypted files of variables: Ansible's output does not mark them."""
+    if not paths:
+        return
+    try:
+        for content in vault.decrypt("a file", [path.read_bytes() for path in paths]):
+            _learn_variables(content.decode(errors="replace"))
+    except vault.VaultError:
+        # A file that belongs to no host may have another password.
+        for path in paths:
+            with suppress(ProcessError):
+                decrypt_file(path)
+
+
+def _learn_variables(content: str) -> None:
+    # The second loader accepts any tag, but reads all values as text.
+    for loader in (VariablesLoader, yaml.BaseLoader):
+        with suppress(yaml.YAMLError, ValueError, RecursionError):
+            variables = yaml.load(content, Loader=loader)  # noqa: S506 - both are safe
+            SECRETS.learn_encrypted(variables if isinstance(variables, dict) else {})
+            return
 
 
 def _decrypted(path: Path, secrets: Mapping[str, str]) -> dict[str, str]:
     """Return the plain text of each of ``secrets``, which have the names of their variables."""
-    with private_directory() as private:
-        files = {secret: private / str(number) for number, secret in enumerate(secrets)}
-        for secret, file in files.items():
-            file.write_text(secret, encoding="utf-8")
-        try:
-            _ansible("ansible-vault", "decrypt", *map(str, files.values()), env={})
-        except ProcessError as e:
-            raise _locked(f"{path}: {', '.join(sorted(set(secrets.values())))}") from e
-        return {secret: file.read_text(encoding="utf-8") for secret, file in files.items()}
-
-
-def _locked(what: str) -> InputError:
-    return InputError(
-        f"{what} is encrypted with Ansible Vault, and no password that Ansible knows decrypts it",
-        hint="set ANSIBLE_VAULT_PASSWORD_FILE, or vault_password_file in ansible.cfg",
-    )
-
-
-def _ansible(program: str, *arguments: str, env: Mapping[str, str]) -> Completed:
-    """Run a program of Ansible, also without a writable home directory."""
-    fixed = {
-        "ANSIBLE_NOCOLOR": "1",
-        "ANSIBLE_LOCAL_TEMP": tempfile.gettempdir(),
-        # Ansible would log its output, which has passwords.
-        "ANSIBLE_LOG_PATH": os.devnull,
-    }
-    path = str(Path(sys.executable).with_name(program))
-    return run([path, *arguments], timeout=120, env={**fixed, **env})
+    names = ", ".join(sorted(set(secrets.values())))
+    contents = vault.decrypt(f"{path}: {names}", [secret.encode() for secret in secrets])
+    return {secret: content.decode().replace("\r\n", "\n") for secret, content in zip(secrets, contents, strict=True)}
 
 
 def _encrypted(value: Any) -> Iterator[str]:  # noqa: ANN401 - any JSON value

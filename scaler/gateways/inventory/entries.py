@@ -16,6 +16,7 @@ from scaler.gateways.inventory import connections, variables
 from scaler.gateways.inventory.ini_file import IniFile, variables_of
 from scaler.gateways.inventory.yaml_file import pairs, value_of
 from scaler.gateways.local import safe_yaml, text
+from scaler.model.redaction.forms import without_secret
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -182,7 +183,7 @@ class YamlDocument:
         """Refuse anything but a map or nothing; mostly it is a mistyped colon."""
         if node is not None and not isinstance(node, yaml.MappingNode) and node.tag != _NULL:
             given = node.value.partition("\n")[0] if isinstance(node, yaml.ScalarNode) else "a list"
-            problem = f"expected the {what} as 'name: value', found {text.without_secret(given)!r}"
+            problem = f"expected the {what} as 'name: value', found {without_secret(given)!r}"
             raise text.not_yaml(self._path, self._content, node.start_mark.line, problem)
 
     def _must_be_unique(self, items: list[tuple[Any, Any]], *, deep: bool) -> None:

@@ -14,7 +14,10 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from scaler.errors import InputError
 from scaler.gateways.ansible import templates
+from scaler.gateways.ansible.containerd_files import encode_logins
+from scaler.gateways.local import user_files
 from scaler.model import worker_files
+from scaler.model.redaction import SECRETS
 from scaler.model.registries import CERTS_DIRECTORY
 
 if TYPE_CHECKING:
@@ -49,6 +52,8 @@ def read_registries(cluster: Cluster, host: Host, *, master: bool = False) -> di
         if access.username:
             entry["password"] = read_password(name, access)
         registries[name] = entry
+    for login in encode_logins(registries).values():
+        SECRETS.add(login)
     return registries
 
 
@@ -118,6 +123,7 @@ def read_password(registry: str, access: RegistryAccess) -> str:
             f"registries: {registry}: the environment variable {variable} with its password is not set",
             hint="set it, or put the password into the inventory with ansible-vault encrypt_string",
         )
+    SECRETS.add(os.environ[variable], "password")
     return os.environ[variable]
 
 
@@ -138,10 +144,11 @@ def _read_file(path: Path, where: str) -> bytes:
     try:
         if not path.is_file():
             raise InputError(f"{where}: {path} is missing or not a file", hint="correct the path in the inventory")
-        if path.stat().st_size > _MAX_BYTES:
+        content = user_files.read(path)
+        if len(content) > _MAX_BYTES:
             raise InputError(
                 f"{where}: {path} is larger than 1 MiB", hint="install large files with the hosts' image or a hook"
             )
-        return path.read_bytes()
     except OSError as error:
         raise InputError(f"{where}: {path}: {error.strerror}", hint="make it readable for this user") from error
+    return content

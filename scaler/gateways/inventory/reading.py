@@ -34,6 +34,7 @@ from scaler.model import imported_images
 from scaler.model.base import input_error
 from scaler.model.inventory import Cluster, Host, Settings
 from scaler.model.names import canonical
+from scaler.model.redaction import SECRETS
 from scaler.model.summaries import FEW, host_list, shown
 
 if TYPE_CHECKING:
@@ -160,6 +161,7 @@ def _inspect(path: Path, directory: Path) -> Inspected:
     found = _RawInventory(path, directory, given, files)
     found = found._replace(hosts=_used_variables(found, mistakes, foreign=foreign, only_hosts=bool(missing)))
     of_site = _site_balancers(found, output)
+    SECRETS.learn_inventory({**found.hosts, **of_site})
     inside["site_balancers"] = list(of_site)
     built, wrong = _build_hosts(found._replace(hosts={**found.hosts, **of_site}))
     members = {group: tuple(built[name] for name in inside[group] if name in built) for group in inside}
@@ -290,7 +292,7 @@ def _must_agree(found: _RawInventory) -> None:
             other, value = first.setdefault(variable, (name, values[variable]))
             if value != values[variable]:
                 difference = f"is {values[variable]!r} for {name} and {value!r} for {other}"
-                if variable in _WITH_PASSWORDS:
+                if variable in _WITH_PASSWORDS or _has_secret(variable, [value, values[variable]]):
                     difference = f"differs between {name} and {other}"
                 raise InputError(
                     f"{found.place(variable, name)}: {variable} {difference}",
@@ -303,6 +305,10 @@ def _must_agree(found: _RawInventory) -> None:
             f"{found.place('registries', name)}: registries is set for {name}, but not for {lacking[0]}",
             hint="set it in group_vars/all.yml: for the whole cluster, or in one of the pools",
         )
+
+
+def _has_secret(variable: str, value: object) -> bool:
+    return SECRETS.hide_variables({variable: value}) != {variable: value}
 
 
 def _with_imported_images(settings: Settings) -> Settings:

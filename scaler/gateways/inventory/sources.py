@@ -13,7 +13,7 @@ from scaler.errors import InputError
 from scaler.gateways.inventory import limits, ranges, variables
 from scaler.gateways.inventory.entries import InventoryEntries, YamlDocument
 from scaler.gateways.inventory.groups import GROUPS
-from scaler.gateways.local import safe_yaml, text
+from scaler.gateways.local import safe_yaml, text, vault
 from scaler.gateways.local.places import IGNORED, inventory_files, playbook_directory
 
 if TYPE_CHECKING:
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
 
 # A file for scaler's variables beside an inventory whose group_vars belong to another tool.
 OWN_FILE = "scaler.yml"
-VAULT = "$ANSIBLE_VAULT;"
 _SECTION = re.compile(r"^\[[^\]\s]+\]\s*(?:[#;].*)?$", re.MULTILINE)
 _PROGRAMS = (b"#!", b"\x7fELF")
 # In the order in which Ansible searches them.
@@ -166,7 +165,7 @@ class Sources:
         document = YamlDocument(path, content)
         self._of_own_file = found = document.variables(document.root)
         values.add(found, len(self._members["all"]))
-        loaded = safe_yaml.load(path, content, _Variables) or {}
+        loaded = safe_yaml.load(path, content, VariablesLoader) or {}
         self.own = {each.name: loaded.get(each.name) for each in found}
         self.own_places = {each.name: each.place for each in found}
 
@@ -200,7 +199,7 @@ class Sources:
         for file in _files(path, lambda each: is_variables(each) and not (each.suffix and each.is_dir())):
             try:
                 content = text.read_utf8(file)
-                if content.startswith(VAULT):
+                if content.startswith(vault.HEADER):
                     self.encrypted.append(file)
                     yield VariablesFile(owner, [], file)
                 else:
@@ -259,7 +258,7 @@ def _replaced_addresses(host: str, before: Iterable[WrittenVariable], after: Ite
     ]
 
 
-class _Variables(safe_yaml.Loader):
+class VariablesLoader(safe_yaml.Loader):
     """Reads the tags of Ansible as ansible-inventory prints them."""
 
 
@@ -267,5 +266,5 @@ def _tagged(key: str) -> Any:  # noqa: ANN401 - a constructor of PyYAML
     return lambda loader, node: {key: loader.construct_scalar(node)}
 
 
-_Variables.add_constructor("!vault", _tagged("__ansible_vault"))
-_Variables.add_constructor("!unsafe", _tagged("__ansible_unsafe"))
+VariablesLoader.add_constructor("!vault", _tagged("__ansible_vault"))
+VariablesLoader.add_constructor("!unsafe", _tagged("__ansible_unsafe"))

@@ -9,10 +9,11 @@ from scaler.errors import InputError
 from scaler.gateways.kube import KubeError
 from scaler.gateways.kube.kubeconfig import WITHOUT_PROXY
 from scaler.gateways.kube.kubeconfig_export import kubectl_options_with
-from scaler.gateways.local import safe_yaml, text
+from scaler.gateways.local import safe_yaml, user_files
 from scaler.gateways.local.process import run
 from scaler.gateways.local.store import cache_dir
 from scaler.gateways.timeouts import scaled_int
+from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -24,13 +25,13 @@ if TYPE_CHECKING:
 def read(path: Path) -> list[JsonObject]:
     """Return the objects in ``path``; raises InputError if it is not a manifest, with the line of a syntax error."""
     try:
-        found = [each for part in safe_yaml.load_all(path, text.read(path)) for each in _objects(part)]
+        found = [each for part in safe_yaml.load_all(path, user_files.read_text(path)) for each in _objects(part)]
     except OSError as e:
         raise InputError(f"{path}: {e.strerror}", hint="correct the path; nothing was changed") from e
     for each in found:
         if not (isinstance(each, dict) and _has_a_name(each)):
             raise InputError(
-                f"{path}: not an object of Kubernetes: {str(each)[:80]}",
+                f"{path}: not an object of Kubernetes: {SECRETS.hide(str(each))[:80]}",
                 hint="each needs apiVersion, kind and metadata.name; nothing was changed",
             )
     if not found:

@@ -14,6 +14,7 @@ from scaler.gateways.local import safe_yaml, text
 from scaler.gateways.timeouts import set_factor
 from scaler.model.base import input_error
 from scaler.model.clouds import BINARY, KINDS, MANAGED, CloudCluster
+from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -47,6 +48,7 @@ def read(directory: Path) -> CloudCluster | None:
             hint="keep the inventories of self-managed and managed clusters in separate directories",
         )
     variables["admin_kubeconfig"] = str(directory / str(variables.get("admin_kubeconfig", "admin.kubeconfig")))
+    SECRETS.learn_inventory({"all": variables})
     try:
         settings = MANAGED.validate_python(variables)
     except ValidationError as e:

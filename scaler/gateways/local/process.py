@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.timeouts import Exact, limit_text, scaled
+from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -160,8 +161,8 @@ def _wait(child: subprocess.Popen[bytes], deadline: float) -> Completed:
 
 
 def last_words(text: str) -> str:
-    """Return the end of a program's or a device's ``text`` as one line, without control characters."""
-    line = " ".join("".join(each if each.isprintable() else " " for each in text).split())
+    """Return the end of a program's or a device's ``text`` as one line, without secrets and control characters."""
+    line = " ".join("".join(each if each.isprintable() else " " for each in SECRETS.hide(text)).split())
     return line if len(line) <= _SHOWN_CHARACTERS else f"…{line[-_SHOWN_CHARACTERS:]}"
 
 

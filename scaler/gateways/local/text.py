@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from scaler import assets
 from scaler.errors import InputError
+from scaler.model.redaction.forms import without_secret
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -30,7 +31,6 @@ _MISTYPED = {
     re.compile(r"^\s*```"): "it was copied with the text: remove the lines with ```",
     re.compile(r"^[\s{-]*[A-Za-z_][\w.-]*:[^\s:/]"): "add a space after the colon",
 }
-_SECRET = re.compile(r"((?:pass|pasw|pwd|token|secret|key)[\w-]*\W).+", re.IGNORECASE)
 
 
 def read_bytes(path: Path) -> bytes:
@@ -49,7 +49,11 @@ def over_limit(where: Path | str, problem: str) -> InputError:
 
 def read(path: Path) -> str:
     """Return the text of ``path`` without its byte-order mark; raises InputError if it is in no Unicode encoding."""
-    data = read_bytes(path)
+    return decode(path, read_bytes(path))
+
+
+def decode(path: Path, data: bytes) -> str:
+    """Return the text of ``data``, the content of ``path``."""
     encoding = encoding_of(data)
     try:
         return data.decode(encoding)
@@ -81,11 +85,6 @@ def encoding_of(data: bytes) -> str:
         return marked
     # Without a mark, every second byte of ASCII characters in UTF-16 is 0.
     return {b"\0": "utf-16-be"}.get(data[:1]) or {b"\0": "utf-16-le"}.get(data[1:2], "utf-8")
-
-
-def without_secret(line: str) -> str:
-    """Return a ``line`` to quote in an error, without all that follows a word like "password"."""
-    return _SECRET.sub(r"\1***", line)
 
 
 def not_yaml(path: Path | str, content: str, line: int | None, problem: str) -> InputError:

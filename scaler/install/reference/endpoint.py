@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import shlex
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local import text
+from scaler.errors import InputError
+from scaler.gateways.local import text, user_files, vault
 from scaler.host.read.api_clients import CLUSTERS, COMMENT, SERVER
 from scaler.install.reference import stored
 from scaler.model.endpoints import is_loopback
@@ -24,7 +26,7 @@ def with_server(settings: Settings, former: Collection[str], new: str) -> dict[P
     """Return the files of the model that change when ``new`` replaces the ``former`` servers; the index is last."""
     if (directory := settings.worker_model) is None:
         return {}
-    model = stored.read(directory)
+    model = stored.read(directory, must_decrypt=True)
     clients = (SERVER.match(f"server: {each.server}") for each in (model.kubelet, model.kube_proxy) if each)
     # The workers may know the old endpoint by another name.
     moving = {*former, *(_server(each) for each in clients if each and not _is_local(each[2], model, settings))}
@@ -37,10 +39,15 @@ def with_server(settings: Settings, former: Collection[str], new: str) -> dict[P
     kubeconfigs = [stored.local_path(directory, path) for path, each in model.texts.items() if CLUSTERS.search(each)]
     changed = {}
     for path in (*kubeconfigs, directory / stored.INDEX):
-        data = text.read_bytes(path)
+        data = user_files.read(path)
         encoding = text.encoding_of(data)
         content = data.decode(encoding, "surrogateescape")
         if (edited := SERVER.sub(move, content)) != content:
+            if vault.is_encrypted(text.read_bytes(path)):
+                raise InputError(
+                    f"{path} must name the server {new}, and scaler does not edit files of Ansible Vault",
+                    hint=f"change it there, then repeat the command: ansible-vault edit {shlex.quote(str(path))}",
+                )
             changed[path] = edited.encode(encoding, "surrogateescape")
     return changed
 

@@ -12,7 +12,7 @@ from scaler.facts.components import collect
 from scaler.facts.components.read import of_unit
 from scaler.facts.components.unit_files import resolve_command
 from scaler.gateways.kube import kubeconfig
-from scaler.gateways.local import text
+from scaler.gateways.local import user_files
 from scaler.gateways.ssh import on_each
 from scaler.host.static_routes import UNIT_PATH
 from scaler.install import etc_hosts, etcd_servers
@@ -275,7 +275,7 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
     keys = sorted(settings.pki_dir.glob("*.key"))
     for path in keys:
         must_be_private(path)
-    cas = master_credentials.find_ca_keys(parts, settings.pki_dir, map(text.read, keys), now)
+    cas = master_credentials.find_ca_keys(parts, settings.pki_dir, map(user_files.read_text, keys), now)
     ca_data = kubeconfig.read(settings.admin_kubeconfig).ca_data
     # The reference lacks the endpoint's name if it was off during set-endpoint.
     names = {**addition.names, "--tls-cert-file": (*addition.names.get("--tls-cert-file", ()), settings.api_host)}

@@ -11,8 +11,9 @@ import yaml
 from pydantic import ValidationError
 
 from scaler.errors import InputError, PreflightError
-from scaler.gateways.local import safe_yaml, text
+from scaler.gateways.local import safe_yaml, text, user_files
 from scaler.gateways.local.files import new_directory, write_atomically
+from scaler.gateways.local.vault import VaultError
 from scaler.host.common import MAX_CONFIG_BYTES
 from scaler.install.reference.component_files import find
 from scaler.model.base import input_error
@@ -69,16 +70,15 @@ def local_path(directory: Path, path: str) -> Path:
     return directory / "files" / path.removeprefix("/")
 
 
-def read(directory: Path) -> WorkerModel:
-    """Return the model in ``directory``, without the secret files that are not provided yet; raises InputError."""
+def read(directory: Path, *, must_decrypt: bool = False) -> WorkerModel:
+    """Return the model in ``directory``, without the secret files that are not provided yet; raises InputError.
+
+    Only a caller that installs or edits these files ``must_decrypt`` them; a removal needs no Vault password.
+    """
     index = directory / INDEX
     try:
         model = WorkerModel.model_validate(safe_yaml.read(index))
-        texts = {
-            path: _text(local_path(directory, path), file)
-            for path, file in model.files.items()
-            if not file.secret or local_path(directory, path).exists()
-        }
+        texts = dict(_texts(directory, model, must_decrypt=must_decrypt))
     except OSError as e:
         hint = "restore it, or write the model again: scaler adopt --refresh --reference NODE"
         raise InputError(f"{e.filename}: {e.strerror}", hint=hint) from e
@@ -89,11 +89,22 @@ def read(directory: Path) -> WorkerModel:
     return model.model_copy(update={"texts": texts, "files": files})
 
 
+def _texts(directory: Path, model: WorkerModel, *, must_decrypt: bool) -> Iterator[tuple[str, str]]:
+    for path, file in model.files.items():
+        local = local_path(directory, path)
+        try:
+            if not file.secret or local.exists():
+                yield path, _text(local, file)
+        except VaultError:
+            if must_decrypt or not file.secret:
+                raise
+
+
 def _text(path: Path, file: ModelFile) -> str:
     """Return a file's text without the byte order mark and CRLF that an editor or git on Windows may have added."""
-    data = text.read_bytes(path)
+    data = user_files.read(path)
     if data.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        data = text.read(path).encode()
+        data = text.decode(path, data).encode()
     content = (data if file.crlf or b"\0" in data else data.replace(b"\r\n", b"\n")).decode("latin-1")
     _must_know_placeholders(path, content)
     return content

@@ -114,7 +114,7 @@ class ModelWorkers(WorkerInstaller):
     def usable_model(self) -> WorkerModel:
         """Read the model; raises PreflightError if it has undecided differences or lacks secret files."""
         directory = self._directory
-        model = stored.read(directory)
+        model = stored.read(directory, must_decrypt=True)
         if model.undecided:
             raise PreflightError(
                 "\n".join([f"some workers differ from the model of {model.reference}:", *model.undecided]),

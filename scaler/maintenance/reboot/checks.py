@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.control_plane import balancer_checks
 from scaler.app.control_plane.endpoint import addresses_of
+from scaler.engine.redacted_events import recorded_command
 from scaler.errors import GuardError, PreflightError, ScalerError
 from scaler.gateways.ssh import is_away, on_each
 from scaler.maintenance.reboot import facts, recipe
@@ -138,7 +139,9 @@ def _never(
 def is_reboot_with(run: Run, command: str) -> bool:
     """Return whether ``run`` reboots with ``command``; a copy from the shared journal shows only that it had one."""
     how = run.plan.reboot if isinstance(run.plan, Plan) else None
-    return how is not None and (bool(how.command) == bool(command) if run.is_copy else how.command == command)
+    if how is None:
+        return False
+    return bool(how.command) == bool(command) if run.is_copy else how.command in {command, recorded_command(command)}
 
 
 def _why_busy(runs: Sequence[Run], command: str | None) -> str:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from scaler.app import dns_spread
 from scaler.app.workers.scale import find_pool
 from scaler.engine import history
+from scaler.engine.redacted_events import HIDDEN_COMMAND
 from scaler.errors import InputError
 from scaler.gateways import kube
 from scaler.maintenance.reboot import checks, recipe
@@ -71,11 +72,14 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
     done = {name for name in names if name in last[name].finished}
     if not names:
         return plan.model_copy(update={"hosts": (), "steps": (), "warnings": ()})
+    hint = f"continue with: scaler reboot {' '.join(n for n in names if n not in done)} --run COMMAND"
     if how.command and any(last[name].is_copy for name in names):
         raise InputError(
             "another machine began this reboot, and the shared journal does not have the command of its --run",
-            hint=f"continue with: scaler reboot {' '.join(n for n in names if n not in done)} --run COMMAND",
+            hint=hint,
         )
+    if how.command.startswith(HIDDEN_COMMAND):
+        raise InputError("the command of this reboot's --run has a secret, which no journal keeps", hint=hint)
     request = RebootRequest(names, None, how, plan.drain or Drain(), were_ready=frozenset(plan.hosts_of("drains")))
     rest = _plan(session, request, runs, done, progress)
     return rest.model_copy(update={"present": tuple(dict.fromkeys((*plan.present, *rest.present)))})

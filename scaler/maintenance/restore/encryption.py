@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pydantic import ValidationError
 
 from scaler.errors import InputError, PreflightError
-from scaler.gateways.local import safe_yaml
+from scaler.gateways.local import safe_yaml, user_files
 from scaler.gateways.ssh import host_files
 from scaler.maintenance.restore.survey import UNCHANGED
 from scaler.pki.encryption import IDENTITY, EncryptionConfiguration
@@ -49,7 +49,7 @@ def _read(session: Session, master: HostState, *, rebuilt: bool) -> tuple[str, E
         if rebuilt:
             local = session.cluster.settings.pki_dir / "encryption.yaml"
             path = str(local)
-            content = safe_yaml.read(local)
+            content = safe_yaml.load(local, user_files.read_text(local))
         elif path is None:
             return "the command line of its API server", None
         elif not path:

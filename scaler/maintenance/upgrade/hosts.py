@@ -19,6 +19,7 @@ from scaler.maintenance.upgrade import facts
 from scaler.maintenance.upgrade.versions import containerd_successors
 from scaler.model import component_versions, containerd_config, edited_files, node_features, profiles
 from scaler.model.redaction import redact
+from scaler.model.redaction.forms import without_generated_words
 from scaler.model.registries import PASSWORDS_PATH
 from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, RUNTIME, HostUpgrade, project_of
 from scaler.model.versions import minor, parts, release
@@ -241,4 +242,4 @@ def _changed_lines(old: str, new: str) -> str:
     before, after = ([line.strip("\\ ") for line in text.splitlines()] for text in (old, new))
     deleted = (f"delete {edited_files.without_secrets(line, '')}" for line in before if line and line not in after)
     added = (f"add {redact(line)}" for line in after if line and line not in before)
-    return "; ".join((*deleted, *added)) or "reorder its lines"
+    return "; ".join((*map(without_generated_words, deleted), *added)) or "reorder its lines"

@@ -11,6 +11,7 @@ from scaler.facts.components import unit_files
 from scaler.facts.components.model import Text
 from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.ansible import templates
+from scaler.gateways.local import user_files
 from scaler.host.read import parity
 from scaler.model import profiles
 from scaler.pki import bundles
@@ -54,7 +55,7 @@ def own_files(
     for name, content in credentials.items():
         files.update(dict.fromkeys(_paths_on_host(name), content))
     for path, source in _given_files(cluster, components).items():
-        files[path] = source.read_bytes()
+        files[path] = user_files.read(source)
     return files
 
 

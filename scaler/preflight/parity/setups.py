@@ -20,6 +20,7 @@ from scaler.gateways.ssh import host_script, on_each
 from scaler.host.read import parity
 from scaler.model import profiles
 from scaler.model.base import Value
+from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -157,18 +158,9 @@ def profile(running: Sequence[Setup]) -> str:
     return profiles.of_commands(component, (each[component].argv for each in found if component in each))
 
 
-_SECRET_NAME = re.compile(r"(?i)(passw(or)?d|secret|token|key|credentials?|dsn)$")
-_PLAIN_VARIABLE = re.compile(r"(?i)GO[A-Z]+|\w+_PROXY|TZ|SSL_CERT_\w+|KUBE_\w+|HTTP2_\w+|DISABLE_HTTP2")
-
-
 def is_secret(setting: str, value: JsonValue) -> bool:
     """Return whether ``value`` must not be shown; that of an unknown variable of the environment never is."""
-    text = as_text(value)
-    if re.search(r"[^/\s]:[^/\s]*@|://[^/\s]*@", text):
-        return True
-    if re.fullmatch(r"true|false|\d{1,4}", text) or (setting.startswith("--") and text.startswith("/")):
-        return False
-    return bool(_SECRET_NAME.search(setting)) or not (setting.startswith("--") or _PLAIN_VARIABLE.fullmatch(setting))
+    return SECRETS.is_secret(setting, as_text(value))
 
 
 def leaving_hosts(cluster: Cluster, running: Sequence[Host]) -> list[Host]:

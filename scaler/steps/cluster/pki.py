@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways.ansible.templates import render
+from scaler.gateways.local import user_files
 from scaler.gateways.local.files import write_atomically
 from scaler.host import disk
 from scaler.install.credentials import CA_NAMES, must_be_private, read_pair, render_kubeconfig
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 def warnings(settings: Settings) -> Iterator[str]:
     """Yield a warning for each CA above one of the cluster's: what any CA below it issues is accepted, too."""
     for path in (settings.pki_dir / f"{name}.crt" for name in CA_NAMES):
-        bundle = bundles.read(path) if path.is_file() else b""
+        bundle = user_files.read_pem(path) if path.is_file() else b""
         own = bundles.own_cas(bundle)
         if above := [each.subject.rfc4514_string() for each in bundles.certificates(bundle) if each not in own]:
             yield (
@@ -78,7 +79,7 @@ class CreatePki(NoUndo):
         _must_exist(pki / "sa.key")
         if not (pki / "sa.pub").exists():
             # The public key can be derived again.
-            write_atomically(pki / "sa.pub", public_key((pki / "sa.key").read_bytes()))
+            write_atomically(pki / "sa.pub", public_key(user_files.read_pem(pki / "sa.key")))
         if not (pki / "encryption.yaml").exists():
             text = render("kube-apiserver/encryption.yaml.j2", secret=base64.b64encode(os.urandom(32)).decode())
             write_atomically(pki / "encryption.yaml", text.encode(), mode=0o600)

@@ -7,13 +7,13 @@ import textwrap
 from typing import TYPE_CHECKING
 
 import pytest
-from ansible.parsing.vault import VaultLib, VaultSecret
 
 from scaler.gateways import inventory
 from tests.fakes.whole_cluster import WholeCluster
 from tests.node_settings import cluster_with
 from tests.unit.cli.applying import move
 from tests.unit.cli.commands import invoke_cli, opened, run_json
+from tests.vault import encrypt
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -38,10 +38,6 @@ def variables(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("ANSIBLE_VAULT_PASSWORD_FILE", str(tmp_path / "key"))
     monkeypatch.setenv("SCALER_INVENTORIES", str(tmp_path))
     return folder / "registries.yml"
-
-
-def encrypt(text: str) -> str:
-    return str(VaultLib().encrypt(text, VaultSecret(b"key")).decode())
 
 
 def in_pool(text: str) -> str:

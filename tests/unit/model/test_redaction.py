@@ -1,10 +1,13 @@
 from __future__ import annotations
 
+import json
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from scaler.model.redaction import redact, secrets_in
+from scaler.model.redaction.known import Secrets
 
 BASE64 = "LS0tLS1CRUdJTiBSU0EgUFJJVkFURSBLRVktLS0tLQpNSUlF"
 SECRETS = [
@@ -50,3 +53,39 @@ def test_secrets_of_variables_are_found_by_their_names() -> None:
         "kube_apiserver_extra_args": {"token-auth-file": "/etc/tokens.csv"},
     }
     assert set(secrets_in(variables)) == {"letmein", "s.abcdef", "hunter22"}
+
+
+@given(st.text(st.characters(exclude_categories=["Cs"]), max_size=20))
+def test_a_value_from_vault_is_hidden_in_each_spelling(middle: str) -> None:
+    secret = f"Zq1begin{middle}Zq2theend"
+    known = Secrets()
+    known.learn_encrypted({"x_any": secret})
+    assert "Zq" not in known.hide(f"{secret} {secret!r} {json.dumps(secret)}")
+
+
+@given(st.text('ab1"{, ', min_size=1, max_size=5).filter(str.strip))
+def test_a_short_value_from_vault_is_hidden_only_as_its_variable(secret: str) -> None:
+    variables = {"etcd_config": {"pin": secret, "number": 73914628}, "kubelet_max_pods": 200}
+    known = Secrets()
+    known.learn_encrypted(variables)
+    hidden = known.hide_json({"name": secret, secret: True, "variables": variables})
+    assert hidden["variables"]["etcd_config"].pop("pin").strip() == "***"
+    assert hidden == {"name": secret, secret: True, "variables": {**variables, "etcd_config": {"number": -1}}}
+    assert known.hide(f"--pin={secret.strip()} on ab1") == "--pin=*** on ab1"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "SHA256:uNiVztksCsDhcc0u9e8BujQXVUpKZIDTMczCvj3tD2s",
+        "docker://localhost:5000/pause@sha256:0a0a",
+        "https://[::1]:2379,ops@localhost",
+        "ssh://git@localhost/inventory.git",
+        "like http://USER:PASSWORD@HOST:PORT",
+        "--token-auth-file=/etc/tokens.csv --authentication-token-webhook=true",
+        "TOKEN=$(cat /etc/token) update",
+        "worker.examplecompany12.test",
+    ],
+)
+def test_output_keeps_what_only_resembles_a_secret(text: str) -> None:
+    assert Secrets().hide(text) == text

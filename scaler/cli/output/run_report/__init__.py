@@ -15,6 +15,7 @@ from scaler.cli.output import hints
 from scaler.cli.output.run_report import membership, timeline
 from scaler.errors import InputError
 from scaler.gateways.local.files import write_atomically
+from scaler.model.redaction import SECRETS
 from scaler.model.summaries import host_list, shown, similar
 
 if TYPE_CHECKING:
@@ -129,7 +130,7 @@ def _duration(seconds: float) -> str:
 
 
 def _visible(value: object) -> str:
-    return _INVISIBLE.sub(lambda found: found[0].encode("unicode_escape").decode(), str(value))
+    return _INVISIBLE.sub(lambda found: found[0].encode("unicode_escape").decode(), SECRETS.hide(str(value)))
 
 
 def _environment() -> jinja2.Environment:

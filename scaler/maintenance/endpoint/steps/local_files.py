@@ -12,7 +12,7 @@ from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import variable_edits
 from scaler.gateways.kube import endpoint
-from scaler.gateways.local import text
+from scaler.gateways.local import user_files
 from scaler.install.reference.endpoint import with_server
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.references import former_servers, mentions
@@ -121,7 +121,7 @@ def _manual_edits(cluster: Cluster, change: EndpointChange) -> Iterator[tuple[st
         yield tool.name, tool.endpoint_advice.format(host=settings.api_host, port=settings.api_port)
     for path in settings.network_manifests:
         with suppress(OSError, InputError):
-            if mentions(text.read(path), change.old):
+            if mentions(user_files.read_text(path), change.old):
                 yield "network_manifests", f"before you apply {path} again, replace {change.old} there by {change.new}"
 
 

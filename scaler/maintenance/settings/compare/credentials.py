@@ -8,7 +8,8 @@ from cryptography.x509 import SubjectKeyIdentifier
 from pydantic import ValidationError
 
 from scaler.errors import InputError
-from scaler.gateways.local import safe_yaml
+from scaler.gateways.local import safe_yaml, user_files
+from scaler.gateways.local.vault import VaultError
 from scaler.install.credentials import extra_sans_by_path
 from scaler.maintenance.settings.compare.fixed import SettingsRefusal
 from scaler.maintenance.settings.compare.installation import moved_endpoint
@@ -36,8 +37,8 @@ def other_cas(files: HostFiles) -> Iterator[SettingsRefusal]:
         given = files.wanted.get(path)
         source = (given and given.source) or files.cluster.settings.pki_dir / name
         try:
-            wanted = bundles.read(source).decode(errors="replace")
-        except OSError:
+            wanted = user_files.read_pem(source).decode(errors="replace")
+        except (OSError, VaultError):
             # The user of a job may not be allowed to read pki_dir.
             continue
         if _keys(wanted) == _keys(found.text):

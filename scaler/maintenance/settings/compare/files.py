@@ -9,6 +9,8 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import PreflightError, ScalerError
+from scaler.gateways.local import user_files
+from scaler.gateways.local.vault import VaultError
 from scaler.host.unit_files import parse_unit
 from scaler.install import role_files
 from scaler.install.binaries import worker_binaries
@@ -204,9 +206,12 @@ class HostFiles:
             return
         source = self.cluster.settings.pki_dir / "encryption.yaml"
         try:
-            content = bundles.read(source)
+            content = user_files.read_pem(source)
         except OSError as error:
             self.warnings.append(f"{facts.ENCRYPTION} is not compared: {source}: {error.strerror}")
+            return
+        except VaultError as error:
+            self.warnings.append(f"{facts.ENCRYPTION} is not compared: {error.with_hint}")
             return
         self.wanted[facts.ENCRYPTION] = RoleFile(
             path=facts.ENCRYPTION,

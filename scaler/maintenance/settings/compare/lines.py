@@ -9,6 +9,7 @@ from functools import lru_cache
 from scaler.maintenance.settings.compare.values import as_text, parse_fields
 from scaler.model import edited_files
 from scaler.model.redaction import HIDDEN, redact
+from scaler.model.redaction.forms import without_generated_words
 from scaler.preflight.parity.setups import is_secret
 
 NOT_SHOWN = "+(new content, not shown)"
@@ -36,7 +37,7 @@ def changed_lines(path: str, old: str, new: str, *, by_hand: bool = False) -> tu
         return ("+(this release's version of the program)",)
     before = Counter(_settings(path, old))
     after = Counter(_settings(path, new))
-    deleted = [_without_secret(line) for line in before - after]
+    deleted = [without_generated_words(_without_secret(line)) for line in before - after]
     if by_hand:
         deleted = [edited_files.without_secrets(line, "") for line in deleted]
     lines = [f"-{line}" for line in deleted] + [f"+{_without_secret(line)}" for line in after - before]

@@ -245,7 +245,7 @@ def test_no_variable_key_or_token_is_uploaded(machines: Controllers, monkeypatch
     stored = json.dumps([machines.secret(run)["metadata"], machines.events(run)])
     assert "cannot use" in stored
     assert [each for each in (token, "plain-words", "hunter22", "0123456789abcdef", "MIIE") if each in stored] == []
-    assert history.runs("prod")[-1].failed == {"n1": output}
+    assert history.runs("prod")[-1].failed == {"n1": "cannot use *** or ***\nabcdef.***\n***"}
 
 
 def test_a_run_in_which_200_hosts_fail_with_different_long_messages_fits() -> None:

@@ -1,0 +1,57 @@
+"""Take the secrets out of a journal's events. What identifies hosts and steps stays, so that a run can continue."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from scaler.model.redaction import SECRETS
+
+if TYPE_CHECKING:
+    from scaler.engine.events import Event
+
+# A journal must have a valid name in place of a user.
+HIDDEN_USER = "redacted"
+USER_FIELDS = ("user", "jump_user")
+# Begins a command that has lost a secret; no shell would run the rest.
+HIDDEN_COMMAND = "exit 1 # redacted: "
+
+
+def without_secrets(event: Event) -> Event:
+    """Return ``event`` for a journal; ``app/runs/real_values.py`` puts back what a later run needs."""
+    if event.kind == "run-started":
+        return event.model_copy(update={"data": _plan_without_secrets(event.data)})
+    data = _hide_key(event.data, "notes")
+    return event.model_copy(update={"message": SECRETS.hide(event.message), "data": data})
+
+
+def recorded_command(command: str) -> str:
+    """Return the shell line of a reboot as a journal has it."""
+    hidden = SECRETS.hide(command)
+    return command if hidden == command else HIDDEN_COMMAND + hidden
+
+
+def _plan_without_secrets(original: dict[str, Any]) -> dict[str, Any]:
+    SECRETS.learn_plan(original)
+    plan = _hide_key(original, "warnings")
+    if hosts := plan.get("hosts"):
+        plan["hosts"] = list(map(_host_without_secrets, hosts, SECRETS.hide_json(hosts)))
+    if reboot := plan.get("reboot"):
+        plan["reboot"] = {**reboot, "command": recorded_command(reboot["command"])}
+    # These have changed lines of files. A later run compares the hosts again.
+    for key in plan.keys() & {"settings_change", "upgrade"}:
+        plan[key] = _hide_key(plan[key], "hosts")
+    return plan
+
+
+def _host_without_secrets(host: dict[str, Any], hidden: dict[str, Any]) -> dict[str, Any]:
+    if "connection" not in host:
+        return host
+    connection = dict(host["connection"])
+    for field in USER_FIELDS:
+        if connection.get(field) != hidden["connection"].get(field):
+            connection[field] = HIDDEN_USER
+    return {**host, "connection": connection, "variables": hidden.get("variables", {})}
+
+
+def _hide_key(data: dict[str, Any], key: str) -> dict[str, Any]:
+    return {name: SECRETS.hide_json(value) if name == key else value for name, value in data.items()}
