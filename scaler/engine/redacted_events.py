@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.model.redaction import SECRETS
+from scaler.plan.catalog.redacted import CHANGED_LINES, SHELL_LINES
 
 if TYPE_CHECKING:
     from scaler.engine.events import Event
@@ -25,7 +26,7 @@ def without_secrets(event: Event) -> Event:
 
 
 def recorded_command(command: str) -> str:
-    """Return the shell line of a reboot as a journal has it."""
+    """Return a shell line as a journal has it."""
     hidden = SECRETS.hide(command)
     return command if hidden == command else HIDDEN_COMMAND + hidden
 
@@ -35,11 +36,12 @@ def _plan_without_secrets(original: dict[str, Any]) -> dict[str, Any]:
     plan = _hide_key(original, "warnings")
     if hosts := plan.get("hosts"):
         plan["hosts"] = list(map(_host_without_secrets, hosts, SECRETS.hide_json(hosts)))
-    if reboot := plan.get("reboot"):
-        plan["reboot"] = {**reboot, "command": recorded_command(reboot["command"])}
-    # These have changed lines of files. A later run compares the hosts again.
-    for key in plan.keys() & {"settings_change", "upgrade"}:
-        plan[key] = _hide_key(plan[key], "hosts")
+    for field, key in SHELL_LINES.items():
+        if field in plan:
+            plan[field] = {**plan[field], key: recorded_command(plan[field][key])}
+    for field, key in CHANGED_LINES.items():
+        if field in plan:
+            plan[field] = _hide_key(plan[field], key)
     return plan
 
 

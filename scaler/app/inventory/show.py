@@ -25,7 +25,7 @@ def data(found: Inspected) -> dict[str, Any]:
         "groups": {group: [host.name for host in found.groups[group]] for group in GROUPS},
         "hosts": {name: _host(host) for name, host in hosts.items()},
         "ignored_hosts": [host._asdict() for host in found.ignored],
-        "variables": SECRETS.hide_variables(cluster.settings.model_dump(mode="json")) if cluster else {},
+        "variables": without_secrets(cluster.settings.model_dump(mode="json")) if cluster else {},
         "missing_variables": list(found.missing),
         "warnings": [*found.warnings, *unresolved, *([incomplete.message] if incomplete else [])],
         "next": incomplete.hint if incomplete else "",
@@ -41,12 +41,17 @@ def _host(host: Host) -> dict[str, Any]:
         "arch": host.arch,
         "pool": host.pool,
         "failure_domain": host.failure_domain,
-        "variables": SECRETS.hide_variables(host.variables),
-        **({"power": SECRETS.hide_variables(host.power.model_dump(mode="json"))} if host.power else {}),
+        "variables": without_secrets(host.variables),
+        **({"power": without_secrets(host.power.model_dump(mode="json"))} if host.power else {}),
     }
 
 
 def managed_variables(cluster: CloudCluster) -> dict[str, Any]:
     """Return the variables of a managed cluster."""
-    variables = SECRETS.hide_variables(cluster.settings.model_dump(mode="json"))
+    variables = without_secrets(cluster.settings.model_dump(mode="json"))
     return {"cluster": cluster.name, "directory": str(cluster.directory), "variables": variables}
+
+
+def without_secrets(variables: dict[str, Any]) -> dict[str, Any]:
+    """Return ``variables`` for output; a table would part a short secret from the name by which it is recognised."""
+    return SECRETS.hide_variables(variables)

@@ -15,7 +15,7 @@ from scaler.model.redaction.variables import leaves, replace_leaves
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from scaler.model.redaction.variables import Leaf
+    from scaler.model.redaction.variables import SingleValue
 
 # Replaces a number, which must stay one in JSON.
 HIDDEN_NUMBER = -1
@@ -119,12 +119,12 @@ class Secrets:
                     key, text = leaf.whole if len(leaf.keys) > 1 else leaf.setting
                     self.add(text, key)
 
-    def _may_be_former_secret(self, leaf: Leaf) -> bool:
+    def _may_be_former_secret(self, leaf: SingleValue) -> bool:
         if leaf.is_public or isinstance(leaf.value, int) or leaf.value in self._in_inventory:
             return False
         return HIDDEN not in leaf.value and not forms.is_harmless(*leaf.setting)
 
-    def _learn(self, leaf: Leaf) -> None:
+    def _learn(self, leaf: SingleValue) -> None:
         text = str(leaf.value)
         if leaf.is_public:
             self._public.add(text)
@@ -183,7 +183,7 @@ class Secrets:
         """Return an inventory's ``variables`` without secrets, however short; keys and types stay."""
         return replace_leaves(variables, self._hide_leaf)
 
-    def _hide_leaf(self, leaf: Leaf) -> object:
+    def _hide_leaf(self, leaf: SingleValue) -> object:
         if leaf.is_public:
             return leaf.value
         known = [text for key, text in (leaf.whole, leaf.setting) if key in self._keys_by_text.get(text, ())]

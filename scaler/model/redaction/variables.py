@@ -24,7 +24,7 @@ _PUBLIC_FIELDS = {("hooks", "name"), ("hooks", "at"), ("registries", "ca")}
 _ASSIGNMENT = re.compile(r"""(["']?)(-*([A-Za-z_][\w.-]*)(?: ?= ?|: ))([^=].*?)\1\s*""", re.DOTALL)
 
 
-class Leaf(NamedTuple):
+class SingleValue(NamedTuple):
     """A text or a number, with the keys that lead to it. In a command, an option is the key of the next word."""
 
     keys: tuple[str, ...]
@@ -64,19 +64,19 @@ class Leaf(NamedTuple):
         return text if is_environment and not is_known else ""
 
 
-def replace_leaves(variables: Mapping[str, Any], replace: Callable[[Leaf], object]) -> dict[str, Any]:
+def replace_leaves(variables: Mapping[str, Any], replace: Callable[[SingleValue], object]) -> dict[str, Any]:
     """Return a copy of ``variables`` with the result of ``replace`` for each text and number."""
     return {name: _replace((str(name),), value, replace) for name, value in variables.items()}
 
 
-def leaves(variables: Mapping[str, Any]) -> list[Leaf]:
+def leaves(variables: Mapping[str, Any]) -> list[SingleValue]:
     """Return each text and number in ``variables``."""
-    found: list[Leaf] = []
+    found: list[SingleValue] = []
     replace_leaves(variables, found.append)
     return found
 
 
-def _replace(keys: tuple[str, ...], value: object, replace: Callable[[Leaf], object]) -> object:
+def _replace(keys: tuple[str, ...], value: object, replace: Callable[[SingleValue], object]) -> object:
     if isinstance(value, dict):
         is_pool = keys[:-1] == ("pools",)
         parents = () if is_pool else keys
@@ -88,5 +88,5 @@ def _replace(keys: tuple[str, ...], value: object, replace: Callable[[Leaf], obj
             items.append(_replace((*keys, str(previous)) if follows_option else keys, item, replace))
         return items
     if isinstance(value, str | int) and not isinstance(value, bool):
-        return replace(Leaf(keys, value))
+        return replace(SingleValue(keys, value))
     return value

@@ -17,6 +17,7 @@ from typer.testing import CliRunner
 from scaler.cli.main import app
 from scaler.engine import journal
 from scaler.errors import StepError
+from scaler.gateways.clock import SystemClock
 from scaler.gateways.local import scaler_process, vault
 from scaler.model.redaction import SECRETS
 from tests.fakes.endpoint import MovingCluster
@@ -228,7 +229,10 @@ def test_no_command_lets_a_secret_out(tmp_path: Path, monkeypatch: pytest.Monkey
     assert_no_secret(*outputs, *shown_runs(tmp_path), *stored(cluster))
 
 
-def test_a_failed_job_reports_the_cause_without_secrets(cluster: VaultCluster, tmp_path: Path) -> None:
+def test_a_failed_job_reports_the_cause_without_secrets(
+    cluster: VaultCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(SystemClock, "now", lambda _: cluster.clock.now())
     cluster.fakes.playbooks.fail = lambda *_: f"cannot use {QUOTED} zqxPlainFile zqxEncryptedFile"
     output = output_of("job", "run", "grow", "--cluster", "prod")
     assert "Subject:" in (tmp_path / "received").read_text()

@@ -31,11 +31,13 @@ class VaultCluster(WholeCluster):
         (directory / "prod").mkdir()
         super().__init__(directory / "prod", **sizes)
         settings = self.settings.model_dump(mode="json", exclude_defaults=True)
-        path = self.write("group_vars/all/cluster.yml", yaml.safe_dump(settings))
-        # Some fakes read this file after a command has edited the variables.
-        if (own := self.directory / "group_vars/all.yml").exists():
-            own.unlink()
-            own.symlink_to(path)
+        # Some fakes have a file of their own, which commands edit; Ansible would ignore it beside the directory.
+        own = self.directory / "group_vars/all.yml"
+        written = yaml.safe_load(own.read_text()) if own.exists() else {}
+        others = {name: value for name, value in settings.items() if name not in written}
+        path = self.write("group_vars/all/cluster.yml", yaml.safe_dump(others))
+        if written:
+            own.symlink_to(own.rename(path.with_name("own.yml")))
         give_password(directory, monkeypatch)
         monkeypatch.setenv("SCALER_INVENTORIES", str(directory))
         opened(self, monkeypatch, directory)
