@@ -34,7 +34,7 @@ def data(found: Inspected) -> dict[str, Any]:
 
 def _host(host: Host) -> dict[str, Any]:
     return {
-        **host.connection.model_dump(mode="json"),
+        **SECRETS.hide_json(host.connection.model_dump(mode="json")),
         "address": host.address,
         "ssh_address": host.connection.address,
         "unresolved": host.unresolved or None,

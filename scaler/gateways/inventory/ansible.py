@@ -17,7 +17,7 @@ from scaler.errors import InputError
 from scaler.gateways.inventory.sources import SourceKind, VariablesLoader
 from scaler.gateways.local import vault
 from scaler.gateways.local.files import private_directory
-from scaler.gateways.local.places import IGNORED
+from scaler.gateways.local.places import IGNORED, inventory_files
 from scaler.gateways.local.process import ProcessError, run
 from scaler.model.redaction import SECRETS
 
@@ -57,7 +57,9 @@ def inventory(path: Path, kind: SourceKind, files: Sources) -> dict[str, Any]:
         why = _WHY.search(_without_values(error, has_encrypted_files=bool(files.encrypted)))
         raise InputError(f"{path}: Ansible cannot read it: {why[1] or why[2] if why else e.message}") from e
     _learn_files(files.encrypted)
-    return json.loads(output.out)  # type: ignore[no-any-return]
+    listed: dict[str, Any] = json.loads(output.out)
+    _learn_hosts_files(path, listed["_meta"]["hostvars"])
+    return listed
 
 
 def _without_values(error: str, *, has_encrypted_files: bool) -> str:
@@ -123,6 +125,16 @@ def _learn_files(paths: Collection[Path]) -> None:
         for path in paths:
             with suppress(ProcessError):
                 decrypt_file(path)
+
+
+def _learn_hosts_files(path: Path, variables_by_host: Mapping[str, Mapping[str, Any]]) -> None:
+    """Remember the variables that an encrypted file of hosts names, whether it is in YAML or INI."""
+    words: set[str] = set()
+    for file in inventory_files(path) if path.is_dir() else [path]:
+        if vault.is_encrypted(file.read_bytes()):
+            words.update(re.findall(r"\w+", vault.view(file)))
+    for variables in variables_by_host.values():
+        SECRETS.learn_encrypted({name: variables[name] for name in variables.keys() & words})
 
 
 def _learn_variables(content: str) -> None:

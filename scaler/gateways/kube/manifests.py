@@ -31,7 +31,7 @@ def read(path: Path) -> list[JsonObject]:
     for each in found:
         if not (isinstance(each, dict) and _has_a_name(each)):
             raise InputError(
-                f"{path}: not an object of Kubernetes: {SECRETS.hide(str(each))[:80]}",
+                f"{path}: not an object of Kubernetes: {_identity(each)}",
                 hint="each needs apiVersion, kind and metadata.name; nothing was changed",
             )
     if not found:
@@ -62,6 +62,13 @@ def _objects(document: Any) -> Iterator[Any]:  # noqa: ANN401 - any content of a
         yield from document.get("items") or ()
     elif document is not None:
         yield document
+
+
+def _identity(found: object) -> str:
+    """Return what shows the user which part of a file is meant; its other values may be secrets."""
+    if not isinstance(found, dict):
+        return SECRETS.hide(found)[:20] if isinstance(found, str) else f"a {type(found).__name__}"
+    return str({key: value if key in {"apiVersion", "kind"} else "..." for key, value in found.items()})[:80]
 
 
 def _has_a_name(found: dict[Any, Any]) -> bool:

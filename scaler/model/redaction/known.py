@@ -29,6 +29,7 @@ _WORD_OR_NUMBER = re.compile(r"[a-z_-]{1,12}|[\d.]{1,15}")
 # In JSON, such a value is a status, a step or the like, unless it has one of the free keys.
 _IDENTIFIER = re.compile(r"[a-z_-]+")
 _FREE_KEYS = {"message", "user", "jump_user", "argv"}
+_USER_VARIABLES = {"user": {"ansible_user", "ansible_ssh_user"}, "jump_user": {"ssh_jump_user"}}
 _URL_LOGIN = re.compile(r"://[^/\s]+@")
 _FILE_SETTING = re.compile(r"""(?<![\w.-])([\w.-]+)["']? *[=:] *["']?([^\s"',]+)""")
 
@@ -198,13 +199,12 @@ class Secrets:
     def hide_json(self, document: Any) -> Any:  # noqa: ANN401 - any JSON value
         """Return ``document`` without secrets; keys, types and the words that programs compare stay."""
         # Hundreds of hosts have the same variables and lines.
-        hide = cache(self.hide)
+        hide = cache(self._hide_json_text)
         hidden_variables: dict[str, dict[str, Any]] = {}
 
         def visit(key: str, value: object) -> object:
             if isinstance(value, str):
-                is_identifier = key not in _FREE_KEYS and _IDENTIFIER.fullmatch(value)
-                return value if is_identifier or value in self._public else hide(value)
+                return hide(key, value)
             if isinstance(value, list | tuple):
                 return [visit(key, item) for item in value]
             if not isinstance(value, dict):
@@ -217,6 +217,12 @@ class Secrets:
             return hidden_variables[content]
 
         return visit("", document)
+
+    def _hide_json_text(self, key: str, text: str) -> str:
+        if key in _USER_VARIABLES and not _USER_VARIABLES[key].isdisjoint(self._keys_by_text.get(text, ())):
+            return HIDDEN
+        is_identifier = key not in _FREE_KEYS and _IDENTIFIER.fullmatch(text)
+        return text if is_identifier or text in self._public else self.hide(text)
 
 
 def has_placeholder(value: object) -> bool:

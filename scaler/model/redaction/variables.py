@@ -21,6 +21,8 @@ _PUBLIC = re.compile(
     r"|admin_kubeconfig|binaries_manifest|known_hosts|installer_inventory|etcd_client"
 )
 _PUBLIC_FIELDS = {("hooks", "name"), ("hooks", "at"), ("registries", "ca")}
+# Ansible prints a value with the tag !unsafe below this key.
+_UNSAFE = "__ansible_unsafe"
 _ASSIGNMENT = re.compile(r"""(["']?)(-*([A-Za-z_][\w.-]*)(?: ?= ?|: ))([^=].*?)\1\s*""", re.DOTALL)
 
 
@@ -77,6 +79,8 @@ def leaves(variables: Mapping[str, Any]) -> list[SingleValue]:
 
 
 def _replace(keys: tuple[str, ...], value: object, replace: Callable[[SingleValue], object]) -> object:
+    if isinstance(value, dict) and value.keys() == {_UNSAFE}:
+        return {_UNSAFE: _replace(keys, value[_UNSAFE], replace)}
     if isinstance(value, dict):
         is_pool = keys[:-1] == ("pools",)
         parents = () if is_pool else keys

@@ -33,26 +33,26 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 pytestmark = pytest.mark.ansible
-MARKED = re.compile(r"zqx\w+")
+MARKED = re.compile(r"zqx_\w+")
 VARIABLES = """
-ansible_user: <zqxuser1>
-ansible_password: zqxSsh
-ansible_become_password: <zqxSudo>
-containerd_proxy: http://ops:zqxProxy@localhost:3128
-registries: {localhost: {username: nodes, password: zqxRegistry}}
-containerd_config: {debug: {format: <zqxToml>}}
-kubelet_environment: ["HTTPS_PROXY=http://ops:zqxUrl@localhost:3128", API_TOKEN=zqxNamed, <TZ=zqxEntry>, GOGC=50]
-kubelet_extra_args: {vendor-id: <zqxFlag>, vendor-password: zqxNamedFlag}
-kubelet_config: {staticPodURLHeader: {X-Own: [zqxHeader]}}
+ansible_user: <zqx_user1>
+ansible_password: zqx_Ssh
+ansible_become_password: <zqx_Sudo>
+containerd_proxy: http://ops:zqx_Proxy@localhost:3128
+registries: {localhost: {username: nodes, password: zqx_Registry}}
+containerd_config: {debug: {format: <zqx_Toml>}}
+kubelet_environment: ["HTTPS_PROXY=http://ops:zqx_Url@localhost:3128", API_TOKEN=zqx_Named, <TZ=zqx_Entry>, GOGC=50]
+kubelet_extra_args: {vendor-id: <zqx_Flag>, vendor-password: zqx_NamedFlag}
+kubelet_config: {staticPodURLHeader: {X-Own: [zqx_Header]}}
 worker_files: {/etc/plain.conf: plain.conf}
-pools: {web: {kubelet_config: {staticPodURL: <zqxPool>}, worker_files: {/etc/encrypted.conf: encrypted.conf}}}
+pools: {web: {kubelet_config: {staticPodURL: <zqx_Pool>}, worker_files: {/etc/encrypted.conf: encrypted.conf}}}
 hooks:
-  - {name: notify, command: [./program, --token, zqxHook, <zqxArgument>], at: [after-add, after-drain, after-remove]}
+  - {name: notify, command: [./program, --token, zqx_Hook, <zqx_Argument>], at: [after-add, after-drain, after-remove]}
 """
 ENCRYPTED_VARIABLES = """
 cluster_name: prod
-kube_proxy_config: {showHiddenMetricsForVersion: zqxWholeFile}
-x_own: zqxUnused
+kube_proxy_config: {showHiddenMetricsForVersion: zqx_WholeFile}
+x_own: zqx_Unused
 """
 # A host or a program quotes them in its error, without their names.
 QUOTED = " ".join(MARKED.findall(VARIABLES + ENCRYPTED_VARIABLES))
@@ -69,7 +69,7 @@ ARGUMENTS = {
     "replace-node": "w2",
     "scale": "--pool web --to 4",
     "prefetch": "w4",
-    "reboot": "w2 --run 'TOKEN=zqxCommand update'",
+    "reboot": "w2 --run 'TOKEN=zqx_Command update'",
     "upgrade": "--to 1.27",
     "add-master": "m6 --allow-even",
     "remove-master": "m2 --allow-even",
@@ -144,8 +144,8 @@ def with_vault(variables: str) -> str:
 def plant(cluster: VaultCluster) -> VaultCluster:
     cluster.write("group_vars/all/more.yml", with_vault(VARIABLES))
     cluster.write("group_vars/all/vault.yml", encrypt(ENCRYPTED_VARIABLES))
-    cluster.write("plain.conf", "password = zqxPlainFile\n")
-    cluster.write("encrypted.conf", encrypt("zqxEncryptedFile\n"))
+    cluster.write("plain.conf", "password = zqx_PlainFile\n")
+    cluster.write("encrypted.conf", encrypt("zqx_EncryptedFile\n"))
     received = shlex.quote(str(cluster.directory.parent / "received"))
     program = cluster.write(
         "program", f'#!/bin/sh\ncat >> {received}\nenv >> {received}\necho {QUOTED}\n[ "$1" = -t ]\n'
@@ -224,8 +224,9 @@ def test_no_command_lets_a_secret_out(tmp_path: Path, monkeypatch: pytest.Monkey
             patched.setattr(cluster.fakes.ssh, "run", fail_with_secrets)
         outputs.append(call(form, "--yes", "--verbose"))
     outputs.append(call(form, "--yes"))
-    if form != "text" and command not in END_EARLY:
-        assert '"ok": true' in "".join(outputs[2:]), outputs[-1][-1000:]
+    if command not in END_EARLY:
+        assert "internal error" not in "".join(outputs)
+        assert form == "text" or '"ok": true' in "".join(outputs[2:]), outputs[-1][-1000:]
     assert_no_secret(*outputs, *shown_runs(tmp_path), *stored(cluster))
 
 
@@ -233,7 +234,7 @@ def test_a_failed_job_reports_the_cause_without_secrets(
     cluster: VaultCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(SystemClock, "now", lambda _: cluster.clock.now())
-    cluster.fakes.playbooks.fail = lambda *_: f"cannot use {QUOTED} zqxPlainFile zqxEncryptedFile"
+    cluster.fakes.playbooks.fail = lambda *_: f"cannot use {QUOTED} zqx_PlainFile zqx_EncryptedFile"
     output = output_of("job", "run", "grow", "--cluster", "prod")
     assert "Subject:" in (tmp_path / "received").read_text()
     assert "cannot use *** ***" in next(tmp_path.glob("state/prod/jobs/grow/*.html")).read_text()
@@ -273,7 +274,7 @@ def test_a_run_continues_with_the_real_values(
     monkeypatch.setattr(cluster.fakes.playbooks, "run", record)
     SECRETS.forget()
     assert run_json("runs", action, run, "--yes").get("error") is None
-    assert {"zqxuser1", "zqxUrl", "zqxEntry", "zqxFlag", "zqxWholeFile"} <= set(MARKED.findall(str(sent)))
+    assert {"zqx_user1", "zqx_Url", "zqx_Entry", "zqx_Flag", "zqx_WholeFile"} <= set(MARKED.findall(str(sent)))
     assert "***" not in str(sent)
 
 
@@ -289,12 +290,12 @@ def test_a_reboot_continues_only_with_its_real_command(cluster: VaultCluster) ->
 def test_an_old_journal_is_redacted_after_its_secrets_have_left_the_inventory(
     cluster: VaultCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    cluster.fakes.playbooks.fails["worker_install.yml", "w4"] = "cannot use zqxFlag zqxEntry zqxUrl"
+    cluster.fakes.playbooks.fails["worker_install.yml", "w4"] = "cannot use zqx_Flag zqx_Entry zqx_Url"
     with monkeypatch.context() as patched:
         patched.setattr(journal, "without_secrets", lambda event: event)
         invoke_cli("add-node", "w4", "--yes")
-    assert "zqxFlag" in "".join(stored(cluster))
-    cluster.write("group_vars/all/more.yml", with_vault("ansible_user: <zqxuser1>"))
+    assert "zqx_Flag" in "".join(stored(cluster))
+    cluster.write("group_vars/all/more.yml", with_vault("ansible_user: <zqx_user1>"))
     shown = list(shown_runs(tmp_path))
     assert ["cannot use *** *** ***" in text for text in shown] == [True] * 3
     assert_no_secret(*shown)
@@ -302,9 +303,9 @@ def test_an_old_journal_is_redacted_after_its_secrets_have_left_the_inventory(
 
 def test_a_plan_does_not_show_the_secret_that_it_replaces(cluster: VaultCluster) -> None:
     assert run_json("apply", "--yes").get("error") is None
-    assert cluster.files_on_hosts.hosts_with("zqxFlag") == {"m1", "w1", "w2", "w3"}
+    assert cluster.files_on_hosts.hosts_with("zqx_Flag") == {"m1", "w1", "w2", "w3"}
     assert cluster.files_on_hosts.hosts_with("***") == set()
-    cluster.write("group_vars/all/more.yml", with_vault(VARIABLES.replace("zqx", "zqxnew")))
+    cluster.write("group_vars/all/more.yml", with_vault(VARIABLES.replace("zqx_", "zqx_new")))
     output = output_of("apply", "--plan", "--verbose", "--cluster", "prod")
     assert "--vendor-id=***" in output
     assert_no_secret(output)

@@ -32,6 +32,24 @@ def test_a_plan_in_json_has_no_password(cluster: VaultCluster) -> None:
     assert host["variables"] == {"kubelet_environment": ["HTTPS_PROXY=http://***@localhost:3128", "GOGC=50", "***"]}
 
 
+def test_an_encrypted_file_of_hosts_keeps_its_variables_secret(cluster: VaultCluster) -> None:
+    variables = "ansible_user=Zq1\nkeepalived_interface=Zq2"
+    (cluster.directory / "hosts.yml").unlink()
+    cluster.write("hosts.ini", encrypt(f"[masters]\nm1 ansible_host=10.0.0.1\n[all:vars]\n{variables}"))
+    cluster.write(VARIABLES, encrypt("etcd_config: {pin: !unsafe Zq3}"))
+    host = run_json("inventory", "show")["data"]["hosts"]["m1"]
+    assert (host["address"], host["user"]) == ("10.0.0.1", "***")
+    assert host["variables"] == {"etcd_config": {"pin": "***"}, "keepalived_interface": "***"}
+
+
+def test_an_encrypted_manifest_is_read_and_not_quoted(cluster: VaultCluster) -> None:
+    cluster.write(VARIABLES, "network_manifests: [network.yml]")
+    cluster.write("network.yml", encrypt("kind: Secret\nstringData: {a: hunter}\n"))
+    message = run_json("inventory", "check")["error"]["message"]
+    assert "Secret" in message
+    assert "hunter" not in message
+
+
 def test_apply_gives_nodes_the_plain_content_of_a_file(cluster: VaultCluster) -> None:
     cluster.write(VARIABLES, "worker_files: {/etc/iscsi.conf: iscsi.conf}")
     cluster.write("iscsi.conf", encrypt("plain content\n"))

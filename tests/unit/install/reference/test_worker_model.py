@@ -19,6 +19,7 @@ from scaler.model.worker_model import NodeValues
 from scaler.plan.pod_cidrs import choose
 from tests.messages import naming
 from tests.unit.install.reference.workers import CONFIG, OTHER, UNIT, model_of, worker
+from tests.vault import encrypt, give_password
 
 NEW = NodeValues("new", "10.0.0.9", "", "10.244.9.0/24")
 
@@ -74,6 +75,15 @@ def test_a_model_that_was_saved_on_windows_is_the_same(tmp_path: Path, encoding:
     stored.write(tmp_path, model)
     for path in filter(Path.is_file, tmp_path.rglob("*")):
         path.write_text(path.read_text(), encoding=encoding, newline="\r\n")
+    assert stored.read(tmp_path).texts == model.texts
+
+
+@pytest.mark.ansible
+def test_an_encrypted_file_of_a_model_is_decrypted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    model = model_of(worker(1, "a\nb\n"))
+    stored.write(tmp_path, model)
+    stored.local_path(tmp_path, OTHER).write_text(encrypt("a\nb\n"))
+    give_password(tmp_path, monkeypatch)
     assert stored.read(tmp_path).texts == model.texts
 
 
