@@ -52,6 +52,8 @@ def managed_variables(cluster: CloudCluster) -> dict[str, Any]:
     return {"cluster": cluster.name, "directory": str(cluster.directory), "variables": variables}
 
 
-def without_secrets(variables: dict[str, Any]) -> dict[str, Any]:
-    """Return ``variables`` for output; a table would part a short secret from the name by which it is recognised."""
-    return SECRETS.hide_variables(variables)
+def without_secrets(value: Any) -> Any:  # noqa: ANN401 - any JSON
+    """Return variables, or one value, for output; a table would part a short secret from the name that marks it."""
+    if isinstance(value, dict):
+        return SECRETS.hide_variables(value)
+    return SECRETS.hide_variables({"value": value})["value"]

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 # A file for scaler's variables beside an inventory whose group_vars belong to another tool.
 OWN_FILE = "scaler.yml"
+VAULT = vault.HEADER
 _SECTION = re.compile(r"^\[[^\]\s]+\]\s*(?:[#;].*)?$", re.MULTILINE)
 _PROGRAMS = (b"#!", b"\x7fELF")
 # In the order in which Ansible searches them.
@@ -199,7 +200,7 @@ class Sources:
         for file in _files(path, lambda each: is_variables(each) and not (each.suffix and each.is_dir())):
             try:
                 content = text.read_utf8(file)
-                if content.startswith(vault.HEADER):
+                if content.startswith(VAULT):
                     self.encrypted.append(file)
                     yield VariablesFile(owner, [], file)
                 else:
