@@ -5,14 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import USER_VARIABLES
 from scaler.plan.catalog.redacted import CHANGED_LINES, SHELL_LINES
 
 if TYPE_CHECKING:
     from scaler.engine.events import Event
 
-# A journal must have a valid name in place of a user.
-HIDDEN_USER = "redacted"
-USER_FIELDS = ("user", "jump_user")
 # Begins a command that has lost a secret; no shell would run the rest.
 HIDDEN_COMMAND = "exit 1 # redacted: "
 
@@ -48,11 +46,8 @@ def _plan_without_secrets(original: dict[str, Any]) -> dict[str, Any]:
 def _host_without_secrets(host: dict[str, Any], hidden: dict[str, Any]) -> dict[str, Any]:
     if "connection" not in host:
         return host
-    connection = dict(host["connection"])
-    for field in USER_FIELDS:
-        if connection.get(field) != hidden["connection"].get(field):
-            connection[field] = HIDDEN_USER
-    return {**host, "connection": connection, "variables": hidden.get("variables", {})}
+    users = {field: value for field, value in hidden["connection"].items() if field in USER_VARIABLES}
+    return {**host, "connection": host["connection"] | users, "variables": hidden.get("variables", {})}
 
 
 def _hide_key(data: dict[str, Any], key: str) -> dict[str, Any]:

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.engine.redacted_events import HIDDEN_USER, USER_FIELDS
 from scaler.gateways.inventory import preview
 from scaler.model import logins
 from scaler.model.redaction import SECRETS
-from scaler.model.redaction.known import has_placeholder
+from scaler.model.redaction.known import HIDDEN_USER, USER_VARIABLES, has_placeholder
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
@@ -34,7 +33,7 @@ def _without_variables(host: Host) -> Host:
 
 
 def _with_login(cluster: Cluster, host: Host, listed: Host | None) -> Host:
-    hidden = [field for field in USER_FIELDS if getattr(host.connection, field) == HIDDEN_USER]
+    hidden = [field for field in USER_VARIABLES if getattr(host.connection, field) == HIDDEN_USER]
     if not hidden:
         return host
     login = dict((listed or cluster.masters[0]).connection)

@@ -19,17 +19,21 @@ if TYPE_CHECKING:
 
 # Replaces a number, which must stay one in JSON.
 HIDDEN_NUMBER = -1
-# Hiding these everywhere would break the commands in hints, and give the password away.
+# Replaces a login's user: scaler parses plans in journals and in JSON output, and needs a valid name there.
+HIDDEN_USER = "redacted"
+# Hiding these everywhere would break the commands in hints and the paths in plans, and give the password away.
 _OWN_WORDS = re.compile(
     r"scaler|cluster|status|resume|rollback|abandon|(add|remove|replace)-(node|master|etcd)|reboot|repair|upgrade"
     r"|restore|verify|failed|inventory|(master|worker|secret)s?|standby|password|default|encrypted|localhost"
     r"|kube(let|ctl|rnetes|-system|-proxy|-apiserver)|containerd|systemd|haproxy|keepalived"
+    r"|/(etc|opt|run|usr|var)(/[\w.-]+)*/?"
 )
 _WORD_OR_NUMBER = re.compile(r"[a-z_-]{1,12}|[\d.]{1,15}")
 # In JSON, such a value is a status, a step or the like, unless it has one of the free keys.
 _IDENTIFIER = re.compile(r"[a-z_-]+")
-_FREE_KEYS = {"message", "user", "jump_user", "argv"}
-_USER_VARIABLES = {"user": {"ansible_user", "ansible_ssh_user"}, "jump_user": {"ssh_jump_user"}}
+_FREE_KEYS = {"message", "argv"}
+# The variables of an inventory for each field of a connection.
+USER_VARIABLES = {"user": {"ansible_user", "ansible_ssh_user"}, "jump_user": {"ssh_jump_user"}}
 _URL_LOGIN = re.compile(r"://[^/\s]+@")
 _FILE_SETTING = re.compile(r"""(?<![\w.-])([\w.-]+)["']? *[=:] *["']?([^\s"',]+)""")
 
@@ -219,8 +223,9 @@ class Secrets:
         return visit("", document)
 
     def _hide_json_text(self, key: str, text: str) -> str:
-        if key in _USER_VARIABLES and not _USER_VARIABLES[key].isdisjoint(self._keys_by_text.get(text, ())):
-            return HIDDEN
+        if key in USER_VARIABLES:
+            is_encrypted = not USER_VARIABLES[key].isdisjoint(self._keys_by_text.get(text, ()))
+            return HIDDEN_USER if is_encrypted else text
         is_identifier = key not in _FREE_KEYS and _IDENTIFIER.fullmatch(text)
         return text if is_identifier or text in self._public else self.hide(text)
 

@@ -38,7 +38,7 @@ def test_an_encrypted_file_of_hosts_keeps_its_variables_secret(cluster: VaultClu
     cluster.write("hosts.ini", encrypt(f"[masters]\nm1 ansible_host=10.0.0.1\n[all:vars]\n{variables}"))
     cluster.write(VARIABLES, encrypt("etcd_config: {pin: !unsafe Zq3}"))
     host = run_json("inventory", "show")["data"]["hosts"]["m1"]
-    assert (host["address"], host["user"]) == ("10.0.0.1", "***")
+    assert (host["address"], host["user"]) == ("10.0.0.1", "redacted")
     assert host["variables"] == {"etcd_config": {"pin": "***"}, "keepalived_interface": "***"}
 
 
