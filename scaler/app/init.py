@@ -76,7 +76,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     session.check(preflight.with_preparation(session, plan, ()))
     own = must_be_new(session, plan, progress=progress)
     progress("checking the hosts")
-    findings = [*_run_preflight(session, own), *priorities.findings({}, priorities.of_new_cluster(cluster))]
+    findings = _run_preflight(session, own)
     warnings = [*plan.warnings, *pki.warnings(cluster.settings), *preflight.warnings_or_raise(findings)]
     if later:
         names = ", ".join(host.name for host in later)
@@ -123,6 +123,7 @@ def _run_preflight(session: Session, own: Collection[str]) -> list[Finding]:
     findings = check([host for host in cluster.masters if host.name not in own], becomes="masters")
     if not cluster.has_stacked_etcd:
         findings += check([host for host in cluster.etcd if host.name not in own], becomes="etcd")
+    findings += priorities.findings({}, priorities.of_new_cluster(cluster))
     # ``existing`` finds what earlier installations left.
     return [finding for finding in findings if finding.check != "leftovers"]
 

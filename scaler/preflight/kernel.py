@@ -196,8 +196,9 @@ def _missing_at_boot(subject: NewHost) -> Iterator[Violation]:
 
 def _disabled_sysctls(subject: NewHost) -> Iterator[Violation]:
     """Yield a violation for each sysctl that pods need, and that host_sysctls switches off."""
-    lines = subject.variables.get("host_sysctls")
-    values = dict(map(parse_sysctl, map(str, lines))) if isinstance(lines, list) else {}
+    entries = subject.variables.get("host_sysctls")
+    text = "\n".join(map(str, entries)) if isinstance(entries, list) else ""
+    values = dict(map(parse_sysctl, text.splitlines()))
     needed = (*SYSCTLS, *_IPV6_SYSCTLS) if subject.cluster.settings.dual_stack else SYSCTLS
     for name in needed:
         if values.get(name) == "0":

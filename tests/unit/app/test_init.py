@@ -70,3 +70,9 @@ def test_bgp_needs_bird_on_the_first_master(routing: str) -> None:
 def test_a_module_of_the_networks_default_mode_is_a_warning() -> None:
     found = {"os_id": "ubuntu", "modules": facts().modules | {"vxlan": "absent"}}
     assert warnings(settings=settings(cni="flannel"), found=found) == [naming("vxlan", "--prepare")]
+
+
+def test_priorities_that_prevent_a_failover_of_the_vip_are_refused() -> None:
+    balancers = (host("lb1", 8), host("lb2", 9).model_copy(update={"variables": {"keepalived_priority": 90}}))
+    with pytest.raises(PreflightError, match="150 on lb1 and 90 on lb2"):
+        warnings(settings=settings(vip="192.0.2.10"), loadbalancers=balancers)

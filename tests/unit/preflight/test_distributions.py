@@ -185,3 +185,15 @@ def test_fapolicyd_is_a_warning_until_the_printed_rules_exist(tmp_path: Path, be
     stand_in = "systemctl() { cat rules.d/* > compiled.rules; }; "
     subprocess.run(["/bin/sh", "-c", stand_in + command], cwd=tmp_path / "etc/fapolicyd", check=True)
     assert examine() == []
+
+
+@pytest.mark.parametrize(("name", "is_loaded"), [("site.conf", True), ("kubernetes.conf", False)])
+def test_only_the_hosts_own_lists_load_br_netfilter_without_scaler(
+    tmp_path: Path, name: str, *, is_loaded: bool
+) -> None:
+    assert below(tmp_path, boot, {f"etc/modules-load.d/{name}": "br-netfilter\n"}).has_br_netfilter() == is_loaded
+
+
+def test_a_join_refuses_sysctls_that_switch_forwarding_off() -> None:
+    (finding,) = findings("reboot", **with_variables(host_sysctls=["# Hardening\nnet.ipv4.ip_forward = 0\n"]))
+    assert (finding.message, finding.warning) == (naming("net.ipv4.ip_forward"), False)

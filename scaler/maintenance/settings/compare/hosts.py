@@ -215,7 +215,7 @@ def _check_as_joins(session: Session, state: ClusterState, compared: Mapping[str
             errors[name] = outcome
         else:
             refusals[name] = list(_as_refusals(compared[name], outcome))
-    _refuse(session.cluster, refusals)
+    _refuse(session.cluster, refusals, "fix the hosts or correct the inventory, then run: scaler apply")
     return errors
 
 
@@ -260,7 +260,7 @@ def _small_quota(old: EffectiveValues, new: EffectiveValues, database_bytes: int
         )
 
 
-def _refuse(cluster: Cluster, refusals_by_host: Mapping[str, Sequence[SettingsRefusal]]) -> None:
+def _refuse(cluster: Cluster, refusals_by_host: Mapping[str, Sequence[SettingsRefusal]], *last_hints: str) -> None:
     """Raise one PreflightError for all refusals, if there are any."""
     hosts_by_refusal: dict[SettingsRefusal, list[str]] = {}
     for name, refusals in refusals_by_host.items():
@@ -275,7 +275,7 @@ def _refuse(cluster: Cluster, refusals_by_host: Mapping[str, Sequence[SettingsRe
         hints.append(refusal.hint)
         if refusal.needs_new_host:
             hints.append(f"or replace each of these hosts: {_replacement(cluster, names)}")
-    raise PreflightError(as_lines(messages), hint="; ".join(dict.fromkeys(hints)))
+    raise PreflightError(as_lines(messages), hint="; ".join(dict.fromkeys([*hints, *last_hints])))
 
 
 def _replacement(cluster: Cluster, names: Sequence[str]) -> str:

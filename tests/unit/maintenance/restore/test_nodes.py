@@ -189,3 +189,12 @@ def test_a_restore_fails_without_any_traffic_and_is_finished_later(
     hosts.broken.clear()
     assert restore(cluster, snapshot) == {}
     assert (hosts.node_cidrs(), cordoned(cluster)) == (hosts.cidrs, set())
+
+
+def test_a_pod_that_a_restarted_kubelet_rejects_is_only_a_warning(cluster: RestorableCluster, hosts: NodeHosts) -> None:
+    cluster.kube.add_pod("cart", "w1", namespace="shop", nodeSelector={"tier": "shop"})
+    snapshot = save(cluster)
+    hosts.cidrs["w1"] = "10.244.77.0/24"
+    cluster.fakes.clock.sleep(60)
+    assert naming("w1", "would kill shop/cart") in run("restore", "--snapshot", snapshot)["warnings"]
+    assert hosts.restarted == ["w1"]
