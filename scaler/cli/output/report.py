@@ -22,7 +22,6 @@ from scaler.cli import typed, unused_options
 from scaler.cli.output import hints, streams
 from scaler.errors import AbortedError, ScalerError
 from scaler.gateways import pins
-from scaler.gateways.local import user_files
 from scaler.model.redaction import SECRETS
 from scaler.model.summaries import shown
 
@@ -241,6 +240,8 @@ class Report:
 @contextmanager
 def reporting(command: str, output: Output, *, verbose: bool = False, reports_commit: bool = False) -> Iterator[Report]:
     """Provide the output of ``command``; an exception is printed and becomes the exit code."""
+    from scaler.gateways.local import user_files
+
     report = Report(command, output, verbose=verbose, reports_commit=reports_commit)
     user_files.forget()
     with streams.redacted(), _printing_errors(report):
