@@ -94,12 +94,13 @@ class InventoryReview:
         record = self.record
         if record.has_gap:
             yield "the cluster has no record of the inventory that was applied last"
-        elif unrecorded := self._unrecorded_apply():
+            return
+        unrecorded = self._unrecorded_apply()
+        self._lacks_values = bool(unrecorded) or not record.inventories
+        if unrecorded and not self._follows(*unrecorded):
             run, origin = unrecorded
-            if not (origin and self._follows(origin, run)):
-                yield f"run {run} applied settings{_describe_origin(origin)}, which this inventory may lack"
-        elif record.inventories:
-            self._lacks_values = False
+            yield f"run {run} applied settings{_describe_origin(origin)}, which this inventory may lack"
+        if record.inventories:
             yield from self._describe_settings()
             yield from self._describe_groups()
 
@@ -109,15 +110,18 @@ class InventoryReview:
         if not self.record.inventories and journals and journals.stored:
             # The summary does not show a run that has failed, or has changed only labels.
             for run in reversed(self._session.all_runs()):
-                if run.name in journals.stored and isinstance(run.plan, Plan) and run.plan.reconfigured_hosts:
+                is_apply = isinstance(run.plan, Plan) and run.plan.applies_inventory and run.plan.reconfigured_hosts
+                if is_apply and run.name in journals.stored:
                     return run.name, journals.stored[run.name].summary.origin
         name = records.unrecorded_run(self.record)
         return (name, self.record.runs[name].origin) if name else None
 
-    def _follows(self, origin: InventoryOrigin, run: str) -> bool:
+    def _follows(self, run: str, origin: InventoryOrigin | None) -> bool:
         """Return whether this copy comes after all settings of ``origin``."""
         copy = self._copy
-        if not copy.is_in_git:
+        if origin is None:
+            return False
+        if origin == copy.origin or not copy.is_in_git:
             return copy.is_at(origin, run)
         return origin.is_as_committed and copy.git.contains(origin.commit) and not copy.untracked - {GROUPS, "images"}
 

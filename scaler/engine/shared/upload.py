@@ -108,7 +108,10 @@ class _RedactedJournal:
         plan = self.events[0].data
         last_event = self.events[-1]
         has_succeeded = last_event.kind == "run-ended" and last_event.data.get("status") == "done"
-        return has_succeeded and "settings_change" in plan and not plan.get("rolls_back")
+        # A run without the API may only have used the files that a host has kept.
+        has_repaired = any(has_tag(step, "configures-unhealthy") for step in self._done_steps)
+        uses_inventory = has_repaired or not plan.get("without_api")
+        return has_succeeded and uses_inventory and "settings_change" in plan and not plan.get("rolls_back")
 
     def _finished_endpoint_move(self) -> EndpointChange | None:
         """Return the run's move to another API endpoint, once its last step is done; None for other runs."""

@@ -196,7 +196,7 @@ class RoundPlanner:
             if down:
                 self.skipped |= dict.fromkeys(others, f"it is changed only after {host_list(down)} is back or removed")
             if down and request is SETTINGS:
-                self._warnings.append(f"no settings are changed: {refusal.message}")
+                self._warnings.append(f"no settings are changed: {refusal.with_hint}")
         return bool(down)
 
     def _advice_for(self, name: str) -> str:

@@ -11,13 +11,14 @@ import shutil
 import pytest
 
 from scaler.cli import run_change
-from tests.fakes.controllers import before
+from tests.fakes.controllers import PowerCutError, before
 from tests.fakes.kube import Status
 from tests.fakes.team import Team
 from tests.messages import naming
 
 PODS = "kubelet_max_pods"
 LOGIN = "registries: {registry.example.com: {username: ops, password: %s}}\n"
+API_SERVER = "kube_apiserver_extra_args: {max-requests-inflight: '4321'}\n"
 RECORD = ("Secret", "kube-system", "scaler-applied")
 
 
@@ -238,6 +239,26 @@ def test_a_killed_run_is_not_resumed_with_older_settings(team):
     pull(team)
     team.scaler("runs", "resume", "--yes")
     assert team.kubelet() == 200
+
+
+def test_bringing_the_api_back_does_not_make_a_stale_checkout_acceptable(team):
+    def cut_power():
+        if "m1 kube-apiserver" in team.hosts.files_on_hosts.log:
+            raise PowerCutError
+
+    push(team, 200)
+    team.apply()
+    team.write("group_vars/all/api.yml", API_SERVER)
+    team.push()
+    team.hosts.files_on_hosts.fatal.add("4321")
+    team.hosts.files_on_hosts.acted.append(cut_power)
+    with pytest.raises(PowerCutError):
+        team.apply()
+    team.hosts.files_on_hosts.acted.clear()
+    assert team.kube.why_not_ready()
+    team.use("timer")
+    assert team.apply(exit_code=3)["error"]["message"] == naming(PODS)
+    assert team.hosts.ready(team.host("m1").address)
 
 
 @pytest.mark.parametrize("way", ["committed first", "with --commit", "50 runs ago"])
