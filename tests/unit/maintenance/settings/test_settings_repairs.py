@@ -85,12 +85,14 @@ def test_refuses_a_setting_that_cuts_clients_off(build: Build, variables: dict[s
     ],
 )
 def test_reads_the_access_rules_in_files(build: Build, flag: str, text: str, *, is_refused: bool) -> None:
-    cluster = build(masters=1)
+    cluster = build(masters=1, kubernetes_version="1.34.3")
+    cluster.kube.kubernetes = "1.34.3"
     source = cluster.directory / "access"
     source.write_text(text)
     change_settings(cluster, kube_apiserver_files={"/etc/kubernetes/access": source})
-    cluster.role_variables["all"] = {"kube_apiserver_extra_args": {flag: "/etc/kubernetes/access"}}
-    assert ("the API server would" in printed_plan()) == is_refused
+    replaced = "authorization-mode" if flag == "authorization-config" else "anonymous-auth"
+    cluster.role_variables["all"] = {"kube_apiserver_extra_args": {flag: "/etc/kubernetes/access", replaced: None}}
+    assert ("the API server would" in str(apply(succeeds=not is_refused))) == is_refused
 
 
 @pytest.mark.parametrize("user", ["system:node:m1", "system:kube-scheduler"])
