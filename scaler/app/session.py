@@ -31,7 +31,6 @@ from scaler.gateways.ansible.playbooks import RunnerPlaybooks
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.etcd import Etcdctl
 from scaler.gateways.kube import Kube, SilentServerError, endpoint, kubeconfig
-from scaler.gateways.kube.applied import AppliedRecord
 from scaler.gateways.local.files import private_directory
 from scaler.gateways.local.store import Store
 from scaler.gateways.routes import Routes
@@ -337,13 +336,12 @@ class Session(Runner):
             context.warn(applied_record.add_run(self, context.run))
 
     def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
-        """Run ``plan``, record its failed joins, and forget the cached dates of the certificates that it renews."""
+        """Run ``plan``, record its joins, and forget the cached dates of the certificates that it renews."""
         if not isinstance(plan, Plan):
             return super().run(plan, observers)
         join_recorder = JoinRecorder(plan)
         outcome = super().run(plan, [*observers, join_recorder])
-        if plan.creates_cluster and not outcome.failed:
-            applied_record.add_matching(self, AppliedRecord())
+        applied_record.add_outcome(self, plan, outcome)
         if plan.kind.renews_certificates:
             # outcome.later has the hosts with work left for a later command; they can also be listed as succeeded.
             postponed_hosts = outcome.later.keys()

@@ -159,16 +159,15 @@ def test_an_upgrade_does_not_leave_out_a_master_that_is_half_added() -> None:
         assert life.cluster.running("kube-apiserver") == {"m1": {"1.27.4"}, "m2": {"1.27.4"}}
 
 
-def test_an_edit_that_looks_outdated_does_not_block_the_other_edits() -> None:
+def test_an_edit_that_looks_outdated_is_applied_after_a_review() -> None:
     with living() as life:
         life.run("remove-master m2 --allow-even")
         life.change_controller()
         life.editor.edit("m2=masters", "m3=standby")
         refused = life.run("apply --prune")
-        assert "revert your edit of m2 in the inventory, then run: scaler add-master m2" in refused.error["hint"]
+        assert "removed m2" in refused.error["message"]
         life.recover(refused)
-        assert "m3" not in life.words()["master"]
-        assert life.run("add-master m2 --allow-even").code == 0
+        assert life.words()["master"] == ["m1", "m2"]
 
 
 @pytest.mark.parametrize("is_abandoned", [False, True])

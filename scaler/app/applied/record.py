@@ -13,17 +13,23 @@ from scaler.engine import lock
 from scaler.engine.shared import last_changes
 from scaler.errors import ScalerError
 from scaler.gateways.kube import ForbiddenError, InvalidError, applied
-from scaler.gateways.kube.applied import AppliedInventory, AppliedRecord
+from scaler.gateways.kube.applied import AppliedInventory, AppliedRecord, HostValues
+from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
+    from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
     from scaler.gateways.kube.journals import JournalSummary, StoredJournal
+    from scaler.model.inventory import Host
+    from scaler.plan.plan import Plan
 
 # Older inventories are only further evidence, so dropping them can cause a refusal, but no undone change.
 _MAX_INVENTORIES = 20
 _MAX_WITHOUT_RUN = 5
+# Each host with its own variables has a set of values in each inventory.
+_MAX_VALUE_SETS = 2000
 
 
 def read(session: Runner) -> AppliedRecord:
@@ -61,6 +67,16 @@ def add_run(session: Runner, run: str) -> str:
     return ""
 
 
+def add_outcome(session: Runner, plan: Plan, outcome: Outcome) -> None:
+    """Record the settings of the hosts that another command than apply has installed."""
+    installed = set(outcome.succeeded).difference(plan.present)
+    hosts = [host for host in plan.joining if host.name in installed]
+    if plan.creates_cluster and not outcome.failed:
+        add_matching(session, AppliedRecord())
+    elif hosts and plan.adds_to and not (plan.applies_inventory or plan.without_api):
+        _add_join(session, outcome.run, plan.adds_to, hosts)
+
+
 def add_matching(session: Runner, reviewed: AppliedRecord | None) -> None:
     """Record that the cluster matches the inventory, as evidence for later edits of this copy or its commit.
 
@@ -75,6 +91,38 @@ def add_matching(session: Runner, reviewed: AppliedRecord | None) -> None:
 
     with suppress(ScalerError):
         applied.update(session.kube, edit)
+
+
+def _add_join(session: Runner, run: str, group: str, hosts: Sequence[Host]) -> None:
+    """Record the values that ``hosts`` got when they joined ``group``, unless an applied inventory had them."""
+    names = {host.name for host in hosts}
+    others = hosts_except(session.cluster.standby, names)
+    members = (*hosts_except(getattr(session.cluster, group), names), *hosts)
+    copy = WorkingCopy(session.cluster.model_copy(update={group: members, "standby": tuple(others)}))
+
+    def edit(record: AppliedRecord) -> AppliedRecord:
+        new_values = _new_values(record, copy, names) if record.inventories else ()
+        if not new_values:
+            return record
+        join = _describe(AppliedRecord(), session, copy, run).model_copy(update={"hosts": new_values})
+        return record.model_copy(update={"joins": (*record.joins, join)[-_MAX_INVENTORIES:]})
+
+    with suppress(ScalerError):
+        applied.update(session.kube, edit)
+
+
+def _new_values(record: AppliedRecord, copy: WorkingCopy, names: set[str]) -> tuple[HostValues, ...]:
+    """Return those values of the hosts ``names`` that no recorded inventory has."""
+    known: set[tuple[str, str]] = set()
+    for inventory in record.inventories:
+        known.update(*(alike.values.items() for alike in inventory.hosts))
+    found = []
+    for alike in copy.values.hosts:
+        hosts = tuple(name for name in alike.hosts if name in names)
+        values = dict(alike.values.items() - known)
+        if hosts and values:
+            found.append(HostValues(group=alike.group, hosts=hosts, values=values))
+    return tuple(found)
 
 
 def _journals_of(session: Runner) -> Mapping[str, StoredJournal]:
@@ -95,6 +143,7 @@ def _with_inventory(record: AppliedRecord, session: Runner, copy: WorkingCopy, r
         inventories.append(_describe(record, session, copy, run))
     update = {
         "inventories": _most_useful(inventories),
+        "joins": (),
         "applied_after": record.merged_until,
         "last_run": run or record.last_run,
         "has_gap": False,
@@ -126,4 +175,5 @@ def _most_useful(inventories: list[AppliedInventory]) -> tuple[AppliedInventory,
             repetitions.append(inventory)
     dropped = repetitions[:-_MAX_WITHOUT_RUN]
     kept = [inventory for inventory in inventories if inventory not in dropped]
-    return tuple(kept[-_MAX_INVENTORIES:])
+    count = min(_MAX_INVENTORIES, 1 + _MAX_VALUE_SETS // len(kept[-1].hosts))
+    return tuple(kept[-count:])

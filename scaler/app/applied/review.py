@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 from scaler.app.applied import record as records
 from scaler.app.applied.host_history import HostHistory, PastInventory
 from scaler.app.applied.settings_history import SettingsHistory
-from scaler.app.applied.values import by_host
+from scaler.app.applied.values import by_host, names_in
 from scaler.app.applied.working_copy import WorkingCopy
 from scaler.app.inventory.groups import names_by_group
 from scaler.app.runs import checkout
@@ -126,9 +126,13 @@ class InventoryReview:
         return origin.is_as_committed and copy.git.contains(origin.commit) and not copy.untracked - {GROUPS, "images"}
 
     def _describe_settings(self) -> Iterator[str]:
-        history = SettingsHistory(self._copy, self.record.inventories, is_job=runs_as_job())
+        missing = SettingsHistory(self._copy, self.record.inventories, is_job=runs_as_job()).missing()
+        for join in self.record.joins:
+            recorded = names_in(by_host(join.hosts))
+            of_join = SettingsHistory(self._copy, [join], is_job=runs_as_job()).missing()
+            missing |= dict.fromkeys(recorded.intersection(of_join), join)
         names_by_source = defaultdict(list)
-        for name, inventory in sorted(history.missing().items()):
+        for name, inventory in sorted(missing.items()):
             names_by_source[_describe(inventory, is_committed=name not in inventory.uncommitted)].append(name)
         for source, names in names_by_source.items():
             yield f"{source} has other values for {', '.join(names)}"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from scaler.app.applied.values import ENVIRONMENT, by_host
+from scaler.app.applied.values import ENVIRONMENT, by_host, names_in
 from scaler.app.applied.working_copy import differing
 from scaler.gateways.inventory.definitions import GROUPS, UNREADABLE
 
@@ -37,12 +37,12 @@ class SettingsHistory:
         self._own = by_host(copy.values.hosts)
         self._newest_first = [(inventory, by_host(inventory.hosts)) for inventory in reversed(inventories)]
         _, self._applied = self._newest_first[0]
-        self.changed = _differences(self._own, self._applied)
+        self._changed = _differences(self._own, self._applied)
 
     def missing(self) -> dict[str, AppliedInventory]:
         """Return the settings whose applied value this copy may never have had, each with the inventory that set it."""
         missing = {}
-        for name, hosts in self.changed.items():
+        for name, hosts in self._changed.items():
             holders = self._holders(name, hosts)
             is_former = self._has_former_value(name, hosts)
             if not any(self._had(holder, name, needs_order=is_former) for holder in holders):
@@ -60,7 +60,7 @@ class SettingsHistory:
         names = set()
         for name, hosts in varied.items():
             holders = self._holders(name, hosts)
-            if name not in self.changed:
+            if name not in self._changed:
                 holders = [holder for holder in holders if name not in holder.unordered]
             if not any(self._was_edited_here(holder, {name}) or self._is_in_git(holder, {name}) for holder in holders):
                 names.add(name)
@@ -85,7 +85,7 @@ class SettingsHistory:
     def _had(self, applied: AppliedInventory, name: str, *, needs_order: bool) -> bool:
         """Return whether this copy once had the setting ``name`` as ``applied`` had it."""
         copy = self._copy
-        if name.startswith(ENVIRONMENT) and name in _names_in(self._own) and name in _names_in(self._applied):
+        if name.startswith(ENVIRONMENT) and name in names_in(self._own) and name in names_in(self._applied):
             # Git does not know the password, and a timer has another environment than a shell.
             return not self._is_job and copy.is_at(applied.origin, applied.run)
         edited = differing(copy.definitions, applied.definitions)
@@ -140,7 +140,3 @@ def _differences(first: ValuesByHost, second: ValuesByHost) -> dict[str, HostKey
 
 def _agree(first: ValuesByHost, second: ValuesByHost, host: tuple[str, str], name: str) -> bool:
     return host in first and host in second and first[host].get(name) == second[host].get(name)
-
-
-def _names_in(values: ValuesByHost) -> set[str]:
-    return set().union(*values.values())

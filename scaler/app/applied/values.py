@@ -97,6 +97,11 @@ def by_host(groups: Iterable[HostValues]) -> ValuesByHost:
     return values
 
 
+def names_in(values: ValuesByHost) -> set[str]:
+    """Return the settings that any host has."""
+    return set().union(*values.values())
+
+
 def _fields_of(model: BaseModel) -> dict[str, object]:
     """Return the fields that differ from their defaults, so that a release with a new field changes no digest."""
     fields = type(model).model_fields

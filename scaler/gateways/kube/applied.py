@@ -56,6 +56,8 @@ class AppliedRecord(Value):
     model_config = ConfigDict(extra="ignore")
 
     inventories: tuple[AppliedInventory, ...] = ()
+    # Later hosts that joined with new values; each has only those values.
+    joins: tuple[AppliedInventory, ...] = ()
     runs: dict[str, JournalSummary] = Field(default={})
     # The order of the newest journal that was merged into ``runs``.
     merged_until: Moment | None = None

@@ -59,7 +59,7 @@ def read() -> Json:
 
 
 def read_failed_reload() -> Json:
-    """Return the ``unit`` of an HAProxy whose last reload has failed; from 2.5 on, its master process counts them."""
+    """Return the ``unit`` of an HAProxy whose last reload has failed, if its master process counts such failures."""
     for process in processes(["haproxy"]):
         failures = re.search(r"type=m;[^|]*failedreloads=[1-9]", process.environment().get("HAPROXY_PROCESSES", ""))
         if failures and is_balancer(process):

@@ -84,6 +84,20 @@ def test_a_job_keeps_a_login_that_commit_has_left_out(team):
     assert b"hunter2" not in gzip.decompress(base64.b64decode(team.kube.objects[RECORD]["data"]["applied.json.gz"]))
 
 
+def test_a_job_keeps_the_settings_with_which_a_host_has_joined(team):
+    team.apply()
+    team.edit(PODS, 200)
+    run = team.scaler("add-node", "w3", "--yes", "--commit")["data"]["run"]
+    team.git("push")
+    pull(team)
+    assert refusal(team) == naming(run, "edits after", PODS)
+    team.use("laptop")
+    team.commit()
+    push(team, 220)
+    pull(team)
+    assert_job_applies(team, 220)
+
+
 def test_a_newer_commit_does_not_make_a_stale_checkout_acceptable(team):
     push(team, 200)
     team.apply()

@@ -80,8 +80,8 @@ def test_a_change_on_a_new_machine_lists_metadata_once_and_reads_no_finished_jou
     run = machines.scaler(*ADD)["data"]["run"]
     uploads = sum(event["kind"] != "step-done" for event in machines.events(run))
     verbs = [request.verb for request in machines.kube.requests if is_of_journal(request)]
-    # The record of what was applied is read for the plan, and updated before a journal is deleted.
-    assert verbs == ["list", "get", "create", *["update"] * (uploads - 1), "get", "update", "delete"]
+    # The record of what was applied is read for the plan and after the join, and updated before a journal is deleted.
+    assert verbs == ["list", "get", "create", *["update"] * (uploads - 1), "get", "update", "delete", "get"]
     assert len(machines.shared_runs()) == 50
 
 
