@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from scaler import __version__
 from scaler.app import session as sessions
+from scaler.app.applied.record import is_round_of_apply
 from scaler.app.applied.review import InventoryReview
 from scaler.app.identities import read_identities
 from scaler.app.installer import Tracker
@@ -358,7 +359,7 @@ class Change:
         """Check, confirm and run the rest of an earlier run; an empty ``plan`` records that the run is complete."""
         self._check_running_workers(session, plan)
         plan = _with_inventory_mode(session, plan)
-        if isinstance(session, sessions.Session) and isinstance(plan, Plan) and plan.applies_inventory:
+        if isinstance(session, sessions.Session) and is_round_of_apply(plan):
             plan = InventoryReview(session).annotate(plan, is_reviewed=self.options.is_reviewed)
         installer_tracker, committer = self.check_inventory(session, plan)
         proposal = Proposal(plan, run=partial(session.run, plan), needs_confirmation=not plan.empty)

@@ -331,8 +331,7 @@ class Session(Runner):
 
     def begin_run(self, plan: AnyPlan, context: RunContext) -> None:
         """Record the inventory before a host gets it, since the run may be killed."""
-        is_recorded = not (plan.empty or plan.rolls_back or plan.without_api)
-        if isinstance(plan, Plan) and plan.applies_inventory and is_recorded:
+        if applied_record.is_round_of_apply(plan) and not plan.empty:
             context.warn(applied_record.add_run(self, context.run))
 
     def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 import pytest
@@ -9,6 +10,8 @@ import pytest
 from scaler.maintenance.restore import earlier
 from scaler.maintenance.restore.steps import nodes, services, traffic
 from scaler.plan.catalog.changes import HOST_CHANGES
+from tests.fakes.team import Team
+from tests.life.checkouts import TwoCheckouts
 from tests.life.commands import TABLE
 from tests.life.machine import live
 
@@ -18,6 +21,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 SEEDS = range(1, 201)
+CHECKOUT_SEEDS = range(1, 61)
 
 
 def test_each_change_of_a_self_managed_cluster_can_be_drawn() -> None:
@@ -59,3 +63,44 @@ def test_a_life_finds_a_restore_that_compares_nodes_by_name(monkeypatch: pytest.
     monkeypatch.setattr(traffic, "send_traffic", lambda *_: "")
     with pytest.raises(AssertionError, match="is schedulable, and its pods have no network"):
         live_all()
+
+
+@pytest.fixture
+def live_in_checkouts(tmp_path_factory, httpserver):
+    def run(seed):
+        with pytest.MonkeyPatch.context() as patched:
+            TwoCheckouts(Team(tmp_path_factory.mktemp("life"), patched, httpserver), seed).live()
+
+    return run
+
+
+@pytest.mark.sampled(every=20)
+@pytest.mark.parametrize("seed", CHECKOUT_SEEDS)
+def test_no_job_undoes_a_later_change(live_in_checkouts, seed):
+    live_in_checkouts(seed)
+
+
+def is_found(live_in_checkouts, fault):
+    for seed in CHECKOUT_SEEDS:
+        try:
+            live_in_checkouts(seed)
+        except AssertionError as error:
+            if re.search(fault, str(error)):
+                return True
+    return False
+
+
+@pytest.mark.long
+def test_a_life_finds_a_job_that_trusts_the_commit_before_the_applied_edit(live_in_checkouts, monkeypatch):
+    def contains_commit(history, applied, *_, **__):
+        return history._copy.git.contains(applied.origin.commit)
+
+    monkeypatch.setattr("scaler.app.applied.settings_history.SettingsHistory._had", contains_commit)
+    assert is_found(live_in_checkouts, r"undone the change of kubelet_\w+ by: apply --prune --commit")
+
+
+@pytest.mark.long
+def test_a_life_finds_evidence_that_expires_with_the_journals(live_in_checkouts, monkeypatch):
+    monkeypatch.setattr("scaler.gateways.kube.applied.update", lambda *_: None)
+    monkeypatch.setattr("scaler.gateways.kube.applied.AppliedRecord.with_gap", lambda record: record)
+    assert is_found(live_in_checkouts, r"undone the change of w\d by: .* 50 runs ago")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from itertools import pairwise
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeGuard
 
 from scaler.app.applied.settings_history import SettingsHistory
 from scaler.app.applied.values import by_host
@@ -14,6 +14,7 @@ from scaler.engine.shared import last_changes
 from scaler.errors import ScalerError
 from scaler.gateways.kube import ForbiddenError, InvalidError, applied
 from scaler.gateways.kube.applied import AppliedInventory, AppliedRecord, HostValues
+from scaler.plan.plan import Plan
 from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
     from scaler.engine.runner import Runner
     from scaler.gateways.kube.journals import JournalSummary, StoredJournal
     from scaler.model.inventory import Host
-    from scaler.plan.plan import Plan
+    from scaler.plan.plan import AnyPlan
 
 # Older inventories are only further evidence, so dropping them can cause a refusal, but no undone change.
 _MAX_INVENTORIES = 20
@@ -55,6 +56,11 @@ def unrecorded_run(record: AppliedRecord) -> str:
         if summary.applied_settings and not is_replaced and run != record.last_run:
             return run
     return ""
+
+
+def is_round_of_apply(plan: AnyPlan) -> TypeGuard[Plan]:
+    """Return whether ``plan`` is reviewed and recorded; a removal with --dead also works on the hosts that run."""
+    return isinstance(plan, Plan) and plan.applies_inventory and not (plan.dead or plan.rolls_back or plan.without_api)
 
 
 def add_run(session: Runner, run: str) -> str:

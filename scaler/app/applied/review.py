@@ -64,7 +64,7 @@ class InventoryReview:
             return "copy the inventory that was applied last"
         if self._copy.git.is_shallow():
             return "git pull; this clone may also lack the history: git fetch --unshallow"
-        return "git pull, once the applied change is committed and pushed"
+        return "git pull if the applied change was pushed, or else copy or merge it"
 
     def error(self) -> checkout.OutdatedInventoryError:
         """Return the refusal of a command that nobody watches."""

@@ -46,7 +46,7 @@ class SettingsHistory:
             holders = self._holders(name, hosts)
             is_former = self._has_former_value(name, hosts)
             if not any(self._had(holder, name, needs_order=is_former) for holder in holders):
-                missing[name] = holders[-1]
+                missing[name] = _source_of(name, holders)
         return missing
 
     def unordered(self) -> frozenset[str]:
@@ -127,6 +127,13 @@ class SettingsHistory:
             if wanted and (definitions := copy.definitions_at(commit)) is not None:
                 wanted &= differing(definitions, applied.definitions)
         return not wanted
+
+
+def _source_of(name: str, holders: Sequence[AppliedInventory]) -> AppliedInventory:
+    """Return the oldest of ``holders``, with the first commit that has its value, as after --commit."""
+    oldest = holders[-1]
+    committed = next((holder for holder in reversed(holders) if name not in holder.uncommitted), oldest)
+    return oldest.model_copy(update={"origin": committed.origin, "uncommitted": committed.uncommitted})
 
 
 def _differences(first: ValuesByHost, second: ValuesByHost) -> dict[str, HostKeys]:

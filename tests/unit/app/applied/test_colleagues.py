@@ -64,9 +64,10 @@ def as_written_by_the_last_release(team):
 def test_a_job_does_not_undo_apply_with_commit(team):
     team.edit(PODS, 200)
     run = team.apply("--commit")["data"]["run"]
+    commit = team.git("rev-parse", "--short=12", "HEAD").out.strip()
     push(team, 220)
     team.use("timer")
-    assert refusal(team) == naming("laptop", run, PODS, "git pull")
+    assert refusal(team) == naming("laptop", run, f"(commit {commit})", PODS, "git pull")
     assert PODS in json.dumps(team.notifications())
     team.scaler("job", "run", "apply", "--plan", exit_code=3)
     assert team.scaler("apply", "--check", exit_code=32)["error"]["hint"] == naming("git pull")
@@ -103,6 +104,16 @@ def test_a_newer_commit_does_not_make_a_stale_checkout_acceptable(team):
     team.apply()
     team.use("timer")
     team.job("grow")
+    assert refusal(team) == naming(PODS)
+
+
+def test_removing_a_lost_host_does_not_make_a_stale_checkout_acceptable(team):
+    push(team, 200)
+    team.apply()
+    team.use("timer")
+    team.hosts.power_off("lb2")
+    team.move(lb2="standby")
+    team.scaler("remove-loadbalancer", "lb2", "--dead", "--yes")
     assert refusal(team) == naming(PODS)
 
 
