@@ -72,7 +72,14 @@ def passing_probes(context: StepContext, host: Host) -> Probes:
 
 def must_pass(context: StepContext, host: Host, probes: Probes) -> None:
     """Wait until the API server of ``host`` passes ``probes``; raises StepError with the clients that do not work."""
-    if faults := wait_while(context.clock, partial(_find_faults, probes), timeout=_TIMEOUT_SECONDS, every=1.0):
+    faults = dict.fromkeys(probes, "")
+
+    def repeat_failed() -> dict[str, str]:
+        nonlocal faults
+        faults = _find_faults({client: probes[client] for client in faults})
+        return faults
+
+    if wait_while(context.clock, repeat_failed, timeout=_TIMEOUT_SECONDS, every=1.0):
         reasons = "; ".join(f"{client}: {fault}" for client, fault in faults.items())
         raise StepError(f"{host.name}: its API server is ready, but does not work for {reasons}")
 
