@@ -395,7 +395,7 @@ runc_version: "1.4.5"
 # kubelet_status_seconds: 4
 
 # Environment of kubelet.service: one NAME=VALUE in each entry, which scaler quotes. The default saves kubelets up to
-# 1.26 ten seconds at every start. Set it to [] on EC2.
+# 1.26 ten seconds at every start. Your list replaces it; leave its entry out on EC2.
 # kubelet_environment: [AWS_EC2_METADATA_DISABLED=true]
 
 # Resolver configuration on which that of pods is based. Empty: /etc/resolv.conf, or /run/systemd/resolve/resolv.conf if

@@ -57,6 +57,7 @@ class RunningCluster(NamedTuple):
     unverified: dict[str, str]
     unknown: dict[str, str]
     stale_balancers: list[str]
+    stopped_balancers: tuple[str, ...] = ()
     # The command has just found that it must use a master instead of the API endpoint.
     is_endpoint_down: bool = False
 
@@ -129,6 +130,7 @@ class _RoleFinder:
             unverified=self._unverified | balancers.unverified,
             unknown=self._unknown,
             stale_balancers=[] if self._is_control_plane_changing(cluster) else balancers.find_stale(cluster),
+            stopped_balancers=tuple(balancers.stopped),
         )
 
     def _is_control_plane_changing(self, cluster: Cluster) -> bool:

@@ -37,6 +37,7 @@ class BalancerFinder:
         # The configuration of each listed load balancer that scaler installed and that runs.
         self._balancer_files: dict[str, str] = {}
         self.unverified: dict[str, str] = {}
+        self.stopped: list[str] = []
 
     def find_serving(self) -> set[str]:
         """Return the hosts that have a load balancer for the endpoint; a listed one that does not answer counts."""
@@ -57,6 +58,8 @@ class BalancerFinder:
                 balancers.add(name)
                 if result.installed and program in result.running:
                     self._balancer_files[name] = result.files[program]
+                elif result.installed:
+                    self.stopped.append(name)
         return balancers | self._find_unlisted_balancers(peers - fenced.read(listed).keys())
 
     def _read_balancer(self, name: str) -> BalancerFacts:

@@ -86,6 +86,9 @@ def _result_data(result: CombinedResult) -> dict[str, Any]:
     data = outcome.data(result.plan, None, {}) | {"runs": [], "skipped": result.skipped}
     for plan, run in result.runs:
         part = outcome.data(plan, run, {})
+        if plan.applies_settings:
+            # The repair of the endpoint has another key for its hosts.
+            part.setdefault(result.plan.result, run.succeeded)
         for key in ("added", "removed", result.plan.result, "repaired", "warnings"):
             data[key] = list(dict.fromkeys([*data[key], *part.get(key, ())]))
         for key in ("failed", "left", "later", "measures"):

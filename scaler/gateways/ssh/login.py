@@ -38,7 +38,10 @@ _KEY = (
     "give a private key: with ansible_ssh_private_key_file in the inventory, or with --key for a host that no "
     "inventory has yet; load one with a passphrase into ssh-agent"
 )
-_SSHD_LOG = "try again; if that fails too, read the log there: journalctl -u ssh -u sshd"
+_SSHD_LOG = (
+    "try again in a minute, since sshd blocks an address after failed logins (PerSourcePenalties); "
+    "if that fails too, read the log there: journalctl -u ssh -u sshd"
+)
 SLOW_HINT = f"if the host is only slow, {HINT}"
 
 
@@ -134,11 +137,11 @@ class _KnownKeys(paramiko.MissingHostKeyPolicy):
     def missing_host_key(self, client: paramiko.SSHClient, hostname: str, key: paramiko.PKey) -> None:  # noqa: ARG002
         name = self._names.name
         where = hostname if hostname == name else f"{name} ({hostname})"
-        trust = f"scaler trust {self._names.trust_arguments} --fingerprint"
+        target = self._names.trust_arguments
         if key.get_base64() in revoked_keys(self._file):
             raise HostKeyError(
                 f"{where}: its host key {fingerprint(key)} is revoked in {self._file}",
-                hint=f"give the host a new key, then: {trust} FINGERPRINT",
+                hint=f"give the host a new key, then: scaler trust {target} --fingerprint FINGERPRINT",
             )
         if key in self.accepted:
             return
@@ -149,7 +152,7 @@ class _KnownKeys(paramiko.MissingHostKeyPolicy):
         raise HostKeyError(
             f"{where}: unknown host key {key.get_name()} {fingerprint(key)}{limit}",
             hint="compare it with the host's own (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then: "
-            f"{trust} {fingerprint(key)}",
+            f"scaler trust {target} --fingerprint {fingerprint(key)}",
         )
 
 

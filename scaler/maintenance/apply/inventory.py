@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from scaler.app import addresses, returned_hosts
 from scaler.app.inventory import running
 from scaler.app.runs.commit import InventoryEdits
+from scaler.drivers import lb
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.inventory import node_inputs
@@ -45,6 +46,9 @@ def read_differences(session: Session, report: ChangeReport) -> HostDifferences:
     addresses.must_be_known(session.cluster.control_plane.values())
     report.say(f"comparing cluster {session.name} with its inventory")
     found = running.inspect(session)
+    for name in found.stopped_balancers:
+        program = lb.own_program(found.cluster.settings)
+        report.warn(f"{name}: {program} is stopped; unless it gets new settings, run there: systemctl start {program}")
     found.stale_balancers.extend(_find_stale_workers(session, found.cluster))
     returned = returned_hosts.among(session.for_next_plan(found.cluster), found.cluster.hosts().values())
     session.cluster = found.cluster

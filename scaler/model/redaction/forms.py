@@ -125,7 +125,7 @@ def generated_words(text: str) -> list[str]:
 
 def without_generated_words(line: str) -> str:
     """Return a deleted ``line`` without such words in its value: the inventory no longer says if they are secret."""
-    name = re.split("[=:]", line)[0]
+    name = re.split("(?<!^Environment)[=:]", line)[0]
     return name + _GENERATED.sub(HIDDEN, line.removeprefix(name))
 
 

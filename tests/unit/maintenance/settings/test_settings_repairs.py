@@ -139,6 +139,19 @@ def test_reverting_a_setting_starts_the_services_again(build: Build, service: st
     assert_healthy(cluster)
 
 
+def test_the_result_names_stopped_and_repaired_load_balancers(build: Build) -> None:
+    cluster = build(masters=1)
+    break_and_revert(cluster, "haproxy", ("lb1", "lb2"))
+    data = apply()["data"]
+    assert naming("lb2", "systemctl start haproxy") in data["warnings"]
+    assert {"lb1", "lb2"} <= set(data["configured"])
+
+
+def test_the_plan_names_a_deleted_environment_variable(build: Build) -> None:
+    build(masters=1).role_variables["w1"] = {"kubelet_environment": []}
+    assert "-Environment=AWS_EC2_METADATA_DISABLED=true" in printed_plan()
+
+
 def test_reverting_repairs_api_servers_that_all_refuse_the_health_check(build: Build) -> None:
     cluster = build()
     break_and_revert(cluster, "kube-apiserver", MASTERS, kube_apiserver_anonymous_auth=False)
