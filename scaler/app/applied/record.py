@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.plan.plan import AnyPlan
 
-# Older inventories are only further evidence, so dropping them can cause a refusal, but no undone change.
+# The older inventories are evidence for copies that have not been used since.
 _MAX_INVENTORIES = 20
 _MAX_WITHOUT_RUN = 5
 # Each host with its own variables has a set of values in each inventory.
@@ -47,6 +47,14 @@ def read_runs(session: Runner) -> dict[str, JournalSummary]:
         with suppress(ScalerError):
             return read(session).runs
     return last_changes.merge(AppliedRecord(), _journals_of(session)).runs
+
+
+def read_last_run(session: Runner) -> str:
+    """Return the run that has recorded its inventory last; empty if there is none, or the record is not accessible."""
+    try:
+        return applied.read(session.kube).last_run
+    except (ForbiddenError, InvalidError):
+        return ""
 
 
 def unrecorded_run(record: AppliedRecord) -> str:

@@ -70,7 +70,7 @@ class InventoryReview:
         """Return the refusal of a command that nobody watches."""
         confirm = "review and confirm it in a terminal: scaler apply" if runs_as_job() else _CONFIRM
         return checkout.OutdatedInventoryError(
-            "\n".join([f"{self._copy.cluster.directory} may be out of date, so nothing was changed:", *self.lines]),
+            "\n".join([f"{self._copy.cluster.directory} may be out of date, so it is not applied:", *self.lines]),
             hint=f"{self.update_advice}; to apply this inventory as it is, {confirm}",
         )
 

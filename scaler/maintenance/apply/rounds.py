@@ -41,6 +41,8 @@ class Applier:
     session: Session
     options: ApplyOptions
     show: Callable[[CombinedPlan, Sequence[Cluster]], None]
+    # The run with whose inventory this one was compared.
+    _reviewed_run: str = ""
 
     def apply(self) -> CombinedResult:
         """Plan, confirm and run all rounds; an error is raised only if no run has ended before it."""
@@ -68,6 +70,7 @@ class Applier:
         options = self.change.options
         differences = read_differences(self.session, report)
         review = InventoryReview(self.session)
+        self._reviewed_run = review.record.last_run
         if review.lacks_hosts and not options.is_reviewed:
             raise review.error()
         planner = RoundPlanner(self.session, differences, self.options, report.say)
@@ -133,7 +136,7 @@ class Applier:
             self.change.report.say(f"{title}: {confirmed.plan.change} {shown(host_list(names))}")
             if fingerprint_files(self.session.cluster, plan) != fingerprint:
                 raise GuardError("a file that new nodes get was changed after the plan", hint=_PLAN_AGAIN)
-            current = confirmed if number == 1 else self._plan_again(planner, confirmed)
+            current = confirmed if number == 1 else self._plan_again(planner, confirmed, result)
             result.skipped = current.plan.skipped | result.skipped
             if not current.plan.empty:
                 outcome = self.change.run_round(current.session, current.plan, committer)
@@ -143,10 +146,14 @@ class Applier:
                 result.skipped |= still_unhealthy(current.plan, outcome)
             self._update_cluster(current)
 
-    def _plan_again(self, planner: RoundPlanner, confirmed: PlannedRound) -> PlannedRound:
+    def _plan_again(self, planner: RoundPlanner, confirmed: PlannedRound, result: CombinedResult) -> PlannedRound:
         """Plan a later round on the cluster that the earlier ones have left; refuse what was not confirmed."""
         session = self.session.for_next_plan(self.session.cluster)
         session.begin_planning()
+        own_runs = [outcome.run for _, outcome in result.runs]
+        last_run = record.read_last_run(session)
+        if last_run and last_run not in (self._reviewed_run, *own_runs):
+            raise GuardError(f"run {last_run} has applied another inventory meanwhile", hint=_PLAN_AGAIN)
         plan = planner.plan_later_round(session, confirmed.request)
         current = confirmed._replace(plan=plan, session=session)
         if unconfirmed := list(_unconfirmed_changes(current, confirmed)):

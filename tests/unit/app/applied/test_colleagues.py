@@ -10,6 +10,7 @@ import shutil
 
 import pytest
 
+from scaler.app.change import Change
 from scaler.cli import run_change
 from tests.fakes.controllers import PowerCutError, before
 from tests.fakes.kube import Status
@@ -115,6 +116,26 @@ def test_removing_a_lost_host_does_not_make_a_stale_checkout_acceptable(team):
     team.move(lb2="standby")
     team.scaler("remove-loadbalancer", "lb2", "--dead", "--yes")
     assert refusal(team) == naming(PODS)
+
+
+def test_no_round_follows_the_apply_of_a_colleague(team, monkeypatch):
+    run_round = Change.run_round
+
+    def run_and_let_the_colleague_apply(*arguments):
+        monkeypatch.setattr(Change, "run_round", run_round)
+        outcome = run_round(*arguments)
+        pull(team)
+        push(team, 220)
+        team.apply()
+        team.use("laptop")
+        return outcome
+
+    monkeypatch.setattr(Change, "run_round", run_and_let_the_colleague_apply)
+    team.move(w2="standby")
+    push(team, 200)
+    ended = team.apply("--prune", exit_code=None)
+    assert refusal(team) == naming(PODS)
+    assert (ended["exit_code"], ended["error"]["message"]) == (2, naming("another inventory"))
 
 
 def test_the_record_outlasts_the_journals(team):
