@@ -15,6 +15,7 @@ from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, project_of
 from tests.fakes.certificates import FILES, CertifiedCluster
 from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD, KEEPALIVED, FakeControlPlane, Machine, parse_yaml
 from tests.fakes.endpoint import CLIENTS, MovingCluster
+from tests.fakes.ssh import request_of, returned
 from tests.fakes.upgrades import Software, UpgradingCluster
 from tests.life.world.members import Members
 from tests.life.world.nodes import KUBELET, Nodes
@@ -281,6 +282,12 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
                 self._inspect(machine)
             case [_, "-", "components.read"]:
                 return SshResult(0, json.dumps(self._read_components(host.name)), "")
+            case [_, "-", "upgrade.installed.read"] if host.name not in self.software:
+                # The inventory lists the host, and no apply has added it yet.
+                found = {"setup": self._read_components(host.name), "foreign": sorted(request_of(stdin)["files"])}
+                return returned(
+                    **found, machine_id=f"machine-{host.name}", profile="", unfinished=[], edited=[], free={}
+                )
             case [_, "-", "existing.read"]:
                 return SshResult(0, json.dumps(self._traces(machine)), "")
             case [_, "-", function] if function.startswith(("certificates.", "renewal.")):
