@@ -25,7 +25,7 @@ _PLACEHOLDER = re.compile(r"\b[A-Z]{3,}\b")
 _OPTION = re.compile(r"--(?:allow-pending|allow-even|skip-unhealthy|allow-untested|dead-hosts [a-z0-9,]+)\b")
 _POWER_ON = re.compile(r"powered on|\b(start|bring|repair|fix|boot)\b|sshd|is running")
 _START = re.compile(r"\bstart (the|them|it)\b|systemctl (status|start|restart|enable --now)|journalctl -u")
-_REVERT = re.compile(r"(revert|undo) [^;]*\bedit\b[^;]*|list it under")
+_REVERT = re.compile(r"(revert|undo) [^;]*\bedit\b[^;]*|list it under|if it is a master, put it under")
 _RUN = re.compile(r"\d{8}-\d{6}-\w{4}")
 
 
