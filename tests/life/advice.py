@@ -1,8 +1,8 @@
 """An operator who knows only what scaler prints after ``next:`` and ``later:``.
 
 Commands are pasted. Of advice in words, the operator understands: wait, repeat the command, add an option, power a host
-on, start its services, correct a setting that an error names, revert the edit of a host, and review a plan. Of several
-ways the first is taken, and the next one if the same advice is printed again.
+on, start its services, correct a setting that an error names, revert the edit of a host or list it on standby, and
+review a plan. Of several ways the first is taken, and the next one if the same advice is printed again.
 """
 
 from __future__ import annotations
@@ -141,6 +141,9 @@ class Operator:
         elif wait := re.search(r"try again in (\d+) s", hint):
             self._site.sleep(int(wait[1]) + 1)
             self._run_one([result.line], depth)
+        elif changing_role := re.search(r"(\w+): it is .* first list it only under 'standby'.*", message):
+            self._site.editor.edit(f"{changing_role[1]}=standby")
+            self._run_one(list(self._commands(changing_role[0])), depth)
         elif "--expect DIGEST" in hint:
             self._review(result.line, depth)
         elif "scaler unlock" in hint:

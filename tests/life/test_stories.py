@@ -159,6 +159,14 @@ def test_an_upgrade_does_not_leave_out_a_master_that_is_half_added() -> None:
         assert life.cluster.running("kube-apiserver") == {"m1": {"1.27.4"}, "m2": {"1.27.4"}}
 
 
+def test_apply_updates_a_load_balancer_on_standby_that_has_missed_a_change() -> None:
+    with living("two masters and three etcd hosts") as life:
+        life.editor.edit("lb2=standby")
+        life.run("remove-master m1 --allow-even")
+        life.editor.edit("e2=standby")
+        assert life.run("apply --prune --allow-even").data["removed"] == ["e2", "lb2"]
+
+
 def test_an_edit_that_looks_outdated_is_applied_after_a_review() -> None:
     with living() as life:
         life.run("remove-master m2 --allow-even")

@@ -34,7 +34,7 @@ class BalancerFinder:
         self._listed = listed
         self._hosts = listed.hosts()
         self._runs = runs
-        # The configuration of each listed load balancer that scaler installed and that runs.
+        # The configuration of each load balancer that scaler installed and that runs.
         self._balancer_files: dict[str, str] = {}
         self.unverified: dict[str, str] = {}
         self.stopped: list[str] = []
@@ -68,6 +68,7 @@ class BalancerFinder:
     def _find_unlisted_balancers(self, peers: set[str]) -> set[str]:
         """Return the masters and hosts on standby that serve the endpoint, or are off and ``peers`` of Keepalived."""
         listed = self._listed
+        program = lb.own_program(listed.settings)
         balancers: set[str] = set()
         # A host of a pool is meant to be a worker, so it is contacted only if Keepalived names it.
         spares = [host for host in listed.standby if not host.pool or host.address in peers]
@@ -80,6 +81,8 @@ class BalancerFinder:
                 serves = is_silent(result) and host.address in peers and not self._was_removed(name)
             else:
                 serves = self._serves_endpoint(host, result)
+                if serves and program in result.running:
+                    self._balancer_files[name] = result.files[program]
             if serves:
                 balancers.add(name)
         return balancers
