@@ -15,6 +15,7 @@ from scaler.app import addresses, host_checks
 from scaler.app.applied import record as applied_record
 from scaler.app.certs import last_seen
 from scaler.app.control_plane import balancer_checks, balancer_files, failover
+from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.inventories import argument, place_of, read_managed
 from scaler.app.load_balancers import moves
 from scaler.app.worker_backends.survey import SectionSurvey
@@ -22,7 +23,7 @@ from scaler.app.workers.failed_joins import JoinRecorder
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
 from scaler.drivers import cni, lb
-from scaler.engine.journal import read_facts, state_dir
+from scaler.engine.journal import state_dir
 from scaler.engine.lease import StalePlanError
 from scaler.engine.runner import Runner, new_run_id
 from scaler.errors import InputError, NotOfferedError, ScalerError
@@ -193,34 +194,6 @@ class Session(Runner):
             return tls.fetch_certificate(address, port, as_socket(forwarded.channel))
         return tls.fetch_certificate(self.routes.to(address, port), port)
 
-    def member_ids_added_by_scaler(self) -> set[int]:
-        """Return the IDs of the members of etcd that runs of scaler added, according to their journals.
-
-        A run records the peer URL before it adds a member, and the hexadecimal ID afterwards.
-        If the run was killed in between, the ID is looked up among etcd's learners by that URL.
-        """
-        member_ids = set()
-        urls_without_id: set[str] = set()
-        # A fact is a dictionary that a step has written to its run's journal.
-        for fact in read_facts(self.cluster.name):
-            peer_url = fact.get("peer_url", "")
-            if "member" in fact:
-                member_ids.add(int(fact["member"], 16))
-                urls_without_id.discard(peer_url)
-            elif peer_url and fact.get("intent", "").startswith("member add"):
-                urls_without_id.add(peer_url)
-        if urls_without_id:
-            member_ids |= self._learners_at(urls_without_id)
-        return member_ids
-
-    def _learners_at(self, peer_urls: set[str]) -> set[int]:
-        """Return the IDs of etcd's learners that have one of the ``peer_urls``; none if etcd cannot be read."""
-        try:
-            learners = [member for member in self.etcd.members() if member.learner]
-        except ScalerError:
-            return set()
-        return {learner.id for learner in learners if peer_urls.intersection(learner.peer_urls)}
-
     def context(self, plan: AnyPlan, run: str = "") -> StepContext:
         """Return the context for the steps of ``plan``.
 
@@ -252,7 +225,7 @@ class Session(Runner):
             snapshots=state_dir() / self.cluster.name / "snapshots",
             etcd=etcd,
             masters=masters,
-            own_members=self.member_ids_added_by_scaler(),
+            own_members=member_ids_added_by_scaler(self.cluster.name, self.etcd),
             # The hosts that have answered over SSH so far.
             answered=self.ssh.answered,
             balancers_down=self.balancers_down,

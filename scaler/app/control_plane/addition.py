@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app import addresses, networks, preflight, returned_hosts
 from scaler.app.control_plane import balancer_checks, parity, promotion
 from scaler.app.control_plane.down_hosts import with_down_host_hints
+from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.rejoins import RejoinFinder
 from scaler.app.workers.add import check_version_skew
 from scaler.errors import GuardError, PreflightError, UnreachableError
@@ -82,7 +83,7 @@ def inspect(
     session.stable_period.end()
     with Threads(3) as pool:
         # The check of etcd accepts a learner only if an earlier run of scaler added it.
-        members_added_by_scaler = session.member_ids_added_by_scaler()
+        members_added_by_scaler = member_ids_added_by_scaler(session.name, session.etcd)
         etcd_task = pool.submit(
             etcd_health.wait_until_stable,
             session.etcd,

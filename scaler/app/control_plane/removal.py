@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from scaler.app import addresses, networks
 from scaler.app.control_plane import addition, api_clients, balancer_checks, endpoint
 from scaler.app.control_plane.down_hosts import with_down_host_hints
+from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.leaving_hosts import (
     must_be_lost,
     must_be_same,
@@ -225,7 +226,7 @@ def _wait_for_etcd(
         return etcd_health.wait_until_stable(
             session.etcd,
             session.clock,
-            session.member_ids_added_by_scaler(),
+            member_ids_added_by_scaler(session.name, session.etcd),
             min_stable_seconds=min_stable_seconds,
             leaving_urls=going,
             timeout=timeout,
@@ -247,7 +248,7 @@ def _in_order(etcd: EtcdState, hosts: Sequence[Host], new: Sequence[Host], sessi
     members = {host.name: etcd.at(etcd_health.peer_url(host)) for host in hosts}
     called = {member.called: name for name, member in members.items() if member}
     every = [
-        *etcd_health.quorum_members(etcd, session.member_ids_added_by_scaler()),
+        *etcd_health.quorum_members(etcd, member_ids_added_by_scaler(session.name, session.etcd)),
         *(quorum.MemberHealth(host.name) for host in new),
     ]
     order, refusal = quorum.order_removals(every, list(called))

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.app import addresses
 from scaler.app.control_plane import addition, balancer_checks, balancer_files, etcd_clients, master_nodes
+from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.errors import PreflightError
 from scaler.plan import membership as rows
 from scaler.plan.catalog.changes import ADD_COMMANDS
@@ -40,7 +41,7 @@ def plan_repair(session: Session, group: Group, hosts: Sequence[Host], progress:
     addresses.must_be_known(cluster.control_plane.values())
 
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
-    etcd_health.wait_until_stable(session.etcd, session.clock, session.member_ids_added_by_scaler())
+    etcd_health.wait_until_stable(session.etcd, session.clock, member_ids_added_by_scaler(session.name, session.etcd))
     context = session.context_for_planning(change)
     unready = _find_unready_api_servers(context)
     with balancer_checks.as_preflight_error():

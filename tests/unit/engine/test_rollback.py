@@ -8,6 +8,7 @@ import pytest
 
 from scaler import steps
 from scaler.app.control_plane import add as add_master
+from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.engine.journal import read_facts
 from scaler.errors import StepError
 from tests.declared_plans import ADD_NODE_STEPS
@@ -136,4 +137,4 @@ def test_what_a_run_did_to_etcd_is_in_its_journal(there: FakeControlPlane) -> No
     assert keys.count("voter") == 2
     assert keys.count("snapshot") == 2
     assert keys.index("member") > keys.index("intent")
-    assert there.session().member_ids_added_by_scaler() == {2, 3}
+    assert member_ids_added_by_scaler("prod", there.etcd) == {2, 3}

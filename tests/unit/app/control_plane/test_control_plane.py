@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.app.control_plane import add
+from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.errors import GuardError, InputError, IntegrityError, PreflightError, UnreachableError
 from scaler.install.credentials import apiserver_subject, check_extra_files, read_pair
 from scaler.model.etcd import Alarm, HashKv
@@ -322,9 +323,9 @@ def test_a_journal_of_another_cluster_makes_no_member_ours(plane: FakeControlPla
     runs = tmp_path / "state" / "other" / "runs"
     runs.mkdir(parents=True)
     (runs / "1.jsonl").write_text('{"kind":"step-fact","at":"2026-03-01T02:00:00Z","run":"1","data":{"member":"9"}}\n')
-    assert session.member_ids_added_by_scaler() == set()
+    assert member_ids_added_by_scaler(session.name, session.etcd) == set()
     shutil.copytree(tmp_path / "state" / "other", tmp_path / "state" / "prod")
-    assert session.member_ids_added_by_scaler() == {9}
+    assert member_ids_added_by_scaler(session.name, session.etcd) == {9}
 
 
 def test_refuses_while_the_api_is_down_although_etcd_is_healthy(plane: FakeControlPlane) -> None:
