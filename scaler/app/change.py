@@ -44,6 +44,7 @@ if TYPE_CHECKING:
     from scaler.drivers.installer.update import Update
     from scaler.engine.events import Observer
     from scaler.engine.run import Outcome
+    from scaler.engine.run_summary import Run
     from scaler.engine.runner import Runner
     from scaler.model.inventory import Cluster, Host
 
@@ -211,7 +212,7 @@ class Change:
 
         return self._repeat_if_stale(attempt)
 
-    def on_runs(self, cluster: str, command: str, act: Callable[[Any, list[history.Run]], T]) -> T:
+    def on_runs(self, cluster: str, command: str, act: Callable[[Any, list[Run]], T]) -> T:
         """Lock a cluster of any kind, and call ``act`` with its session and the runs of all machines."""
 
         def attempt() -> T:
@@ -596,7 +597,7 @@ class Change:
             self.report.warn(f"another run is changing cluster {session.name}: {description}")
 
 
-def read_runs(report: ChangeReport, session: Runner) -> list[history.Run]:
+def read_runs(report: ChangeReport, session: Runner) -> list[Run]:
     """Return the runs of all machines, and warn if some may be missing."""
     runs = session.all_runs()
     _warn_of_shared_journals(report, session)

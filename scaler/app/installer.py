@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from scaler.drivers.installer.base import ClusterTool
     from scaler.drivers.installer.update import InventoryLine, State
     from scaler.engine.events import Event
+    from scaler.engine.run_summary import Run
     from scaler.model.inventory import Cluster, Host
 
 
@@ -232,7 +233,7 @@ class Tracker:
                     latest_by_host[change.host.name] = (run, change)
         return {name: change for name, (run, change) in latest_by_host.items() if self._takes_over(run, change)}
 
-    def _takes_over(self, run: history.Run, change: RoleChange) -> bool:
+    def _takes_over(self, run: Run, change: RoleChange) -> bool:
         """Return whether this command has to write or report the ``change`` of an earlier ``run``."""
         plan = self._plan
         if run.name in {plan.resumes, plan.rolls_back}:

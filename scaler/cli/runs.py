@@ -31,13 +31,13 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.cli.output.report import Report
     from scaler.cloud.session import CloudSession
-    from scaler.engine import history
     from scaler.engine.run import Outcome
+    from scaler.engine.run_summary import Run
     from scaler.engine.runner import Runner
     from scaler.plan.plan import Plan
     from scaler.plan.pool_plan import PoolPlan
 
-Run = Annotated[
+RunName = Annotated[
     str, typer.Argument(metavar="RUN", help="A run's name, or a unique prefix of it.", autocompletion=names.runs)
 ]
 Html = Annotated[
@@ -86,7 +86,7 @@ def list_runs(
 
 
 @commands.command(epilog="Example: scaler runs show 20260301-0200 --cluster prod --html report.html")
-def show(*, run: Run, html: Html = None, local: Local = False, flags: ClusterFlags) -> None:
+def show(*, run: RunName, html: Html = None, local: Local = False, flags: ClusterFlags) -> None:
     """Show a run: its plan, events, errors and next step.
 
     The run of another machine is read from the cluster's API.
@@ -108,7 +108,7 @@ def show(*, run: Run, html: Html = None, local: Local = False, flags: ClusterFla
             report.result(data, lambda: runs_view.show(found, known))
 
 
-def _read_runs(report: Report, cluster: str, *, local: bool) -> tuple[str, list[history.Run]]:
+def _read_runs(report: Report, cluster: str, *, local: bool) -> tuple[str, list[Run]]:
     """Return the name of a cluster and its runs."""
     from scaler.app.change import read_runs
     from scaler.app.session import any_opened, read_any
@@ -138,9 +138,7 @@ def resume(
         command.change.on_runs(flags.cluster, f"runs resume {run}".rstrip(), partial(_resume_run, command, run))
 
 
-def _resume_run(
-    command: ChangeCommand, name: str, session: Session | CloudSession, all_runs: Sequence[history.Run]
-) -> None:
+def _resume_run(command: ChangeCommand, name: str, session: Session | CloudSession, all_runs: Sequence[Run]) -> None:
     """Plan the missing steps of run ``name``, or of the unfinished run, and perform them as a new run."""
     from scaler.app.runs import resume as host_runs
     from scaler.app.session import Session
@@ -184,7 +182,7 @@ def _report_resumed(report: Report, plan: Plan | PoolPlan, run: Outcome | None, 
 
 
 @commands.command(epilog="Example: scaler runs rollback 20260301-020000-1f3c --cluster prod")
-def rollback(*, run: Run, flags: InventoryChangeFlags) -> None:
+def rollback(*, run: RunName, flags: InventoryChangeFlags) -> None:
     """Roll back what a run did, and nothing else.
 
     A host that joined, votes in etcd, runs pods or belongs to another run is not changed. On a managed cluster, roll
@@ -203,7 +201,7 @@ def rollback(*, run: Run, flags: InventoryChangeFlags) -> None:
             command.change.on_runs(flags.cluster, doing, partial(_roll_back_hosts, command, run))
 
 
-def _roll_back_hosts(command: ChangeCommand, name: str, session: Session, all_runs: Sequence[history.Run]) -> None:
+def _roll_back_hosts(command: ChangeCommand, name: str, session: Session, all_runs: Sequence[Run]) -> None:
     """Plan, confirm and perform the rollback of run ``name`` on a self-managed cluster, and print the result."""
     from scaler.app.change import Proposal
     from scaler.app.runs.rollback import prepare, roll_back
@@ -227,7 +225,7 @@ def _roll_back_hosts(command: ChangeCommand, name: str, session: Session, all_ru
 
 
 @commands.command(epilog="Example: scaler runs stop 20260301-020000-1f3c --cluster prod")
-def stop(*, run: Run, flags: ClusterFlags) -> None:
+def stop(*, run: RunName, flags: ClusterFlags) -> None:
     """Stop a run on any machine, as Ctrl-C does.
 
     The run ends after its current step, or at its next poll if it waits for a cloud. Nothing is rolled back, and you
@@ -250,7 +248,7 @@ def stop(*, run: Run, flags: ClusterFlags) -> None:
 
 
 @commands.command(epilog="Example: scaler runs abandon 20260301-020000-1f3c --cluster prod")
-def abandon(*, run: Run, flags: Annotated[BasicChangeFlags, Without("verbose")]) -> None:
+def abandon(*, run: RunName, flags: Annotated[BasicChangeFlags, Without("verbose")]) -> None:
     """Give up a run that can be neither finished nor rolled back.
 
     Nodes that it took out of service get their DaemonSets and traffic back if they work. All else stays as it is, and
@@ -264,7 +262,7 @@ def abandon(*, run: Run, flags: Annotated[BasicChangeFlags, Without("verbose")])
         from scaler.cli.output import runs_view
         from scaler.engine import history
 
-        def act(session: Runner, all_runs: Sequence[history.Run]) -> None:
+        def act(session: Runner, all_runs: Sequence[Run]) -> None:
             ready = use_case.prepare(session, history.find(all_runs, run), all_runs)
             proposal = Proposal(
                 ready.plan,

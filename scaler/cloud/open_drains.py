@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pydantic import Field, ValidationError
 
 from scaler.engine import history
+from scaler.engine.open_runs import open_runs_by_host
 from scaler.model.base import Value
 from scaler.model.names import NodeName
 
@@ -39,7 +40,7 @@ def read(plan: PoolPlan) -> dict[str, DrainedNode]:
     all_runs = history.runs(plan.cluster)
     own_hosts = {host.name for host in plan.hosts}
     taken_over: set[str] = set()
-    for host, runs in history.open_runs_by_host(all_runs).items():
+    for host, runs in open_runs_by_host(all_runs).items():
         if host in own_hosts or runs[-1].name in {plan.resumes, plan.rolls_back}:
             taken_over.update(run.name for run in runs)
 

@@ -9,6 +9,7 @@ from scaler.cloud import pools, rebalancing, recipes, remove_nodes, scale
 from scaler.cloud.old_machines import OldMachines
 from scaler.cloud.replace import runs as replacements
 from scaler.engine import history
+from scaler.engine.earlier_runs import earlier_runs
 from scaler.errors import ConflictError, InputError
 from scaler.model.pools import Operation
 from scaler.model.sizes import SizeRange
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.cloud.session import CloudSession
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
     from scaler.plan.pool_plan import NodeMachine, Wants
 
 
@@ -108,7 +109,7 @@ def _known_machines(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) 
     """Return the machines of the run, and mark those that the cloud is still terminating."""
     run = resumed.run
     in_progress: set[str] = set()
-    for earlier in history.earlier_runs(plan, resumed.all_runs).all_runs():
+    for earlier in earlier_runs(plan, resumed.all_runs).all_runs():
         for operation in _operations(earlier, "remove-instances"):
             was_accepted = operation.id or operation.request
             if was_accepted and session.cloud.poll(operation).state == "running":

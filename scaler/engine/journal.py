@@ -21,6 +21,8 @@ from scaler.host import disk
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+# The journal format that this scaler writes and can resume.
+VERSION = 1
 STATE_VARIABLE = "SCALER_STATE_DIR"
 _MB = 1024 * 1024
 # Space for the events of one step: facts, and failures of many hosts with the logs of their units.

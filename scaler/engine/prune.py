@@ -6,14 +6,15 @@ from collections import defaultdict
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.engine.history import History, OpenRunTracker
+from scaler.engine.history import History
+from scaler.engine.open_runs import OpenRunTracker
 from scaler.errors import ScalerError
 from scaler.host import disk
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
 
 
 class Pruning(NamedTuple):

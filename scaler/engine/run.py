@@ -8,9 +8,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from scaler import steps
+from scaler.engine.earlier_runs import EarlierRuns, merge_steps
 from scaler.engine.events import ANNOUNCED, Event
-from scaler.engine.history import VERSION, EarlierRuns, merge_steps
 from scaler.engine.interrupts import EndOfRun, Interrupts
+from scaler.engine.journal import VERSION
 from scaler.engine.undo import commit_reason, has_undo, undo
 from scaler.errors import AbortedError, ScalerError
 from scaler.model import roster

@@ -11,6 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from scaler.engine import history, lock, pod_admission, run_clusters
+from scaler.engine.earlier_runs import earlier_runs
 from scaler.engine.events import Event
 from scaler.engine.interrupts import Interrupts
 from scaler.engine.journal import Journal, is_open, run_names, runs_dir
@@ -28,8 +29,9 @@ from scaler.plan.pool_plan import PoolPlan
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
+    from scaler.engine.earlier_runs import EarlierRuns
     from scaler.engine.events import Kind, Observer
-    from scaler.engine.history import EarlierRuns
+    from scaler.engine.run_summary import Run
     from scaler.engine.shared.download import SharedJournals
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
@@ -107,7 +109,7 @@ class Runner(Protocol):
             self.shared_journals = download.SharedJournals(error=e)
         return self.shared_journals
 
-    def all_runs(self) -> list[history.Run]:
+    def all_runs(self) -> list[Run]:
         """Return all runs of all machines, oldest first; ``shared_journals`` has the reason if some may be missing."""
         if self.has_api:
             self.download_journals(newest=download.ALL)
@@ -135,7 +137,7 @@ class Runner(Protocol):
         # Earlier runs are continued host by host, which does not apply to a cloud's node pools.
         changes_cloud_pools = plan.of_pools
         past_runs = [] if changes_cloud_pools else history.runs(self.name)
-        continued_runs = history.earlier_runs(plan, past_runs)
+        continued_runs = earlier_runs(plan, past_runs)
         continued_runs.copy_names_and_facts_to(context)
         run_all_steps = Engine.run
         return self.run_with_journal(plan, run, context, observers, run_all_steps, continued_runs)

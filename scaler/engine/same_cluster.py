@@ -11,6 +11,7 @@ from scaler.gateways import pins
 from scaler.plan.plan import Plan
 
 if TYPE_CHECKING:
+    from scaler.engine.run_summary import Run
     from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import AnyPlan
@@ -33,7 +34,7 @@ def must_match(cluster: Cluster | CloudCluster, plan: AnyPlan) -> None:
             raise _refusal(cluster, run.name, original_cluster, current_cluster)
 
 
-def _continued_runs(cluster: str, plan: AnyPlan) -> list[history.Run]:
+def _continued_runs(cluster: str, plan: AnyPlan) -> list[Run]:
     """Return the run that ``plan`` resumes or rolls back, and the unfinished runs on any of its hosts."""
     run_history = history.History(history.runs(cluster))
     hosts = {host.name for host in plan.hosts}

@@ -32,6 +32,7 @@ from tests.lab.judge import assert_cluster_works
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from scaler.engine.run_summary import Run
     from scaler.lab.machine import LabMachine
 
 pytestmark = pytest.mark.long
@@ -301,7 +302,7 @@ def test_timers_grow_the_cluster_and_after_a_reboot_apply_only_the_latest_size(
     assert_cluster_works(controller.cluster)
 
 
-def _runs(controller: Controller) -> list[history.Run]:
+def _runs(controller: Controller) -> list[Run]:
     place = controller.shared / "state" / NAME / "runs"
     return [history.read(path) for path in sorted(place.glob("*.jsonl"))]
 
@@ -311,7 +312,7 @@ def test_what_was_killed_in_the_middle_is_finished_by_the_next_timer(controller:
     assert code == 0, envelope
     before = {found.name for found in _runs(controller)}
     controller.install(kill=scale(3, "*:*:0/15"))
-    killed: list[history.Run] = []
+    killed: list[Run] = []
 
     def in_the_middle() -> bool:
         new = [found for found in _runs(controller) if found.name not in before]

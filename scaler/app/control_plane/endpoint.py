@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers.lb import API_SERVER_PORT
 from scaler.engine import history
+from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import GuardError, InputError
 from scaler.gateways import dns
 from scaler.gateways.kube import endpoint
@@ -160,7 +161,7 @@ def _master_at(cluster: Cluster, server: str, leaving: Sequence[Host]) -> str:
 
 def _of_incomplete_runs(cluster: Cluster, leaving: Sequence[Host]) -> Iterator[EndpointMove]:
     """Yield the moves of runs that this one continues: a rollback needs their old values."""
-    by_host = history.open_runs_by_host(history.runs(cluster.name))
+    by_host = open_runs_by_host(history.runs(cluster.name))
     for host in leaving:
         for run in by_host.get(host.name, ()):
             if isinstance(run.plan, Plan):

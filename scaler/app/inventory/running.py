@@ -14,6 +14,7 @@ from scaler.app.inventory.groups import groups_changed_by, names_of, with_groups
 from scaler.app.inventory.running_balancers import BalancerFinder
 from scaler.app.load_balancers import direct_api
 from scaler.engine import history
+from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import InputError, ScalerError
 from scaler.gateways import kube
 from scaler.gateways.inventory import fenced
@@ -98,7 +99,7 @@ class _RoleFinder:
         self._unknown = {node.name: "a Node" for node in self._state.nodes if node.name not in self._hosts}
         self._open_changes: dict[str, OpenChange] = {}
         self._runs = history.runs(self._listed.name)
-        self._open_runs = history.open_runs_by_host(self._runs)
+        self._open_runs = open_runs_by_host(self._runs)
 
     def inspect(self) -> RunningCluster:
         nodes = [node for node in self._state.nodes if node.name in self._hosts]

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.app.session import Session
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
     from scaler.facts.balancer_host import BalancerFacts
     from scaler.model.inventory import Cluster, Host
 

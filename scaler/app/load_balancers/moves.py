@@ -14,6 +14,7 @@ from scaler.steps.load_balancers.backends import ca_of, read_backends
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
+    from scaler.engine.run_summary import Run
     from scaler.model.inventory import Cluster, Host
     from scaler.steps.base import StepContext
 
@@ -45,12 +46,12 @@ def must_not_block(context: StepContext, ssh: Ssh, exempt_names: Collection[str]
         _must_have_name_in_certificates(context, ssh, exempt_names)
 
 
-def unfinished_error(known: history.History, run: history.Run, endpoint: str) -> GuardError:
+def unfinished_error(known: history.History, run: Run, endpoint: str) -> GuardError:
     """Return the refusal of a change while ``run`` has not finished its move to ``endpoint``."""
     return GuardError(f"run {run.name} has not finished the move to {endpoint}", hint=known.next_step(run))
 
 
-def left_out_hosts(cluster: Cluster, runs: Sequence[history.Run]) -> tuple[str, ...]:
+def left_out_hosts(cluster: Cluster, runs: Sequence[Run]) -> tuple[str, ...]:
     """Return the hosts that the last finished move among ``runs`` has left out; they may use a former endpoint."""
     if cluster.settings.balancer_on_each_node:
         return ()

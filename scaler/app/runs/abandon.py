@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.session import Session
 from scaler.engine import history, same_cluster
+from scaler.engine.earlier_runs import earlier_runs, merge_steps
 from scaler.engine.runner import new_run_id
 from scaler.engine.undo import undo
 from scaler.errors import GuardError, InputError
@@ -29,8 +30,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
     from scaler.engine.events import Observer
-    from scaler.engine.history import Run
     from scaler.engine.run import Engine, Outcome
+    from scaler.engine.run_summary import Run
     from scaler.engine.runner import Runner
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import Node
@@ -61,7 +62,7 @@ def prepare(session: Runner, run: Run, all_runs: Sequence[Run]) -> Abandonment:
         hint = known.next_step(run) or "scaler runs list --unfinished"
         raise InputError(f"run {run.name} is not among the unfinished runs: there is nothing to give up", hint=hint)
     busy = sorted(known.busy_hosts(run))
-    earlier = history.earlier_runs(intended, all_runs).runs
+    earlier = earlier_runs(intended, all_runs).runs
     existing = nodes(session.kube)
     cordoned = tuple(
         node.name
@@ -96,7 +97,7 @@ def prepare(session: Runner, run: Run, all_runs: Sequence[Run]) -> Abandonment:
 
 def _stopping_steps(name: str, runs: Sequence[Run]) -> list[str]:
     """Return the steps with which ``runs`` have taken the node ``name`` out of service."""
-    begun = history.merge_steps(*(run.begun.get(name, ()) for run in runs))
+    begun = merge_steps(*(run.begun.get(name, ()) for run in runs))
     return [step for step in begun if has_tag(step, "stops-service")]
 
 

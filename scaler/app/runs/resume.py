@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.app.session import Session
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
     from scaler.model.inventory import Cluster, Host
 
 

@@ -14,6 +14,7 @@ from scaler.app.inventory import running
 from scaler.app.runs import copies, real_values
 from scaler.app.workers import running_pods
 from scaler.engine import history
+from scaler.engine.earlier_runs import EarlierRuns, earlier_runs, merge_steps
 from scaler.engine.undo import commit_reason
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import nodes
@@ -29,8 +30,8 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.engine.events import Observer
-    from scaler.engine.history import Run
     from scaler.engine.run import Outcome
+    from scaler.engine.run_summary import Run
     from scaler.model.inventory import Host
     from scaler.model.state import Node
     from scaler.steps.base import StepContext
@@ -50,7 +51,7 @@ class PreparedRollback(NamedTuple):
     plan: Plan
     begun: Mapping[str, tuple[str, ...]]
     keeps: Mapping[str, str]
-    before: history.EarlierRuns
+    before: EarlierRuns
     # The plan of the run; for a journal from the cluster, with the hosts and files that the inventory gives it.
     undone_plan: Plan
 
@@ -73,13 +74,13 @@ def prepare(
     if intended.applies_inventory:
         session.cluster = running.inspect(session).cluster
     older_runs = [other for other in all_runs if other.order < run.order]
-    before = history.earlier_runs(intended, older_runs)
+    before = earlier_runs(intended, older_runs)
     for earlier_run in before.all_runs():
         earlier_run.must_be_understood()
 
     begun = {}
     for host in intended.hosts:
-        begun[host.name] = history.merge_steps(before.begun(host.name), run.begun.get(host.name, ()))
+        begun[host.name] = merge_steps(before.begun(host.name), run.begun.get(host.name, ()))
     back_in_service = run.finished if intended.is_rolling else ()
     hosts = [host for host in intended.hosts if begun[host.name] and host.name not in back_in_service]
 
@@ -135,12 +136,12 @@ def _undoable_plan(run: Run, all_runs: Sequence[Run]) -> Plan:
     return intended
 
 
-def _past_commit(run: Run, before: history.EarlierRuns, begun: Mapping[str, tuple[str, ...]]) -> dict[str, str]:
+def _past_commit(run: Run, before: EarlierRuns, begun: Mapping[str, tuple[str, ...]]) -> dict[str, str]:
     """Return the hosts that ``run``, or a run ``before`` it, has taken past a point of no return, with the reason."""
     plan = run.must_be_understood()
     reasons = {}
     for name, begun_steps in begun.items():
-        completed = history.merge_steps(before.completed(name), run.completed.get(name, ()))
+        completed = merge_steps(before.completed(name), run.completed.get(name, ()))
         if why := commit_reason(plan, begun_steps, completed):
             reasons[name] = why
     return reasons
@@ -156,7 +157,7 @@ def _taken_over(run: Run, all_runs: Sequence[Run], begun: Mapping[str, tuple[str
     return reasons
 
 
-def _why_undeclared(run: Run, before: history.EarlierRuns, host: Host) -> str:
+def _why_undeclared(run: Run, before: EarlierRuns, host: Host) -> str:
     """Return which journal has a step for ``host`` that the catalog does not allow; empty if none has."""
     for journal in (run, *before.runs.get(host.name, ())):
         if why := journal.why_undeclared(host.name):
@@ -170,12 +171,12 @@ def roll_back(session: Session, prepared: PreparedRollback, observers: Iterable[
     return session.roll_back(context, prepared.plan, prepared.begun, prepared.keeps, observers)
 
 
-def _has_copy(run: Run, before: history.EarlierRuns) -> bool:
+def _has_copy(run: Run, before: EarlierRuns) -> bool:
     """Return whether the journal of ``run``, or of a run ``before`` it, was downloaded from the cluster."""
     return run.is_copy or any(earlier_run.is_copy for earlier_run in before.all_runs())
 
 
-def _context_of(session: Session, run: Run, before: history.EarlierRuns) -> StepContext:
+def _context_of(session: Session, run: Run, before: EarlierRuns) -> StepContext:
     """Return the context of ``run``, with the facts that it and the runs ``before`` it recorded."""
     plan = run.must_be_understood()
     if isinstance(plan, Plan):

@@ -48,6 +48,7 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.drivers.lb import Backend, Balancer
+    from scaler.engine.run_summary import Run
     from scaler.model.inventory import Cluster
     from scaler.model.status import EtcdSnapshot, NodeSnapshot, RunSnapshot
 
@@ -232,9 +233,7 @@ def _combine(
     )
 
 
-def _find_disabling_run(
-    cluster: Cluster, runs: Sequence[history.Run], open_runs: Sequence[RunSnapshot]
-) -> RunSnapshot | None:
+def _find_disabling_run(cluster: Cluster, runs: Sequence[Run], open_runs: Sequence[RunSnapshot]) -> RunSnapshot | None:
     """Return the newest of ``open_runs`` that changes a master, and so may have disabled it in the load balancers."""
     masters = {master.name for master in cluster.masters}
     plans = {run.name: run.plan for run in runs}

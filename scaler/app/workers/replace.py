@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from scaler.app.change import Round
     from scaler.app.session import Session
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
     from scaler.model.inventory import Host
     from scaler.model.state import ClusterState, Node
     from scaler.plan.candidates import Candidates

@@ -18,9 +18,10 @@ if TYPE_CHECKING:
 
     from scaler.app.runs.abandon import Abandonment
     from scaler.app.runs.rollback import PreparedRollback
-    from scaler.engine.history import History, Run
+    from scaler.engine.history import History
     from scaler.engine.prune import Pruning
     from scaler.engine.run import Outcome
+    from scaler.engine.run_summary import Run
 
 
 def data(run: Run, known: History) -> dict[str, Any]:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.cloud.session import CloudSession
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
     from scaler.model.pools import PoolSpec
     from scaler.plan.pool_plan import Replacement
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
     from datetime import datetime
 
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
     from scaler.gateways.kube.journals import StoredJournal

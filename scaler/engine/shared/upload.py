@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from scaler.engine.events import Event
-    from scaler.engine.history import Run
     from scaler.engine.journal import Journal
+    from scaler.engine.run_summary import Run
     from scaler.engine.shared.download import SharedJournals
     from scaler.steps.context import RunContext
 

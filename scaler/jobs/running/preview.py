@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
     from datetime import datetime
 
+    from scaler.engine.run_summary import Run
     from scaler.errors import ScalerError
     from scaler.gateways.local.scaler_process import Commands
     from scaler.jobs.model import NamedJob
@@ -107,7 +108,7 @@ def _unfinished_runs(known: ClusterJobs, named: NamedJob, planned: Mapping[str, 
     yield _guard("no_unfinished", blocked, "no unfinished run blocks it")
 
 
-def _first_steps(journals: history.History, run: history.Run) -> str:
+def _first_steps(journals: history.History, run: Run) -> str:
     if not run.kind.rollback_by:
         return "given up"
     undoable = journals.undoable_hosts(run)

@@ -15,7 +15,8 @@ from scaler.plan.pool_plan import PoolPlan
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from scaler.engine.history import History, Run
+    from scaler.engine.history import History
+    from scaler.engine.run_summary import Run
     from scaler.jobs.actions import Action
     from scaler.jobs.history import JobRecord
 

@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from datetime import datetime
     from pathlib import Path
 
+    from scaler.engine.run_summary import Run
     from scaler.gateways.clock import Clock
     from scaler.gateways.local.scaler_process import CommandResult, Commands
     from scaler.jobs.actions import Action
@@ -133,7 +134,7 @@ def _own_runs(run: JobRun) -> list[str]:
     return [each.name for each in found]
 
 
-def _replaced_runs(run: JobRun) -> list[history.Run]:
+def _replaced_runs(run: JobRun) -> list[Run]:
     return takeover.replaced_runs(run.named, run.jobs, run.journals())
 
 

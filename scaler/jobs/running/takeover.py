@@ -20,7 +20,8 @@ from scaler.plan.pool_plan import PoolPlan
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from scaler.engine.history import History, Run
+    from scaler.engine.history import History
+    from scaler.engine.run_summary import Run
     from scaler.gateways.local.scaler_process import CommandResult
     from scaler.jobs.model import NamedJob
     from scaler.jobs.running.calls import JobRun

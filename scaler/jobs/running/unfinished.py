@@ -13,7 +13,7 @@ from scaler.plan.pool_plan import PoolPlan
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
 
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
 
 
 class Blocker(NamedTuple):

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app.applied.review import InventoryReview
 from scaler.app.worker_backends import compare as worker_backends
 from scaler.engine import history
+from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import ScalerError
 from scaler.facts.running import read_flags
 from scaler.gateways.ssh import on_each
@@ -53,7 +54,7 @@ def _find_reasons(session: Session, differences: HostDifferences, report: Change
     cluster = differences.running.cluster
     state = differences.running.state
     reasons = {}
-    for name, open_runs in history.open_runs_by_host(history.runs(cluster.name)).items():
+    for name, open_runs in open_runs_by_host(history.runs(cluster.name)).items():
         for run in open_runs:
             if run.change == CHANGE and run.has_changed(name):
                 reasons[name] = f"run {run.name} has not finished with it"

@@ -11,6 +11,7 @@ from scaler.app.inventory import running
 from scaler.app.runs.commit import InventoryEdits
 from scaler.drivers import lb
 from scaler.engine import history
+from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.inventory import node_inputs
 from scaler.gateways.inventory.sources import OWN_FILE
@@ -59,7 +60,7 @@ def _find_stale_workers(session: Session, cluster: Cluster) -> list[str]:
     """Return the workers whose local load balancer has missed a change of the masters, unless a run is unfinished."""
     if cluster.settings.loadbalancer != "local" or cluster.settings.adopted:
         return []
-    if history.open_runs_by_host(history.runs(cluster.name)):
+    if open_runs_by_host(history.runs(cluster.name)):
         return []
     masters = {master.address for master in cluster.masters}
     stale = []

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
     from scaler.maintenance.reboot.facts import CurrentBoot
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState, Node

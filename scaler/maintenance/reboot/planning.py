@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from scaler.app import dns_spread
 from scaler.app.workers.scale import find_pool
-from scaler.engine import history
+from scaler.engine.open_runs import open_runs_by_host
 from scaler.engine.redacted_events import HIDDEN_COMMAND
 from scaler.errors import InputError
 from scaler.gateways import kube
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
     from scaler.app.session import Session
+    from scaler.engine.run_summary import Run
     from scaler.model.inventory import Cluster, Host
 
 # For this long, the same command continues a run that did not reboot all its hosts. Later, it reboots all again.
@@ -85,14 +86,14 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
     return rest.model_copy(update={"present": tuple(dict.fromkeys((*plan.present, *rest.present)))})
 
 
-def _last_reboots(runs: Sequence[history.Run]) -> dict[str, history.Run]:
+def _last_reboots(runs: Sequence[Run]) -> dict[str, Run]:
     return {name: run for run in runs if run.plan and run.change == recipe.CHANGE for name in run.hosts}
 
 
 def _plan(
     session: Session,
     request: RebootRequest,
-    runs: Sequence[history.Run],
+    runs: Sequence[Run],
     done: Collection[str],
     progress: Callable[[str], None],
 ) -> Plan:
@@ -101,7 +102,7 @@ def _plan(
     state = kube.inspect(session.kube)
     hosts = [host for host in wanted if host.name not in done]
     progress("reading " + host_list(host.name for host in hosts))
-    found = checks.inspect(session, state, hosts, history.open_runs_by_host(runs), request)
+    found = checks.inspect(session, state, hosts, open_runs_by_host(runs), request)
     how = request.reboots.model_copy(update={"boot_ids": found.boot_ids})
     nodes = {name: node for name in found.names if (node := state.node(name))}
     ready = {name for name, node in nodes.items() if node.ready} - found.rebooted

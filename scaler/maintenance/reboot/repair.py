@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
 
     from scaler.app.session import Session
+    from scaler.engine.run_summary import Run
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState, Node
     from scaler.plan.candidates import Effect
@@ -171,7 +172,7 @@ def _return_plan(cluster: Cluster, nodes: Sequence[Node], warnings: Sequence[str
     )
 
 
-def _unfinished_runs(session: Session) -> dict[str, history.Run]:
+def _unfinished_runs(session: Session) -> dict[str, Run]:
     """Return the unfinished run of each host, except for the replacements that a repair began and will continue."""
     known = history.History(history.runs(session.name))
     return {
@@ -199,7 +200,7 @@ def _unhealthy(session: Session, state: ClusterState, how: RepairOptions) -> lis
 
 
 def _triage(
-    session: Session, state: ClusterState, how: RepairOptions, done: Sequence[Plan], busy: Mapping[str, history.Run]
+    session: Session, state: ClusterState, how: RepairOptions, done: Sequence[Plan], busy: Mapping[str, Run]
 ) -> _Triage:
     """Sort the unhealthy workers. A worker that this command tried to repair is never skipped without an error."""
     triage, now, hosts = _Triage(), session.clock.now(), {host.name: host for host in session.cluster.workers}
@@ -230,7 +231,7 @@ def _triage(
     return triage
 
 
-def _why_skipped(node: Node, run: history.Run | None) -> str:
+def _why_skipped(node: Node, run: Run | None) -> str:
     if run:
         return f"run {run.name} ({run.change}) is unfinished; {history.abandon_hint(run.name)}"
     if node.metadata.annotations.get(SKIP_ANNOTATION, "false") != "false" or node.spec.unschedulable:

@@ -13,7 +13,7 @@ from scaler.plan.plan import Plan
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
     from scaler.facts.snapshots import Snapshot
     from scaler.maintenance.restore.standby import Roles
     from scaler.maintenance.restore.survey import HostSurvey

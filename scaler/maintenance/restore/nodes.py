@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
     from scaler.app.session import Session
+    from scaler.engine.run_summary import Run
     from scaler.model.inventory import Cluster, Host
 
 
@@ -73,7 +74,7 @@ def _with_entries(session: Session, plan: Plan) -> Plan:
     return plan.model_copy(update={"entries": entries, "steps": recipe.with_entries_removed(plan.steps)})
 
 
-def _removed_hosts(cluster: Cluster, runs: Sequence[history.Run]) -> Iterator[Host]:
+def _removed_hosts(cluster: Cluster, runs: Sequence[Run]) -> Iterator[Host]:
     """Yield the hosts that were fenced or removed at some time."""
     for address, name in fenced.read(cluster).items():
         yield fenced.host_at(name, address)
@@ -82,7 +83,7 @@ def _removed_hosts(cluster: Cluster, runs: Sequence[history.Run]) -> Iterator[Ho
             yield from (host for host in run.plan.leaving if host.name in run.finished)
 
 
-def _former_endpoints(cluster: Cluster, plan: Plan, runs: Sequence[history.Run], removed: Sequence[Host]) -> set[str]:
+def _former_endpoints(cluster: Cluster, plan: Plan, runs: Sequence[Run], removed: Sequence[Host]) -> set[str]:
     """Return the endpoints that the cluster has left, and the API servers of the hosts that are no masters any more."""
     names: set[str] = set()
     for host in (*removed, *cluster.standby):

@@ -10,6 +10,7 @@ from scaler.app import dns_spread
 from scaler.app.control_plane import balancer_checks
 from scaler.app.workers.running_pods import KubeletRestarts
 from scaler.engine import history
+from scaler.engine.open_runs import open_runs_by_host
 from scaler.engine.pod_evictions import read_workload
 from scaler.errors import ScalerError
 from scaler.gateways import kube
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Hashable
 
     from scaler.app.session import Session
+    from scaler.engine.run_summary import Run
     from scaler.model.node_marks import MarksChange
 
 
@@ -79,7 +81,7 @@ class _Planner:
         self.request = request
         self.context = session.context_for_planning(recipe.CHANGE)
         self.state = kube.inspect(session.kube)
-        self.open_runs = history.open_runs_by_host(session.all_runs())
+        self.open_runs = open_runs_by_host(session.all_runs())
         self.masters = {host.name for host in cluster.masters}
         self.changes: dict[str, HostChange] = {}
         self.marks: dict[str, MarksChange] = {}
@@ -122,7 +124,7 @@ class _Planner:
 
     # Earlier rollouts.
 
-    def _earlier_runs(self, name: str) -> list[history.Run]:
+    def _earlier_runs(self, name: str) -> list[Run]:
         return [run for run in self.open_runs.get(name, ()) if run.change == recipe.CHANGE]
 
     def _was_changed_earlier(self, name: str) -> bool:
@@ -143,7 +145,7 @@ class _Planner:
 
     def _resumed_run(self) -> str:
         """Return the last unfinished rollout, unless this plan leaves out a host that it has changed."""
-        runs: list[history.Run] = []
+        runs: list[Run] = []
         for name in self.hosts:
             runs += self._earlier_runs(name)
         if not runs or any(map(self._was_changed_earlier, self.unavailable)):

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.engine import history
+from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import GuardError, ScalerError
 from scaler.gateways.inventory import fenced
 from scaler.gateways.local.scaler_process import runs_as_job
@@ -115,7 +116,7 @@ def plan_repair(session: Session, *, without_api: bool, progress: Callable[[str]
 
 def _hosts_to_compare(session: Session) -> list[Host]:
     """Return the control plane, except hosts that join, leave or are fenced: their services are meant to be down."""
-    open_runs = history.open_runs_by_host(history.runs(session.name))
+    open_runs = open_runs_by_host(history.runs(session.name))
     fenced_addresses = fenced.read(session.cluster)
     hosts = []
     for name, host in session.cluster.control_plane.items():

@@ -10,6 +10,7 @@ from scaler.app.offline.needs import is_offline
 from scaler.app.workers.running_pods import KubeletRestarts
 from scaler.app.workers.scale import find_pool
 from scaler.engine import history
+from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways import kube
 from scaler.gateways.ssh import on_each
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
+    from scaler.engine.run_summary import Run
     from scaler.maintenance.upgrade.facts import HostComponents
     from scaler.model.inventory import Host
     from scaler.model.upgrade import Project
@@ -88,7 +90,7 @@ def prepare(session: Session, request: UpgradeRequest, *, progress: Progress) ->
 class _Planner:
     def __init__(self, session: Session, request: UpgradeRequest, progress: Progress) -> None:
         self.session, self.cluster, self.request, self.progress = session, session.cluster, request, progress
-        self.state, self.chains = kube.inspect(session.kube), history.open_runs_by_host(session.all_runs())
+        self.state, self.chains = kube.inspect(session.kube), open_runs_by_host(session.all_runs())
         cluster = self.cluster
         workers = [h for h in cluster.working(request.pool) if request.workers is None or h.name in request.workers]
         self.nodes = {host.name for host in (*cluster.masters, *workers)}
@@ -146,10 +148,10 @@ class _Planner:
             before["etcd"] = checks.etcd_before(self.found, before["etcd"])
         return Upgrade(versions=chosen, before=before, max_unavailable=self.request.max_unavailable)
 
-    def _earlier(self, name: str) -> list[history.Run]:
+    def _earlier(self, name: str) -> list[Run]:
         return [run for run in self.chains.get(name, ()) if run.change == recipe.CHANGE]
 
-    def _other_runs(self, name: str) -> list[history.Run]:
+    def _other_runs(self, name: str) -> list[Run]:
         return [run for run in self.chains.get(name, ()) if run.change != recipe.CHANGE and run.has_changed(name)]
 
     def _has_begun(self, name: str, *tags: Tag) -> bool:

@@ -28,8 +28,8 @@ from tests.unit.engine.faults import KilledError, break_step
 if TYPE_CHECKING:
     from scaler.app.runs.rollback import PreparedRollback
     from scaler.engine.events import Event
-    from scaler.engine.history import Run
     from scaler.engine.run import Outcome
+    from scaler.engine.run_summary import Run
     from scaler.plan.plan import Plan
 
 pytestmark = pytest.mark.system

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from pathlib import Path
 
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
     from scaler.model.inventory import Cluster
 
 NEW = context.hosts("n1", "n2")

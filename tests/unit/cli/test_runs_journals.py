@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from typer.testing import Result
 
     from scaler.engine.events import Kind
+    from scaler.engine.run_summary import Run
     from scaler.plan.plan import Plan
 
 CLUSTER = "example"
@@ -279,7 +280,7 @@ def test_a_reader_during_a_prune_sees_no_finished_run_as_unfinished(monkeypatch:
     paths = [killed("a", 2, "n1"), finished("b", 1, "n1", resumes="a")]
     read = history.read
 
-    def read_then_prune(path: Path) -> history.Run:
+    def read_then_prune(path: Path) -> Run:
         run = read(path)
         for each in paths:
             each.unlink(missing_ok=True)

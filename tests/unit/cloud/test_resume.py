@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from scaler.cloud.session import CloudSession
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
     from scaler.plan.pool_plan import PoolPlan
 
 WEB = Pool(id="web", name="web", target=3, actual=3, min=0, max=9, state="ready", label="pool", value="web")

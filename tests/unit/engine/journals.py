@@ -6,8 +6,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from scaler.engine.events import Event
-from scaler.engine.history import VERSION
-from scaler.engine.journal import runs_dir
+from scaler.engine.journal import VERSION, runs_dir
 from scaler.plan.plan import Plan, StepSpec
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import hosts

@@ -7,9 +7,11 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from scaler.engine import history, prune
+from scaler.engine import prune
+from scaler.engine.earlier_runs import earlier_runs
 from scaler.engine.events import Event
-from scaler.engine.history import History, Run
+from scaler.engine.history import History
+from scaler.engine.run_summary import Run
 from tests.fakes.clock import BEGIN
 from tests.unit.engine.journals import done, ended, intent, plan
 
@@ -27,9 +29,7 @@ def histories(draw: st.DrawFn) -> list[Run]:
         undone: Any = ("host-undone", {"hosts": hosts[:1]})
         ends = [[*steps, ended("done", *hosts)], steps[:1], steps[:3], [*steps[:1], undone, ended("failed")]]
         name, at = f"r{number}", BEGIN + timedelta(days=number)
-        before = {
-            host: tuple(run.name for run in chain) for host, chain in history.earlier_runs(planned, runs).runs.items()
-        }
+        before = {host: tuple(run.name for run in chain) for host, chain in earlier_runs(planned, runs).runs.items()}
         first = {"hosts": hosts, "data": planned.to_json(), "continues": draw(st.sampled_from([before, None]))}
         run = Run(Path(f"{name}.jsonl"))
         for kind, fields in [("run-started", {**first, "version": 1}), *draw(st.sampled_from(ends))]:
@@ -42,7 +42,7 @@ def conclusions(run: Run, runs: list[Run]) -> tuple[object, ...]:
     """Return all that a resume or a rollback of ``run`` takes from other journals."""
     known = History(runs)
     assert run.plan
-    before = history.earlier_runs(run.plan, [each for each in runs if each.order < run.order])
+    before = earlier_runs(run.plan, [each for each in runs if each.order < run.order])
     undone_with_it = [each.name for each in before.all_runs()]
     return known.incomplete_hosts(run), known.changed_later(run), known.next_step(run), undone_with_it
 

@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.engine.events import Event
-    from scaler.engine.history import History, Run
+    from scaler.engine.history import History
+    from scaler.engine.run_summary import Run
 
 # Control characters but tab and newline, and those that reverse the direction of the text after them.
 _INVISIBLE = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from scaler.engine.events import Event
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
     from scaler.plan.plan import AnyPlan
 
 _ROLES = {"workers": "worker", "masters": "master", "etcd": "etcd member", "loadbalancers": "load balancer"}

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from scaler.engine.events import Event
-    from scaler.engine.history import Run
+    from scaler.engine.run_summary import Run
 
 SpanState = Literal["done", "failed", "undone", "open"]
 HostState = Literal["done", "running", "left", "incomplete", "rolled-back", "failed", "unchanged"]

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.app.runs.rollback import PreparedRollback
-    from scaler.engine.history import Run
     from scaler.engine.run import Outcome
+    from scaler.engine.run_summary import Run
 
 NEW = context.hosts("n1", "n2")
 STEPS_OF_A_MASTER = 20

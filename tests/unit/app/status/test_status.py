@@ -13,8 +13,7 @@ from scaler.app.status import hosts as status_hosts
 from scaler.cli.output.console import text
 from scaler.cli.output.status_view import view
 from scaler.engine.events import Event
-from scaler.engine.history import VERSION
-from scaler.engine.journal import Journal
+from scaler.engine.journal import VERSION, Journal
 from scaler.engine.lock import locked
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways import parallel

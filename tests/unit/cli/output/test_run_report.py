@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
+    from scaler.engine.run_summary import Run
     from scaler.jobs.history import JobRecord
     from tests.fakes.session import FakeSession
 
@@ -97,11 +98,11 @@ def report(run: str, directory: Path) -> Page:
     return Page((directory / "run.html").read_text())
 
 
-def rendered(run: history.Run) -> str:
+def rendered(run: Run) -> str:
     return run_report.render("prod", run, history.History([run]), BEGIN)
 
 
-def journal(directory: Path, plan: dict[str, Any], *events: tuple[str, str, Sequence[str], str]) -> history.Run:
+def journal(directory: Path, plan: dict[str, Any], *events: tuple[str, str, Sequence[str], str]) -> Run:
     """Write a journal with an event each second; the last one has a status in place of a step."""
     names = [host["name"] for host in plan["hosts"]]
     lines = [{"kind": "run-started", "hosts": names, "data": {"cluster": "prod", **plan}, "version": 1}]

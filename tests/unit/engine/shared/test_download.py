@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.engine import history
+from scaler.engine.earlier_runs import earlier_runs
 from scaler.engine.shared import content
 from scaler.errors import InputError
 from scaler.gateways import inventory
@@ -151,9 +152,7 @@ def test_a_new_run_does_not_undo_the_undeclared_step_of_a_run_that_it_continues(
     machines.overwrite(run, replaced(machines.events(run), "credentials_issued", "master_installed"))
     machines.runs()
     (copy,) = history.runs("prod")
-    assert history.earlier_runs(copy.must_be_understood(), [copy]).reasons_not_to_undo() == {
-        "n1": naming("master_installed")
-    }
+    assert earlier_runs(copy.must_be_understood(), [copy]).reasons_not_to_undo() == {"n1": naming("master_installed")}
 
 
 @pytest.mark.parametrize("fields", [{"upgrade": {"url": "hunter2"}}, {"reboot": {"boot_ids": {"n1": "hunter2"}}}])

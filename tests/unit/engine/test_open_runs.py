@@ -1,4 +1,4 @@
-"""Which run is answerable for a host that several went on with, as their journals tell it."""
+"""Which run is responsible for a host that several runs left incomplete, and which runs a new one continues."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.engine import history
+from scaler.engine.earlier_runs import earlier_runs
 from scaler.engine.journal import runs_dir
+from scaler.engine.open_runs import open_runs_by_host
 from scaler.plan.plan import StepSpec
 from tests.fakes.context import host
 from tests.messages import naming
@@ -103,7 +105,7 @@ def test_a_rollback_of_the_last_run_alone_does_not_settle_the_first() -> None:
 def test_the_steps_of_a_chain_are_undone_in_one_order() -> None:
     written("2", plan("n1", resumes="1", **MASTER), *begun("etcd_steady"))
     written("3", plan("n1", resumes="2", **MASTER), *begun("etcd_steady", "master_staged"))
-    before = history.earlier_runs(plan("n1", **MASTER), history.runs("prod"))
+    before = earlier_runs(plan("n1", **MASTER), history.runs("prod"))
     assert [run.name for run in before.runs["n1"]] == ["1", "2", "3"]
     assert before.begun("n1") == STEPS
 
@@ -113,7 +115,7 @@ def test_a_run_with_another_goal_does_not_continue_the_chain_and_its_undo_keeps_
     out = plan(
         "n1", change="remove-master", adds_to="", removes_from="masters", on_failure="undo", steps=MASTER["steps"]
     )
-    assert history.earlier_runs(out, history.runs("prod")).runs == {}
+    assert earlier_runs(out, history.runs("prod")).runs == {}
     written("2", out, *begun("etcd_steady"))
     assert unfinished() == ["2"]
     written("3", rollback("2"), ended("done", "n1"))
@@ -124,43 +126,41 @@ def test_a_run_with_another_goal_does_not_continue_the_chain_and_its_undo_keeps_
 @pytest.mark.usefixtures("first")
 def test_a_host_of_the_same_name_at_another_address_is_not_continued() -> None:
     other = plan("n1", **MASTER, hosts=(host("n1", 99),))
-    assert history.earlier_runs(other, history.runs("prod")).runs == {}
+    assert earlier_runs(other, history.runs("prod")).runs == {}
 
 
 def test_a_finished_host_has_no_chain() -> None:
     written("1", plan("n1"), intent(0, "n1"))
     written("2", plan("n1"), intent(0, "n1"), done(0, "n1"), intent(1, "n1"), done(1, "n1"), ended("failed", "n1"))
-    assert history.open_runs_by_host(history.runs("prod")) == {}
+    assert open_runs_by_host(history.runs("prod")) == {}
 
 
 def test_a_host_with_which_a_resume_had_nothing_to_do_is_settled_though_the_resume_failed() -> None:
     written("1", plan("n1", "n2"), intent(0, "n1", "n2"))
     written("2", plan("n2", resumes="1"), intent(0, "n2"), ended("failed"))
-    assert [
-        (name, [run.name for run in chain]) for name, chain in history.open_runs_by_host(history.runs("prod")).items()
-    ] == [("n2", ["1", "2"])]
+    assert [(name, [run.name for run in chain]) for name, chain in open_runs_by_host(history.runs("prod")).items()] == [
+        ("n2", ["1", "2"])
+    ]
 
 
 def test_a_host_that_may_have_passed_a_committing_step_is_not_undone_unchecked() -> None:
     written("1", plan("n1", "n2"), intent(0, "n1", "n2"), done(0, "n1", "n2"), intent(1, "n1"))
-    committed = history.earlier_runs(plan("n1", "n2"), history.runs("prod")).reasons_not_to_undo()
+    committed = earlier_runs(plan("n1", "n2"), history.runs("prod")).reasons_not_to_undo()
     assert committed == {"n1": naming("Uncordon nodes")}
 
 
 def test_an_unknown_step_is_not_undone_unchecked() -> None:
     specs = (StepSpec(step="node_polished", hosts=("n1",)),)
     written("1", plan("n1", steps=specs), *begun("node_polished"))
-    assert history.earlier_runs(plan("n1"), history.runs("prod")).reasons_not_to_undo() == {
-        "n1": naming("node_polished")
-    }
+    assert earlier_runs(plan("n1"), history.runs("prod")).reasons_not_to_undo() == {"n1": naming("node_polished")}
 
 
 @pytest.mark.usefixtures("first")
 def test_a_host_that_is_ahead_of_its_runs_is_not_undone_unchecked() -> None:
     later = plan("n1", **{**MASTER, "steps": (StepSpec(step="control_plane_started", hosts=("n1",)),)})
-    committed = history.earlier_runs(later, history.runs("prod")).reasons_not_to_undo()
+    committed = earlier_runs(later, history.runs("prod")).reasons_not_to_undo()
     assert committed == {"n1": naming("ahead", "runs rollback")}
-    assert history.earlier_runs(plan("n1", **MASTER), history.runs("prod")).reasons_not_to_undo() == {}
+    assert earlier_runs(plan("n1", **MASTER), history.runs("prod")).reasons_not_to_undo() == {}
 
 
 @pytest.mark.usefixtures("first")
