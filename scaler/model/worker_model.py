@@ -168,6 +168,11 @@ class WorkerModel(Value):
         """Whether each node has a pod CIDR, and neither a unit nor a DaemonSet sets the routes to the others."""
         return self.uses("pod_cidr") and not self.uses("peer_ip") and not self.control_plane.network_daemonset
 
+    @property
+    def has_static_pods(self) -> bool:
+        """Whether one of the files is the manifest of a pod."""
+        return any(re.search(r"kind\W+Pod\b", text) for text in self.texts.values())
+
     def path_of(self, program: str) -> str:
         """Return where the nodes have ``program``; empty if they do not have it."""
         return next((path for path in (*self.programs, *self.packages) if path.endswith(f"/{program}")), "")

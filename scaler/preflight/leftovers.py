@@ -11,6 +11,9 @@ from scaler.preflight import Check, NewHost, Violation
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from scaler.model.facts import Listener
+    from scaler.model.worker_model import WorkerModel
+
 OF_WORKERS = (
     "/var/lib/kubelet/pki",
     "/var/lib/kubelet/config.yaml",
@@ -78,11 +81,10 @@ def _check_ports(subject: NewHost) -> Iterator[Violation]:
         **(MASTER_PORTS if subject.becomes == "masters" else {}),
         **(ETCD_PORTS if subject.has_member else {}),
     }
-    if subject.model and not subject.ours:
-        server = urlsplit(subject.model.kubelet.server)
-        wanted |= {server.port or 443: "local load balancer"} if is_loopback(server.hostname or "") else {}
+    if not subject.ours and (balancer_port := _local_balancer_port(subject.model)):
+        wanted[balancer_port] = "local load balancer"
     for listener in subject.facts.listeners:
-        if listener.port in wanted and not _is_installed_by_scaler(subject, listener.process):
+        if listener.port in wanted and not _is_installed_by_scaler(subject, listener):
             yield Violation(
                 f"port {listener.port} ({wanted[listener.port]}) is taken by {listener.process}",
                 f"stop {listener.process} there",
@@ -97,15 +99,29 @@ def _check_ports(subject: NewHost) -> Iterator[Violation]:
         )
 
 
-def _is_installed_by_scaler(subject: NewHost, process: str) -> bool:
-    """Return whether ``process`` belongs to the node that an earlier run has set up on the host."""
+def _local_balancer_port(model: WorkerModel | None) -> int | None:
+    """Return the port on loopback at which the kubelet of ``model`` reaches the API; None if it uses another host."""
+    server = urlsplit(model.kubelet.server if model else "")
+    if not is_loopback(server.hostname or ""):
+        return None
+    return server.port or 443
+
+
+def _is_installed_by_scaler(subject: NewHost, listener: Listener) -> bool:
+    """Return whether ``listener`` belongs to the node that an earlier run has set up on the host."""
     if not subject.ours:
         return False
     # The local load balancer of a worker that becomes a master is stopped by the plan.
     own = (*_OURS, "haproxy") if subject.cluster.settings.loadbalancer == "local" else tuple(_OURS)
-    # The model's load balancer, like kube-lb, may have the API server's port on the loopback address.
-    is_of_model = bool(subject.model and subject.model.path_of(process))
-    return process.startswith(own) or is_of_model
+    if listener.process.startswith(own):
+        return True
+    model = subject.model
+    if model is None:
+        return False
+    # The model's load balancer may have the API server's port on the loopback address. It is one of the model's
+    # programs, like kube-lb, or it runs in a static pod, whose program only the image knows.
+    is_in_pod = model.has_static_pods and listener.port == _local_balancer_port(model)
+    return is_in_pod or bool(model.path_of(listener.process))
 
 
 def _check_former_roles(subject: NewHost) -> Iterator[Violation]:

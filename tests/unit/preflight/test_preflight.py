@@ -349,3 +349,15 @@ def test_a_resumed_master_may_share_its_port_with_the_load_balancer_of_its_model
     listeners = (Listener(port=6443, process=process),)
     findings = findings_of(becomes="masters", model=model_of(worker(1)), receipt=receipt, listeners=listeners)
     assert ("ports" in dict(findings)) == refused
+
+
+@pytest.mark.parametrize(("port", "receipt", "refused"), [(6443, OURS, False), (10257, OURS, True), (6443, {}, True)])
+def test_a_resumed_master_may_share_its_port_with_a_load_balancer_in_a_static_pod(
+    port: int, receipt: dict[str, str], *, refused: bool
+) -> None:
+    model = model_of(worker(1))
+    kubelet = model.kubelet.model_copy(update={"server": "https://127.0.0.1:6443"})
+    model = model.model_copy(update={"kubelet": kubelet, "texts": {"/manifests/balancer.yaml": "kind: Pod\n"}})
+    listeners = (Listener(port=port, process="envoy"),)
+    findings = findings_of(becomes="masters", model=model, receipt=receipt, listeners=listeners)
+    assert ("ports" in dict(findings)) == refused
