@@ -118,7 +118,8 @@ class FakeSsh:
                     0 if there else 1, machine.files.get(path, ""), "" if there else f"cat: {path}: no such file"
                 )
             case ["test", "-e", path]:
-                return SshResult(int(path not in machine.files), "", "")
+                exists = any(each == path or each.startswith(f"{path}/") for each in machine.files)
+                return SshResult(int(not exists), "", "")
             case ["ls", "-A", path]:
                 return machine.listed(path)
             case ["sh", "-c", script, "sh", _] if "getenforce" in script:

@@ -9,10 +9,11 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
-from scaler.gateways.ansible.payload import CACHE
+from scaler.gateways.ansible.payload import CACHE, SENT_AHEAD
 from scaler.gateways.kube import pods
 from scaler.gateways.ssh import on_each
 from scaler.install import installer
+from scaler.steps import send_ahead
 from scaler.steps.base import NoUndo, hosts_except, run_playbook
 from scaler.steps.etcd import fence
 from scaler.steps.host_identity import is_detached, other_owner, read_identity, recorded_identity
@@ -108,6 +109,7 @@ class ResetHosts(NoUndo):
             for name in detached.keys() - failures.keys() if group == "workers" else ():
                 detach_host.report_leftovers(context, name, detached[name], results[name], etcd_advice)
         _delete_last_pods(context, hosts_except(existing, failures))
+        _delete_sent_binaries(context, hosts_except(existing, failures))
         for host in existing:
             reported = host.name in detached and plan.removes_from != "etcd"
             if etcd_advice and not (reported or recorded_identity(plan, host.name).receipt):
@@ -127,9 +129,14 @@ def _delete_last_pods(context: StepContext, hosts: Sequence[Host]) -> None:
             pods.delete_orphans(context.kube, host.name)
 
 
-def _may_have(context: StepContext, hosts: Sequence[Host], receipt: str) -> list[Host]:
-    """Return the hosts that may have ``receipt``; this test is much quicker than a playbook or a task."""
-    absent = on_each(hosts, lambda host: context.ssh.run(host, ["test", "-e", receipt]).status == 1)
+def _delete_sent_binaries(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Delete the binaries that an unfinished join has sent, and not installed."""
+    on_each(_may_have(context, hosts, SENT_AHEAD), lambda host: send_ahead.undo(context, host))
+
+
+def _may_have(context: StepContext, hosts: Sequence[Host], path: str) -> list[Host]:
+    """Return the hosts that may have ``path``; this test is much quicker than a playbook or a task."""
+    absent = on_each(hosts, lambda host: context.ssh.run(host, ["test", "-e", path]).status == 1)
     return [host for host in hosts if absent[host.name] is not True]
 
 

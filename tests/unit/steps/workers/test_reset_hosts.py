@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.gateways.ansible.payload import SENT_AHEAD
 from scaler.gateways.ssh import SshResult
 from scaler.steps.workers.reset_hosts import RESET_HOSTS as STEP
 from tests.fakes.leaving import leaving
@@ -31,6 +32,14 @@ def test_only_the_leaving_hosts_are_reset(tmp_path: Path) -> None:
     fakes = installed(leaving(tmp_path, "n1"))
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert fakes.playbooks.hosts.keys() == {"n2"}
+
+
+def test_binaries_that_an_unfinished_join_has_sent_are_deleted(tmp_path: Path) -> None:
+    fakes = installed(leaving(tmp_path, "n1"))
+    files = fakes.ssh.machines["n1"].files
+    files[f"{SENT_AHEAD}/payload.tar"] = ""
+    assert STEP.apply(fakes.context, fakes.hosts) == {}
+    assert f"{SENT_AHEAD}/payload.tar" not in files
 
 
 def test_the_playbook_gets_the_claim_of_the_host(tmp_path: Path) -> None:
