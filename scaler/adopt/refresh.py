@@ -69,14 +69,16 @@ def refresh(
     fields = _login_fields(written, options)
     readdressed = updates.readdressed_hosts(written, hosts.parse_ssh_addresses(choices.ssh_addresses))
     choices = choices._replace(existing=written)
-    if choices.known_hosts:
-        copy_host_keys(choices.known_hosts, written.settings.known_hosts, progress)
-    with private_directory() as private:
+    edits_hosts = readdressed or choices.loadbalancers or choices.installer_inventory
+    may_find_keys = edits_hosts or fields != options.passwords
+    # A running change could not write the hosts at its end, and could lose the host keys that it adds.
+    needs_lock = may_find_keys or choices.known_hosts
+    with lock.locked(written.name, "adopt --refresh") if needs_lock else nullcontext(), private_directory() as private:
+        if choices.known_hosts:
+            copy_host_keys(choices.known_hosts, written.settings.known_hosts, progress)
         found = _read_again(with_login(written.with_hosts(readdressed), fields), private, accept, progress, choices)
-        edits_hosts = readdressed or choices.loadbalancers or choices.installer_inventory
-        # A running change could not write the hosts at its end.
-        with lock.locked(written.name, "adopt --refresh") if edits_hosts else nullcontext(), reporting_file_errors():
-            if edits_hosts or fields != options.passwords:
+        with reporting_file_errors():
+            if may_find_keys:
                 copy_other_hosts(private / "known_hosts", written.settings.known_hosts)
             for message in _apply_choices(written, found, readdressed, choices):
                 progress(message)
