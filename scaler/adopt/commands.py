@@ -47,6 +47,11 @@ class Command(Value):
         return "; ".join(map(str, self.obstacles)) or self.note
 
     @property
+    def refusal(self) -> str:
+        """The text for ``refused_commands``, with a line for each obstacle."""
+        return "\n".join(map(str, self.obstacles))
+
+    @property
     def is_stored(self) -> bool:
         """Whether a refusal belongs in ``refused_commands``; restore and defrag do not read that variable."""
         return self.name not in {"restore", "defrag"}
@@ -141,8 +146,9 @@ def _api_obstacles(snapshot: ClusterReading, model: WorkerModel) -> Iterator[Com
     address, port = server
     by_unit = any(each.port == port and f"{each.unit}.service" in model.units for each in host.facts.listeners)
     # A static pod may have the port only in its image.
-    pattern = rf"\b{port}\b|kind\W+Pod\b" if is_loopback(address) else rf"\b{re.escape(address)}\b"
-    if not by_unit and not any(re.search(pattern, text) for text in model.texts.values()):
+    by_pod = is_loopback(address) and model.has_static_pods
+    pattern = rf"\b{port}\b" if is_loopback(address) else rf"\b{re.escape(address)}\b"
+    if not (by_unit or by_pod or any(re.search(pattern, text) for text in model.texts.values())):
         yield CommandObstacle(
             message=f"{host.name} provides the API at {address}:{port} itself, but the worker model does not",
             next="add the unit or the static pod that does it to the worker model",

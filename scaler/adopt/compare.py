@@ -62,6 +62,8 @@ def differences(
                 )
     for command in commands:
         refused = cluster.settings.refused_commands.get(command.name)
+        # A difference is a row of a table.
+        refused = refused and refused.replace("\n", "; ")
         if command.is_stored and bool(refused) is command.supported:
             now = None if command.supported else command.why
             yield InventoryDifference(

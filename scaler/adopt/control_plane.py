@@ -16,18 +16,20 @@ from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.install.reference import master, master_credentials
 from scaler.install.reference.component_files import find
+from scaler.model import entry_lines
 from scaler.model.endpoints import is_loopback, join_host_port
 from scaler.model.summaries import host_list
 from scaler.pki.alike import key_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
     from pathlib import Path
 
     from scaler.adopt.hosts import Login
     from scaler.adopt.model import ClusterReading, HostReading
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.worker_model import WorkerModel
 
 _EXTERNAL = "set loadbalancer: external and loadbalancer_command"
 
@@ -41,7 +43,13 @@ class FoundBalancers(NamedTuple):
 
 
 def inspect(
-    ssh: Ssh, login: Login, snapshot: ClusterReading, endpoint: str, named: Sequence[Host], settings: Settings | None
+    ssh: Ssh,
+    login: Login,
+    snapshot: ClusterReading,
+    endpoint: str,
+    named: Sequence[Host],
+    settings: Settings | None,
+    model: WorkerModel | None,
 ) -> FoundBalancers:
     """Search the cluster's hosts, and those that the operator has ``named``, for load balancers.
 
@@ -88,11 +96,23 @@ def inspect(
         if holder := next((name for name in balancers if address in interfaces(ssh, hosts[name])), ""):
             variables.append(Variable(name="vip", value=address, source=f"a second address of {holder}"))
         elif not (named or _is_accepted(endpoint, settings)):
-            refusal = CommandObstacle(
-                message=f"the load balancers at {endpoint} are unknown",
-                next=f"name each HAProxy or nginx: scaler adopt --refresh --loadbalancer ADDRESS; or {_EXTERNAL}",
-            )
+            refusal = _endpoint_obstacle(endpoint, masters, model)
     return FoundBalancers(tuple(variables), balancers, refusal)
+
+
+def _endpoint_obstacle(endpoint: str, masters: Mapping[str, str], model: WorkerModel | None) -> CommandObstacle:
+    """Return why ``masters``, which are addresses by name, cannot change behind an endpoint without known hosts."""
+    addresses_by_name = entry_lines.addresses_by_name(model.hosts if model else ())
+    addresses = addresses_by_name.get(endpoint.rpartition(":")[0].lower(), ())
+    if holders := [name for name, address in masters.items() if address in addresses]:
+        return CommandObstacle(
+            message=f"the workers reach the API at {endpoint}, which is a name of {host_list(holders)} in /etc/hosts",
+            next=USE_INSTALLER,
+        )
+    return CommandObstacle(
+        message=f"the load balancers at {endpoint} are unknown",
+        next=f"name each HAProxy or nginx: scaler adopt --refresh --loadbalancer ADDRESS; or {_EXTERNAL}",
+    )
 
 
 def _is_accepted(endpoint: str, settings: Settings | None) -> bool:

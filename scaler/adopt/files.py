@@ -75,8 +75,17 @@ def set_variables(directory: Path, variables: Iterable[Variable]) -> Path:
     return path
 
 
+class _Dumper(yaml.SafeDumper):
+    """Writes a text with several lines as a block."""
+
+    def represent_scalar(self, tag: str, value: str, style: str | None = None) -> yaml.ScalarNode:
+        return super().represent_scalar(tag, value, "|" if "\n" in value else style)
+
+
 def _entry(name: str, value: object, comment: str) -> str:
-    text = yaml.safe_dump({name: value}, sort_keys=False, default_flow_style=False, width=1000, allow_unicode=True)
+    text = yaml.dump(
+        {name: value}, Dumper=_Dumper, sort_keys=False, default_flow_style=False, width=1000, allow_unicode=True
+    )
     return f"# {' '.join(comment.split())}\n{text}"
 
 

@@ -225,7 +225,8 @@ def read_cluster(
         named, skipped = balancer_hosts.reach(ssh, login, snapshot, wanted, names, known_hosts, accept)
         skipped |= {addresses[name]: f"{name} could not be read: {why}" for name, why in snapshot.away.items()}
         login = login.with_targets({host.address: host.connection.address for host in named})
-        balancers = control_plane.inspect(ssh, login, snapshot, str(values["api_endpoint"]), named, choices.settings)
+        endpoint = str(values["api_endpoint"])
+        balancers = control_plane.inspect(ssh, login, snapshot, endpoint, named, choices.settings, built.model)
         found += balancers.variables
         groups = ({"loadbalancers": balancers.hosts} if balancers.hosts else {}) | groups
         judged = commands.judge(snapshot, etcd="etcd_client" in values, model=built.model, front=balancers.refusal)
@@ -515,7 +516,7 @@ def _write_inventory(
     known = {name: values.get(f"{name}_version", "") for name in ("kubernetes", "etcd", "containerd")}
     own = _own_architecture(snapshot.masters[0])
     digest = sha256(kubectl) if kubectl else ""
-    refused = {each.name: each.why for each in judged if each.is_stored and not each.supported}
+    refused = {each.name: each.refusal for each in judged if each.is_stored and not each.supported}
     write_atomically(directory / "group_vars" / "all.yml", files.variables_file(found, refused, login).encode())
     write_atomically(directory / "binaries.sha256", files.manifest(snapshot, known, own, digest).encode())
     write_atomically(directory / "hosts.yml", files.hosts_file(groups, snapshot, login).encode())

@@ -13,8 +13,9 @@ if TYPE_CHECKING:
 def must_be_possible(cluster: Cluster, command: str) -> None:
     """Raise PreflightError with the reason if ``command`` is one of the cluster's ``refused_commands``."""
     if why := cluster.settings.refused_commands.get(command):
+        separator = "\n" if "\n" in why else " "
         raise PreflightError(
-            f"{command} is not possible on cluster {cluster.name}: {why}",
+            f"{command} is not possible on cluster {cluster.name}:{separator}{why}",
             hint=f"nothing was changed; if this is no longer true, delete {command} from refused_commands in "
             f"{cluster.directory}/group_vars/all.yml",
         )

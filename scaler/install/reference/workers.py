@@ -262,10 +262,12 @@ class ModelNodes(NodeInstaller):
             "the kubelet's serving certificate": self._model.kubelet.serving,
             "kube-proxy's certificate": self._model.kube_proxy,
         }
-        expiry = f"it expires on {self._source.expires}, unless `certs renew` renews it"
+        expiry = f"it expires on {self._source.expires}"
         if place := self._source.ca_key_from:
+            # The plan's warning says how to renew them.
             issued = ["the kubelet's client certificate", *(what for what, needed in others.items() if needed)]
             return [f"Read the CA's key from {place}.", *(f"Issue {what}; {expiry}." for what in issued)]
+        expiry += ", unless `certs renew` renews it"
         return [
             "Have the cluster sign the kubelet's client certificate, which the kubelet renews.",
             f"Allow the renewal with the ClusterRoleBinding {RENEWAL_BINDING}, which stays.",

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, Any
 import paramiko
 import pytest
 
-from scaler.adopt import service
+from scaler.adopt import files, service
+from scaler.adopt.model import Variable
+from scaler.engine import lock
 from scaler.gateways import inventory
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.ssh import SshResult
@@ -140,6 +142,14 @@ def test_refresh_replaces_the_kubeconfig_and_keeps_the_old_one(tmp_path: Path) -
     assert (tmp_path / "prod/pki/admin.kubeconfig.1").read_bytes() == old
 
 
+def test_a_refusal_with_several_lines_can_be_written_and_replaced(ssh: Hosts, tmp_path: Path) -> None:
+    del ssh
+    adopt()
+    for refused in ({"add-master": "no TLS\nno key", "add-node": "no route\nno token"}, {"add-node": "a\nb"}, {}):
+        files.set_variables(tmp_path / "prod", [Variable(name="refused_commands", value={**refused}, source="adopt")])
+        assert inventory.read(tmp_path / "prod").settings.refused_commands == refused
+
+
 def test_refresh_uses_the_given_login_and_host_keys(ssh: Hosts, tmp_path: Path) -> None:
     adopt()
     key, logins = paramiko.ECDSAKey.generate(), set[tuple[str, int]]()
@@ -150,6 +160,17 @@ def test_refresh_uses_the_given_login_and_host_keys(ssh: Hosts, tmp_path: Path) 
     assert logins == {("ops", 2222)}
     assert keys_of(tmp_path / "prod/known_hosts", N3) == [key]
     assert refresh(f"--known-hosts={tmp_path}/typo", exit_code=3)["message"] == naming(tmp_path / "typo")
+
+
+def test_refresh_copies_no_host_keys_while_a_change_runs(ssh: Hosts, tmp_path: Path) -> None:
+    del ssh
+    adopt()
+    key = paramiko.ECDSAKey.generate()
+    (tmp_path / "keys").write_text(f"{N3} {key.get_name()} {key.get_base64()}\n")
+    with lock.locked("prod", "add-node"):
+        refresh()
+        assert refresh(f"--known-hosts={tmp_path}/keys", exit_code=6)["message"] == naming("add-node")
+    assert keys_of(tmp_path / "prod/known_hosts", N3) == []
 
 
 def test_refresh_reads_through_another_master_while_the_first_is_off(

@@ -338,3 +338,21 @@ def test_an_etcd_without_tls_is_neither_restored_nor_defragmented(start: Any) ->
     adopt()
     for command in ("restore", "defrag"):
         assert scaler(command, "--cluster=prod", "--plan", exit_code=4)["message"] == naming(command, "TLS")
+
+
+def test_a_refusal_has_a_line_for_each_obstacle_and_knows_the_name_of_a_master(start: Any) -> None:
+    start(HARD_WAY_2025)
+    adopt()
+    refusal = scaler("add-master", f"n3={N3}", "--cluster=prod", "--allow-even", "--plan", exit_code=4)["message"]
+    _, certificate, etcd, endpoint = refusal.splitlines()
+    assert (certificate, etcd, endpoint) == (naming("certificate"), naming("TLS"), naming(API_NAME, "m1", "/etc/hosts"))
+    assert "load balancer" not in refusal
+
+
+def test_the_plan_advises_the_renewal_of_issued_certificates_once(start: Any, tmp_path: Path) -> None:
+    start(GITHUBIXX)
+    adopt()
+    plan_add_node(tmp_path)
+    output = CliRunner().invoke(app, ["add-node", "n3", "--cluster=prod", "--plan", "--verbose"]).stdout
+    assert "client certificate" in " ".join(output.split())
+    assert " ".join(output.split()).count("certs renew") == 1
