@@ -80,7 +80,7 @@ def place_pods(
             narrowest = group._replace(nodes=tuple(predicted.fewest_choices))
             # The prediction has counted the room that the replicas take from each other.
             is_tight = tight or bool(narrowest.nodes and not rivals.leave_room(narrowest, counted=len(replicas)))
-            result |= _with_spread(replicas, predicted, tight=is_tight, nodes_return=nodes_return)
+            result |= _with_spread(workload, replicas, predicted, tight=is_tight, nodes_return=nodes_return)
         if _is_kept_away_by_old_pod(workload, same[0], group.nodes):
             why = "its pod anti-affinity allows a second pod on no other node"
             result |= {key: result[key]._replace(why_not_beside=why) for key in group.pods}
@@ -140,7 +140,7 @@ def _spread_replicas(pods: Iterable[Pod]) -> list[list[Pod]]:
 
 
 def _with_spread(
-    replicas: Sequence[Pod], predicted: spread.SpreadForecast, *, tight: bool, nodes_return: bool
+    workload: Workload, replicas: Sequence[Pod], predicted: spread.SpreadForecast, *, tight: bool, nodes_return: bool
 ) -> dict[str, PodPlacement]:
     beside = "" if predicted.fits_beside else "its topology spread constraint allows a second pod on no other node"
     result = {}
@@ -148,7 +148,7 @@ def _with_spread(
         if number < len(predicted.nodes):
             deferred = number >= predicted.at_once
             result[pod.key] = PodPlacement(predicted.nodes[number], "", tight, deferred, beside)
-        elif nodes_return:
+        elif nodes_return and not scheduling.return_hint(pod, workload.by_name[pod.spec.node]):
             result[pod.key] = PodPlacement(deferred=True)
         else:
             result[pod.key] = PodPlacement(why_pending="its topology spread constraint allows no node that has room")

@@ -28,6 +28,14 @@ def test_a_pod_waits_for_its_own_node_to_return():
     assert (refused(result), result.pods[0].reason) == ([], naming("Pending until n1 returns"))
 
 
+def test_a_pod_does_not_wait_for_a_node_that_an_operator_has_cordoned():
+    cordoned = node("n1")
+    cordoned = cordoned.model_copy(update={"spec": cordoned.spec.model_copy(update={"unschedulable": True})})
+    result = predict(cordoned, *replicas("n1", "n2"), nodes_return=True, allow_pending=True)
+    assert refused(result) == [("no_return", "a/web-0")]
+    assert result.obstacles[0].remedy == naming("uncordon n1")
+
+
 def test_a_full_node_that_the_constraint_requires_is_an_obstacle():
     full = pod("other", "ReplicaSet/other", on="n3", cpu="2")
     result = predict(node("n3"), full, *replicas("n1", "n2", cpu="500m"))
