@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses, returned_hosts
+from scaler.app.applied.values import read_text
 from scaler.app.inventory import running
 from scaler.app.runs.commit import InventoryEdits
 from scaler.drivers import lb
@@ -15,16 +15,20 @@ from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.inventory import node_inputs
 from scaler.gateways.inventory.sources import OWN_FILE
+from scaler.gateways.local.git import FileHistory
 from scaler.maintenance.apply.differences import HostDifferences
+from scaler.model.redaction.forms import passwords_in_file
 from scaler.steps.load_balancers.backends import read_backends
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from pathlib import Path
 
     from scaler.app.change import ChangeReport
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import Plan
+
+_NO_PASSWORDS = {"!vault", "true", "false", "null"}
 
 
 def must_have_cluster(cluster: Cluster) -> None:
@@ -82,19 +86,21 @@ def edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
     left_out = dict.fromkeys(named, "a file that a variable names may have a key or a password")
     paths = [directory / OWN_FILE, *directory.glob("group_vars/**/*"), *directory.glob("host_vars/**/*")]
     files = [path for path in paths if path.is_file()]
-    for password in _registry_passwords(cluster):
-        in_plain_text = re.compile(rb"password\W+" + re.escape(password.encode()))
-        for file in (cluster.hosts_file, *files):
-            with suppress(OSError):
-                if in_plain_text.search(file.read_bytes()):
-                    left_out[file] = "it has a registry's password; encrypt that with ansible-vault encrypt_string"
+    git = FileHistory(cluster.hosts_file)
+    for file in (cluster.hosts_file, *files):
+        if _adds_password(file, git):
+            left_out[file] = "it has a new password as plain text; encrypt that with ansible-vault encrypt_string"
     return InventoryEdits(files, subject="apply the inventory", left_out=left_out)
 
 
-def _registry_passwords(cluster: Cluster) -> Iterator[str]:
-    """Yield the passwords of registries that the inventory has, encrypted or not."""
-    settings = cluster.settings
-    for registries in (settings.registries, *(pool.registries for pool in settings.pools.values())):
-        for access in registries.values():
-            if access and access.password and not access.password_variable:
-                yield access.password.get_secret_value()
+def _adds_password(file: Path, git: FileHistory) -> bool:
+    """Return whether ``file`` is tracked, and has a plain password that its last commit lacks."""
+    passwords = _plain_passwords(read_text(file))
+    if not passwords or file.resolve() not in git.tracked_files():
+        return False
+    return not passwords <= _plain_passwords(git.text_at("HEAD", file.resolve()))
+
+
+def _plain_passwords(text: str) -> set[str]:
+    """Return the passwords in ``text``, without values of Ansible Vault, lookups and switches."""
+    return {found for found in passwords_in_file(text) if "{{" not in found and found not in _NO_PASSWORDS}

@@ -58,6 +58,7 @@ _CERTAIN = re.compile(
     re.DOTALL,
 )
 _GENERATED = re.compile(r"(?<![\w+/.-])(?=[\w+-]*\d)(?=[\w+-]*[A-Z]|[a-z0-9]{20})[\w+-]{12,}(?![\w+/.-])")
+_FILE_SETTING = re.compile(r"""(?<![\w.-])([\w.-]+)["']? *[=:] *["']?([^\s"',]+)""")
 # These two are for text with a typing mistake, in which the end of a password is unknown.
 _MISTYPED_LOGIN = re.compile(r"[^'\"/:@]*:(?!//)(?!\s).*@")
 _MISTYPED_SETTING = re.compile(r"((?:pass|pasw|pwd|token|secret|key)[\w-]*\W).+", re.IGNORECASE)
@@ -116,6 +117,13 @@ def certain_secrets(text: str) -> Iterator[tuple[int, int]]:
 def passwords_of_logins(value: str) -> list[str]:
     """Return the password of USER:PASSWORD@HOST in a variable's ``value``; a proxy needs no scheme."""
     return re.findall(r"(?:^|[= ]|://)[\w.%-]*:(?!//)(\S{1,500})@(?!sha\d)", value)
+
+
+def passwords_in_file(text: str) -> list[str]:
+    """Return the values in the ``text`` of a file that are passwords, tokens or keys, by their form or their name."""
+    found = [text[start:end] for start, end in certain_secrets(text)]
+    found += passwords_of_logins(re.sub(r"[\"'\n]", " ", text))
+    return found + [value for name, value in _FILE_SETTING.findall(text) if is_password_name(name)]
 
 
 def generated_words(text: str) -> list[str]:

@@ -35,7 +35,6 @@ _FREE_KEYS = {"message", "argv"}
 # The variables of an inventory for each field of a connection.
 USER_VARIABLES = {"user": {"ansible_user", "ansible_ssh_user"}, "jump_user": {"ssh_jump_user"}}
 _URL_LOGIN = re.compile(r"://[^/\s]+@")
-_FILE_SETTING = re.compile(r"""(?<![\w.-])([\w.-]+)["']? *[=:] *["']?([^\s"',]+)""")
 
 
 class Secrets:
@@ -94,10 +93,7 @@ class Secrets:
         if b"\0" in content:
             return
         text = content.decode(errors="replace").strip()
-        found = [text[start:end] for start, end in forms.certain_secrets(text)]
-        for name, value in _FILE_SETTING.findall(text):
-            if forms.is_password_name(name):
-                found.append(value)
+        found = forms.passwords_in_file(text)
         if is_encrypted:
             found += forms.generated_words(text)
         if is_encrypted and "\n" not in text:

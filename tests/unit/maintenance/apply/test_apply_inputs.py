@@ -112,6 +112,33 @@ def test_commit_names_the_files_that_it_leaves_out(tmp_path: Path) -> None:
         assert naming(name, "not committed") in ended["data"]["warnings"]
 
 
+@pytest.mark.usefixtures("live")
+@pytest.mark.parametrize(
+    ("committed", "edited", "is_left_out"),
+    [
+        ("", 'containerd_proxy: "http://ops:hunter2@localhost:3128"', True),
+        ("", 'kubelet_environment: ["HTTPS_PROXY=ops:hunter2@localhost:3128"]', True),
+        ("", "# ansible_password: hunter2", True),
+        ("", "# ansible_password: !vault |\n# power_password: \"{{ lookup('env', 'BMC') }}\"", False),
+        ("# http://ops:hunter2@localhost:3128", "# http://ops:hunter2@localhost:8080", False),
+    ],
+    ids=["proxy", "proxy without a scheme", "comment", "not plain", "committed before"],
+)
+def test_commit_adds_no_plain_password(tmp_path: Path, committed: str, edited: str, *, is_left_out: bool) -> None:
+    file = tmp_path / "group_vars/all.yml"
+    variables = file.read_text()
+    file.write_text(f"{variables}{committed}\n")
+    git(tmp_path, "init")
+    git(tmp_path, "add", "hosts.ini", "group_vars")
+    git(tmp_path, "commit", "-m", "Begin")
+    file.write_text(f"{variables}{edited}\n")
+    ended = run_json("apply", "--commit", "--yes")
+    assert ended["exit_code"] == 0, ended["error"]
+    is_named = naming("all.yml", "not committed", "password") in ended["data"]["warnings"]
+    is_committed = edited in git(tmp_path, "show", "HEAD:group_vars/all.yml")
+    assert (is_named, is_committed) == (is_left_out, not is_left_out)
+
+
 def test_a_fresh_host_needs_prepare(live: FakeSession) -> None:
     host_facts = live.fakes.ssh.machines["n6"].facts
     host_facts["swaps"] = ["/swapfile"]
