@@ -19,7 +19,10 @@ _CLIENT = """
 import socket, sys
 talk = socket.socket(socket.AF_UNIX)
 talk.settimeout(float(sys.argv[3]))
-talk.connect(sys.argv[1])
+try:
+    talk.connect(sys.argv[1])
+except (FileNotFoundError, ConnectionRefusedError) as e:
+    sys.exit("it is stopped, or has another admin socket (%s)" % e.strerror)
 talk.sendall(sys.argv[2].encode() + b"\\n")
 for block in iter(lambda: talk.recv(65536), b""):
     sys.stdout.buffer.write(block)

@@ -38,6 +38,7 @@ _KEY = (
     "give a private key: with ansible_ssh_private_key_file in the inventory, or with --key for a host that no "
     "inventory has yet; load one with a passphrase into ssh-agent"
 )
+_OTHER_KEY = "put its public key into authorized_keys, or name another with ansible_ssh_private_key_file or --key"
 _SSHD_LOG = (
     "try again in a minute, since sshd blocks an address after failed logins (PerSourcePenalties); "
     "if that fails too, read the log there: journalctl -u ssh -u sshd"
@@ -252,8 +253,7 @@ def _explained(client: paramiko.SSHClient, where: str, target: str, credential: 
         ) from e
     except paramiko.AuthenticationException as e:
         client.close()
-        hint = f"put the public key into authorized_keys there, or {_KEY}"
-        hint = hint if credential == "key" else "correct ansible_password"
+        hint = _OTHER_KEY if credential == "key" else "correct ansible_password"
         raise LoginError(f"{where}: the {credential} is not accepted: {e}", hint=hint) from e
     except NoKeyError as e:
         client.close()

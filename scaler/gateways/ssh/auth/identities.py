@@ -53,11 +53,16 @@ def without_configuration(key: Path | None) -> Identities:
 
 
 class KeyOffer(NamedTuple):
-    """A key or a certificate, and the function that signs data with an algorithm."""
+    """A key or a certificate, and the function that signs data with an algorithm; ``file`` has the private key."""
 
     public: bytes
     sign: Callable[[bytes, str], bytes]
-    in_agent: bool
+    file: Path | None = None
+
+    @property
+    def in_agent(self) -> bool:
+        """Whether ssh-agent signs."""
+        return self.file is None
 
 
 class KeyOffers:
@@ -85,14 +90,14 @@ class KeyOffers:
                 self._errors[file] = str(e)
             else:
                 self._named_keys.add(key.asbytes())
-                yield from self._with_certificates(KeyOffer(key.asbytes(), partial(_sign, key), in_agent=False))
+                yield from self._with_certificates(KeyOffer(key.asbytes(), partial(_sign, key), _private_file(file)))
 
     def of_agent(self) -> Iterator[KeyOffer]:
         """Yield the agent's keys, first those that a file names."""
         named = [public for public in self._agent.public_keys if keys.plain(public) in self._named_keys]
         others = [] if self._identities.only else self._agent.public_keys
         for public in dict.fromkeys([*named, *others]):
-            yield from self._with_certificates(KeyOffer(public, partial(self._agent.sign, public), in_agent=True))
+            yield from self._with_certificates(KeyOffer(public, partial(self._agent.sign, public)))
 
     def describe_unusable(self) -> list[str]:
         """Return why files could not be used, unless the agent has their keys."""

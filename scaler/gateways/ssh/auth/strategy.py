@@ -81,7 +81,8 @@ class IdentityLogin:
                 self._reasons.append(_describe_methods("only", needed))
             except paramiko.AuthenticationException as e:
                 self._refused.add(offer.public)
-                self._reasons.append(transport.packetizer.farewell or str(e).rstrip("."))
+                source = offer.file or "ssh-agent"
+                self._reasons.append(transport.packetizer.farewell or f"{source}: {str(e).rstrip('.')}")
             if _KEY not in needed or not _can_continue(transport):
                 break
         self.has_more_keys = bool(transport.packetizer.farewell) and any(remaining)

@@ -126,6 +126,7 @@ def test_a_missing_socket_fails_with_a_hint(here: Here, tmp_path: Path) -> None:
     with pytest.raises(StepError, match=r"lb1: HAProxy does not answer on .*No such file") as caught:
         haproxy.servers(here, LB1, str(tmp_path / "other.sock"))
     assert caught.value.hint == "systemctl status haproxy there"
+    assert ("stopped" in caught.value.message, "FileNotFoundError" in caught.value.message) == (True, False)
 
 
 def test_an_address_that_no_interface_has_is_reported() -> None:

@@ -223,6 +223,12 @@ def test_a_way_that_does_not_work_is_explained(text: str, kind: type[Unreachable
     assert "hunter2" not in caught.value.message
 
 
+def test_a_refused_key_is_named(m1: OpenSshd) -> None:
+    m1.authorized_keys.write_text(new_key(Path("other")))
+    with pytest.raises(LoginError, match=f"the key is not accepted: .*{m1.key_file}"):
+        by_paramiko(configured(m1.block()))
+
+
 @pytest.mark.parametrize("has_other_key", [False, True])
 def test_a_missing_identity_file_is_named(m1: OpenSshd, *, has_other_key: bool) -> None:
     m1.key_file.unlink()
