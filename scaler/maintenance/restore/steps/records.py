@@ -60,6 +60,10 @@ class DeleteOldJournals(FixedDescription, NoUndo):
         except KubeError as e:
             # A webhook for Secrets may not run yet.
             context.warn(f"the cluster has the snapshot's record of what was applied: {e.message}")
+        context.warn(
+            "the snapshot does not say which settings the hosts have, so a job may refuse to apply the inventory; "
+            "run this once by hand, with the current inventory: scaler apply"
+        )
         return {}
 
 

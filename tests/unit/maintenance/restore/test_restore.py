@@ -95,7 +95,9 @@ def test_a_snapshot_returns_deleted_objects_and_the_differences_are_listed(build
     before, plan = cluster.state(), invoke_cli("restore", "--snapshot", snapshot, "--plan")
     assert (plan.exit_code, cluster.state()) == (0, before)
     assert [plan.stdout] * 2 == [naming("lost", "newer"), naming("return", "shop")]
-    later = run("restore", "--snapshot", snapshot)["later"]
+    data = run("restore", "--snapshot", snapshot)
+    later = data["later"]
+    assert naming("by hand", "scaler apply") in data["warnings"]
     assert_serves(cluster, ["m1", "m2", "m3"], members)
     assert {"shop", "newer"} & set(cluster.kube.of("Namespace")) == {"shop"}
     assert later == {"w2": naming("add-node w2"), "w9": naming("delete node w9")}
