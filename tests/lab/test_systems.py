@@ -33,7 +33,9 @@ def test_a_container_without_its_variables_is_refused(cluster: Cluster) -> None:
 
 def test_a_node_gets_its_proxy_and_is_not_removed_without_python(cluster: Cluster) -> None:
     with cluster.variables.open("a") as file:
-        file.write('containerd_proxy: "http://ops:s3cret%@x@127.0.0.1:3128"\nkubelet_environment: ["A=a b %H"]\n')
+        file.write('containerd_proxy: "http://ops:s3cret%@x@127.0.0.1:3128"\n')
+        # The list replaces the default, which keeps the kubelet from EC2's metadata service.
+        file.write('kubelet_environment: ["A=a b %H", AWS_EC2_METADATA_DISABLED=true]\n')
         file.write("registry_mirrors: {docker.io: ['http://127.0.0.1:5000']}\n")
     code, result = cluster.add("n1")
     assert (code, "s3cret" in str(result)) == (0, False), result
