@@ -368,6 +368,7 @@ class Engine:
             self._route_messages(step, [host.name])
 
         failed_step, why = undo(self._context, host, begun, announce)
+        self._report_undo_result(host.name)
         if not failed_step:
             self._send("host-undone", hosts=[host.name])
             return
@@ -375,6 +376,14 @@ class Engine:
         if plan.drain or plan.kind.effect != "maintenance":
             why += "; its node, if it has one, stays cordoned"
         self._report_not_undone(host.name, f"{why}; the next run continues", failed_step)
+
+    def _report_undo_result(self, name: str) -> None:
+        """Add the result of an undo to the failure of the host ``name``; if the host has not failed, warn of it."""
+        result, self._context.undo_result = self._context.undo_result, ""
+        if result and name in self._failed_hosts:
+            self._failed_hosts[name] += f"\n{result}"
+        else:
+            self._context.warn(result)
 
     def _why_kept(self, name: str) -> str | None:
         """Return why the host ``name`` must not be rolled back; None if it may be."""

@@ -40,6 +40,7 @@ class RunContext:
     A step of a plan without the API calls ``take_lease`` once it has brought the API back. ``untested`` has the
     smoke tests that could not run, by node; the outcome has them under ``later``. ``held`` has the reason for each
     failed host that is not to be rolled back. A step sets ``step_result`` if its title is not what it has done.
+    An undo sets ``undo_result`` to say how it leaves its host: that ends the host's failure, or else is a warning.
     Between ``pause`` and ``end_pause`` the run only reads, and other runs may change a cloud's other pools.
 
     The working state of a step is no field of a context: the step declares a ``RunState``.
@@ -63,6 +64,7 @@ class RunContext:
     untested: dict[str, str] = field(default_factory=dict)
     held: dict[str, str] = field(default_factory=dict)
     step_result: str = ""
+    undo_result: str = ""
     warnings: list[str] = field(default_factory=list)
     earlier_facts: list[dict[str, Any]] = field(default_factory=list)
     _state: dict[RunState[Any], Any] = field(default_factory=dict)

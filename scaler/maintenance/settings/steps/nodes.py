@@ -52,7 +52,7 @@ class ConfigureNodes(FixedDescription):
         """Restore the previous files; raises StepError if the node does not work with them."""
         if files.restore(context, host, "node"):
             _must_be_ready(context, host)
-            context.warn(f"{host.name} has its previous files back, and is Ready; {files.ADVICE}")
+            context.undo_result = f"{host.name} has its previous files back, and is Ready; {files.ADVICE}"
         files.forget(context, host, "node")
 
 

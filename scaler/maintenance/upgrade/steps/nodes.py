@@ -50,7 +50,7 @@ class UpgradeNode(FixedDescription):
         components.restore(context, host, NODE)
         _must_work(context, host)
         components.forget(context, host, NODE)
-        context.warn(f"{host.name} has its previous files back, and is Ready")
+        context.undo_result = f"{host.name} has its previous files back, and is Ready"
 
 
 def _must_work(context: StepContext, host: Host) -> None:
