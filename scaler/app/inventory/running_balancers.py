@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.app.applied import record
 from scaler.app.inventory.groups import names_of
 from scaler.app.leaving_hosts import is_silent
 from scaler.drivers import lb
@@ -93,9 +94,8 @@ class BalancerFinder:
         for run in self._runs:
             if run.plan and run.kind.effect == "membership" and name in run.finished:
                 removals += [run.plan.is_leaving(name)]
-        shared = self._session.shared_journals
-        for journal in shared.stored.values() if shared else ():
-            changes = (*journal.summary.inventory, *journal.summary.balancers)
+        for summary in record.read_runs(self._session).values():
+            changes = (*summary.inventory, *summary.balancers)
             removals += [not change.joins for change in changes if name in change.hosts]
         return removals[-1]
 

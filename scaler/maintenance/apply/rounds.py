@@ -43,6 +43,8 @@ class Applier:
     show: Callable[[CombinedPlan, Sequence[Cluster]], None]
     # The run with whose inventory this one was compared.
     _reviewed_run: str = ""
+    # The cluster has this inventory already, and the record says so.
+    _is_matching: bool = False
 
     def apply(self) -> CombinedResult:
         """Plan, confirm and run all rounds; an error is raised only if no run has ended before it."""
@@ -75,7 +77,8 @@ class Applier:
             raise review.error()
         planner = RoundPlanner(self.session, differences, self.options, report.say)
         plan = planner.plan_all()
-        if plan.empty and not options.plan_only and (not review.lines or review.is_settled_by(plan)):
+        self._is_matching = plan.empty and not options.plan_only and (not review.lines or review.is_settled_by(plan))
+        if self._is_matching:
             record.add_matching(self.session, review.record)
         return planner, review.annotate(plan, is_reviewed=options.is_reviewed)
 
@@ -116,7 +119,8 @@ class Applier:
         finally:
             if committer and (result.runs or plan.empty):
                 change.commit(committer)
-                if result.runs and change.report.commit_id:
+                # A shallow clone needs the new commit in the record.
+                if change.report.commit_id and (result.runs or self._is_matching):
                     record.add_matching(session, reviewed=None)
 
     def _run_rounds(

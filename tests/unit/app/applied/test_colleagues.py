@@ -213,6 +213,34 @@ def test_a_shallow_clone_must_reach_the_applied_commit(team):
     assert_job_applies(team, 220)
 
 
+def test_a_shallow_clone_follows_the_commit_of_an_apply_with_nothing_to_do(team):
+    team.edit(PODS, 200)
+    team.apply()
+    team.apply("--commit")
+    push(team, 220)
+    team.clone("ci", "--depth=1")
+    assert_job_applies(team, 220)
+
+
+def test_a_removed_load_balancer_that_is_off_stays_removed_after_its_journal_has_expired(team):
+    team.move(lb1="standby")
+    team.apply("--prune", "--commit")
+    team.git("push")
+    team.hosts.lb_hosts.vrrp["lb2"].peers[:] = [team.host("lb1").address]
+    team.hosts.power_off("lb1")
+    team.expire_journals()
+    pull(team)
+    assert team.scaler("apply", "--check")["data"]["differs"] == []
+
+
+def test_the_error_of_a_job_says_that_a_node_has_its_previous_files(team):
+    push(team, 4321)
+    pull(team)
+    team.hosts.files_on_hosts.fatal.add("4321")
+    assert team.job(exit_code=None)["error"]["message"] == naming("has its previous files back")
+    assert team.kubelet() == 110
+
+
 def test_without_git_a_directory_must_have_had_the_applied_values(tmp_path, monkeypatch, httpserver):
     team = Team(tmp_path, monkeypatch, httpserver, git=False)
     for value in (150, 200):
