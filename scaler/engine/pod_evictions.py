@@ -5,10 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from scaler.engine import history
 from scaler.engine.last_endpoints import EndpointReader, with_lost_endpoints
 from scaler.gateways.kube import pods
-from scaler.plan.drain import obstacles
+from scaler.plan.drain import fates, obstacles
 from scaler.plan.drain.forecast import Forecast, forecast
+from scaler.plan.pods import Fate
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -27,7 +29,17 @@ def read_workload(session: Runner, state: ClusterState, names: Iterable[str] | N
     """Return the workload with the pods of the nodes called ``names``, or of all nodes."""
     masters = frozenset(host.name for host in getattr(session.cluster, "masters", ()))
     workload = pods.workload(session.kube, state.nodes, names, surge=session.cluster.settings.drain_surge)
-    return replace(workload, masters=masters)
+    return replace(workload, masters=masters, once_operated=_once_operated(session, workload))
+
+
+def _once_operated(session: Runner, workload: Workload) -> frozenset[str]:
+    """Return the UIDs of the pods that the plans of earlier runs have as an operator's, if any pod may need that."""
+    candidates = (pod for node_pods in workload.pods.values() for pod in node_pods if fates.may_be_operated(pod))
+    if all(pod.finished or workload.budgets_of(pod) for pod in candidates):
+        return frozenset()
+    # The journals in the cluster have no pods.
+    planned = (pod for run in history.runs(session.name) if run.plan for pod in run.plan.pods)
+    return frozenset(pod.uid for pod in planned if pod.fate is Fate.operated)
 
 
 def check_drain(

@@ -247,6 +247,8 @@ class Workload:
     ready: Mapping[str, int] = field(default_factory=dict)
     surge_limits: SurgeLimits = field(default_factory=SurgeLimits)
     is_sample: bool = False
+    # The UIDs of the pods that an operator kept by a budget when an earlier run was planned.
+    once_operated: frozenset[str] = frozenset()
 
     @property
     def has_all_pods(self) -> bool:

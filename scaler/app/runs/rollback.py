@@ -18,8 +18,10 @@ from scaler.engine.earlier_runs import EarlierRuns, earlier_runs, merge_steps
 from scaler.engine.undo import commit_reason
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import nodes
+from scaler.model.pods import released_on
 from scaler.model.summaries import host_list
 from scaler.plan.catalog.changes import ROLLBACK
+from scaler.plan.catalog.steps import has_tag
 from scaler.plan.membership import RowKind
 from scaler.plan.plan import Plan
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
@@ -111,9 +113,25 @@ def prepare(
         joins=intended.joins,
         dead=intended.dead,
         rolls_back=run.name,
-        warnings=(*balancer_checks.inspect_for_rollback(context), *pod_warnings),
+        warnings=(
+            *balancer_checks.inspect_for_rollback(context),
+            *pod_warnings,
+            *_released_pods(context, undone_steps),
+        ),
     )
     return PreparedRollback(run, plan, {host.name: begun[host.name] for host in hosts}, keeps, before, context.plan)
+
+
+def _released_pods(context: StepContext, undone_steps: Mapping[str, Sequence[str]]) -> list[str]:
+    """Return a warning for each pod that a drain has left released, and that the rollback gives back."""
+    drained = [name for name, steps in undone_steps.items() if any(has_tag(step, "drains") for step in steps)]
+    try:
+        existing = nodes(context.kube, drained) if drained else []
+    except ScalerError:
+        # A rollback may be what brings the API back.
+        return []
+    effect = "its Deployment gets it back, and deletes one of the two pods"
+    return [f"{node.name}: pod {key} is released; {effect}" for node in existing for key in released_on(node)]
 
 
 def _undoable_plan(run: Run, all_runs: Sequence[Run]) -> Plan:

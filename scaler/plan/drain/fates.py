@@ -53,6 +53,11 @@ def local_claims(workload: Workload, claims: Iterable[str]) -> set[str]:
     return {claim for claim in claims if not workload.by_claim[claim].zonal}
 
 
+def may_be_operated(pod: Pod) -> bool:
+    """Return whether ``pod`` runs once for a custom controller, which may be an operator or a batch system."""
+    return bool(pod.owner and pod.owner.is_custom) and pod.spec.restart_policy != "Always"
+
+
 def operated_kinds(workload: Workload, pods: Iterable[Pod]) -> set[tuple[str, str]]:
     """Return namespace and kind of the custom controllers that keep their ``pods`` by a budget until they may go.
 
@@ -60,10 +65,11 @@ def operated_kinds(workload: Workload, pods: Iterable[Pod]) -> set[tuple[str, st
     """
     kinds = set()
     for pod in pods:
-        if pod.owner and pod.owner.is_custom and pod.spec.restart_policy != "Always":
+        if pod.owner and may_be_operated(pod):
             is_held = any(budget.current and not budget.status.allowed for budget in workload.budgets_of(pod))
-            # Longhorn has deleted the budget if the node is cordoned already.
-            if is_held or pod.owner.api_version.startswith("longhorn.io/"):
+            # The operator has deleted the budget if the node is cordoned already.
+            was_held = pod.metadata.uid in workload.once_operated or pod.owner.api_version.startswith("longhorn.io/")
+            if is_held or was_held:
                 kinds.add((pod.metadata.namespace, pod.owner.kind))
     return kinds
 

@@ -128,9 +128,25 @@ def test_status_names_the_pod_of_a_killed_surge_until_the_run_is_ended(site, com
     (problem,) = [each for each in problems if each["message"] == naming("default/web-5d8f-0", "released")]
     assert problem["next"] == naming(f"scaler runs resume {run}")
 
+    if then == "rollback":
+        assert naming("w1", "default/web-5d8f-0", "released") in site.plan(f"runs rollback {run}")["warnings"]
     site.run(f"runs {then} {run}")
     assert (len(site.apps.nodes("web")), site.apps.lowest["web"]) == (1, 1)
     assert (site.released(), site.marked_nodes()) == ([], set())
+
+
+@pytest.mark.parametrize("command", ["remove-node w1", "reboot w1"])
+def test_a_resume_needs_no_force_for_the_pod_whose_operator_has_deleted_its_budget(site, command):
+    pod = site.kube.add_pod("manager", "w1", "InstanceManager/w1", labels={"app": "manager"}, restartPolicy="Never")
+    pod["metadata"]["ownerReferences"][0]["apiVersion"] = "storage.example.test/v1"
+    status = {"observedGeneration": 1, "expectedPods": 1, "desiredHealthy": 1, "currentHealthy": 1}
+    spec = {"selector": {"matchLabels": {"app": "manager"}}, "minAvailable": 1}
+    site.kube.add("PodDisruptionBudget", "manager", "default", spec=spec, status=status)["metadata"]["generation"] = 1
+    run = site.machines.kill(before("nodes_drained"), *command.split())
+    del site.kube.objects["PodDisruptionBudget", "default", "manager"]
+    site.machines.take_over("first")
+    site.run(f"runs resume {run}")
+    assert "manager" not in site.kube.of("Pod")
 
 
 def test_a_resumed_reboot_removes_the_taints_of_a_killed_one(site):
