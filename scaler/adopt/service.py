@@ -154,8 +154,8 @@ def adopt(
                 parent.rmdir()
     progress("checking what the commands need")
     with opened(with_login(inventory.read(target), login.passwords)) as session:
-        session.worker_sections.finish(session.ssh, session.cluster)
-        sections = session.worker_sections.describe_unnamed(session.cluster, session.cluster.nodes)
+        session.planning.worker_sections.finish(session.ssh, session.cluster)
+        sections = session.planning.worker_sections.describe_unnamed(session.cluster, session.cluster.nodes)
         found = found._replace(warnings=(*found.warnings, *map("; ".join, sections)))
         return found._replace(directory=target, commands=checks.with_obstacles(session, found.commands, found.workers))
 

@@ -567,7 +567,8 @@ class Change:
         Other users see ``command`` in the lock.
         """
         with self._lock(cluster.name, command), connect(cluster) as session:
-            session.prepare = self.options.prepare
+            if self.options.prepare:
+                session.allow_preparation()
             yield session
 
     def _lock(self, cluster: str, command: str) -> AbstractContextManager[None]:

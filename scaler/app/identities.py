@@ -29,7 +29,7 @@ def read_identities(session: Runner, plan: AnyPlan) -> dict[str, object]:
             identities["ca"] = pin.identity.ca_keys
     # Only self-managed clusters have these types; the machines of a cloud are not probed.
     if isinstance(session, Session) and isinstance(plan, Plan):
-        identities["machines"] = {name: session.machine_ids.get(name) for name in plan.named_hosts}
+        identities["machines"] = {name: session.planning.machine_ids.get(name) for name in plan.named_hosts}
         nodes = kube.node_metadata(session.kube) if plan.candidates else ()
         identities["nodes"] = {node.name: node.metadata.uid for node in nodes if node.name in plan.candidates}
     return identities

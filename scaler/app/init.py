@@ -112,7 +112,7 @@ def _put_on_standby(session: Session, later: Sequence[Host]) -> None:
     masters = tuple(host for host in cluster.masters if host not in later)
     members = tuple(host for host in cluster.etcd if host not in later)
     standby = (*cluster.standby, *later)
-    session.cluster = cluster.model_copy(update={"masters": masters, "etcd": members, "standby": standby})
+    session.use(cluster.model_copy(update={"masters": masters, "etcd": members, "standby": standby}))
 
 
 def _run_preflight(session: Session, own: Collection[str]) -> list[Finding]:

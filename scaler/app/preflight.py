@@ -8,7 +8,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Literal
 
 from scaler import preflight
-from scaler.app import addresses, host_checks, node_samples, returned_hosts
+from scaler.app import addresses, host_checks, returned_hosts
+from scaler.app.joining import node_samples
 from scaler.app.load_balancers import former
 from scaler.app.networks import NetworkSnapshot
 from scaler.errors import PreflightError, ScalerError
@@ -118,7 +119,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
 
 def _proxy_at_join(session: Session, proxy: ExistingProxy) -> ExistingProxy:
     """Return ``proxy`` with the inventory's mode and scheduler, if an earlier round gives them to the running nodes."""
-    if not session.earlier_rounds.reconfigures("kube-proxy"):
+    if not session.planning.earlier_rounds.reconfigures("kube-proxy"):
         return proxy
     settings = session.cluster.settings
     mode = settings.kube_proxy_mode or proxy.mode
@@ -141,15 +142,15 @@ def _sampling_running_nodes(
 def _check_and_record(
     session: Session, new_host: NewHost, probe_host: Callable[[Host], probe.Probed], *, is_fenced: bool
 ) -> list[Finding]:
-    """Run all checks on ``new_host``, record the results in the session, and return the findings.
+    """Run all checks on ``new_host``, record the results for the plan, and return the findings.
 
     ``is_fenced`` means that the masters drop the host's connections since an earlier restore.
     """
     findings = preflight.examine(new_host, prepare=session.may_prepare)
     findings += former.findings(session.ssh, new_host)
-    session.machine_ids[new_host.host.name] = new_host.facts.machine_id
+    session.planning.record_machine_ids({new_host.host.name: new_host.facts.machine_id})
     if _may_have_node_installed(new_host):
-        session.installed.add(new_host.host.name)
+        session.planning.record_node_files(new_host.host.name)
     _schedule_rechecks(session, new_host, findings, probe_host)
     if is_fenced:
         # The host cannot reach the masters yet, but a step of the plan will lift the fence.
@@ -192,7 +193,8 @@ def _schedule_rechecks(
         # Two checks are always repeated: "reboot" verifies that the host's setup survives a reboot,
         # and "runtime" verifies the container runtime, which the preparation may have installed.
         checks_to_repeat |= {"reboot", "runtime"}
-        session.rechecks[new_host.host.name] = partial(_repeat_checks, new_host, checks_to_repeat, probe_host)
+        recheck = partial(_repeat_checks, new_host, checks_to_repeat, probe_host)
+        session.planning.set_recheck(new_host.host.name, recheck)
 
 
 def _repeat_checks(

@@ -18,7 +18,7 @@ from scaler.app.control_plane import balancer_checks, balancer_files, failover
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.inventories import argument, place_of, read_managed
 from scaler.app.load_balancers import moves
-from scaler.app.worker_backends.survey import SectionSurvey
+from scaler.app.planning_state import PlanningState
 from scaler.app.workers.failed_joins import JoinRecorder
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
@@ -45,14 +45,14 @@ from scaler.model.clouds import CloudCluster
 from scaler.model.endpoints import join_host_port
 from scaler.plan.earlier_rounds import EarlierRounds
 from scaler.plan.plan import Plan
-from scaler.steps.base import StepContext
+from scaler.steps.base import StepContext, hosts_except
 from scaler.steps.cluster import hooks
 from scaler.steps.cluster import inventory as inventory_steps
-from scaler.steps.etcd.health import STABLE_AT, STABLE_PERIOD, StablePeriod
+from scaler.steps.etcd.health import STABLE_AT, STABLE_PERIOD
 from scaler.steps.service.backends import DOWN_BALANCERS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from scaler.engine.events import Observer
     from scaler.engine.run import Outcome
@@ -60,13 +60,15 @@ if TYPE_CHECKING:
     from scaler.install.masters import Group
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import AnyPlan
-    from scaler.preflight import Finding
     from scaler.steps.context import RunContext
 
 
 @dataclass
 class Session(Runner):
-    """Hold the clients of one cluster, and its ``installer``."""
+    """Hold the clients of one cluster, its ``installer``, and the ``planning`` state of the current plan.
+
+    Other modules change a session only through its methods.
+    """
 
     cluster: Cluster
     ssh: ParamikoSsh
@@ -74,75 +76,76 @@ class Session(Runner):
     store: Store
     clock: SystemClock
     scratch: Path
-    stable_at: float = float("-inf")
-    stable_period: StablePeriod = field(default_factory=StablePeriod)
-    # The names of the hosts that were checked for an earlier plan, or that are down or have yet to boot.
-    exempt_from_checks: set[str] = field(default_factory=set)
-    # The machine ID of each host that preflight has probed.
-    machine_ids: dict[str, str] = field(default_factory=dict)
-    # The probed hosts that may have a node of this cluster installed.
-    installed: set[str] = field(default_factory=set)
-    # A load balancer that is down for the plan is left out of the run too.
-    balancers_down: dict[str, ScalerError] = field(default_factory=dict)
-    worker_sections: SectionSurvey = field(default_factory=SectionSurvey)
     routes: Routes = field(default_factory=Routes)
+    planning: PlanningState = field(default_factory=PlanningState)
     # About the inventory's hosts, for every command.
     warnings: tuple[str, ...] = ()
-    # HOST:PORT of the API, while the kubeconfig names a server that does not answer.
+    # HOST:PORT of the API server that is used in place of the kubeconfig's.
     server: str = ""
     has_failed_over: bool = False
-    # For a plan with hosts that are off: their preflight, which runs once they have booted.
-    preflight: Callable[[Sequence[Host]], Sequence[Finding]] | None = None
-    # The option --prepare; and for each host that needs a preparation, the checks to repeat afterwards.
-    prepare: bool = False
-    rechecks: dict[str, Callable[[], Sequence[Finding]]] = field(default_factory=dict)
-    # Set while a later round of a command is planned in advance.
-    earlier_rounds: EarlierRounds = field(default_factory=EarlierRounds)
+    _allows_preparation: bool = field(default=False, init=False)
 
     def __post_init__(self) -> None:
         """Choose the installer; the plan, its steps and copies of this session all use the same one."""
         self.installer = choose_installer(self.cluster.settings)
 
-    def for_next_plan(self, cluster: Cluster) -> Session:
-        """Return a session for ``cluster`` that shares the connections, and nothing that a plan or a run records."""
+    def for_next_plan(self, cluster: Cluster, earlier_plans: Sequence[Plan] = ()) -> Session:
+        """Return a session for ``cluster`` that shares the connections, and has a new planning state.
+
+        ``earlier_plans`` have not run yet, but will before the next plan does.
+        """
         session = copy.copy(self)
-        session.cluster = cluster
-        session.routes.use(cluster)
+        session.use(cluster)
         session.installer = choose_installer(cluster.settings)
         session.scratch = Path(tempfile.mkdtemp(dir=self.scratch))
-        session.exempt_from_checks = set()
-        session.machine_ids = {}
-        session.installed = set()
-        session.balancers_down = {}
-        session.worker_sections = SectionSurvey()
-        session.rechecks = {}
+        session.planning = PlanningState(EarlierRounds(tuple(earlier_plans)))
         return session
 
-    def use(self, cluster: Cluster) -> None:
-        """Work on ``cluster`` from now on; its members that have only a DNS name get the addresses of their Nodes."""
-        self.cluster = cluster
+    def without(self, hosts: Iterable[Host]) -> Session:
+        """Return a session for the same plan whose cluster lacks ``hosts``, so that none of them is contacted."""
+        names = {host.name for host in hosts}
+        groups = ("masters", "etcd", "workers", "loadbalancers")
+        remaining = {group: tuple(hosts_except(getattr(self.cluster, group), names)) for group in groups}
+        session = copy.copy(self)
+        session.cluster = self.cluster.model_copy(update=remaining)
+        return session
+
+    def load(self, cluster: Cluster) -> None:
+        """Work on a ``cluster`` that was just read; members with only a DNS name get the addresses of their Nodes."""
         endpoint.pin_cluster(cluster)
-        self.routes.use(cluster)
+        self.use(cluster)
         if addresses.nodes_without_ip(cluster):
             # Without the API, the answers of DNS stay; every change compares them with etcd's members or the Nodes.
             with suppress(ScalerError):
-                self.cluster = addresses.from_nodes(cluster, self.kube)
-            self.routes.use(self.cluster)
+                self.use(addresses.from_nodes(cluster, self.kube))
         self.warnings = tuple(addresses.warnings(cluster, self.cluster))
+
+    def use(self, cluster: Cluster) -> None:
+        """Work on ``cluster`` from now on: the loaded one with other groups, or with another API endpoint."""
+        self.cluster = cluster
+        self.routes.use(cluster)
+
+    def use_server(self, server: str) -> None:
+        """Send API requests to HOST:PORT from now on; if ``server`` is empty, to the kubeconfig's server again."""
+        self.server = server
 
     def fail_over(self) -> None:
         """Use another API server from now on, if the one in the kubeconfig does not answer; no file is changed."""
         if server := failover.other_server(self.kube, self.cluster):
-            self.server = server
+            self.use_server(server)
             self.has_failed_over = True
-            self.use(self.cluster)
+            self.load(self.cluster)
             failed = endpoint.server_of(self.cluster.settings.admin_kubeconfig)
             self.warnings += (f"the API does not answer at {failed}; using {server}",)
 
+    def allow_preparation(self) -> None:
+        """Let scaler turn swap off and install packages on new hosts, as with --prepare."""
+        self._allows_preparation = True
+
     @property
     def may_prepare(self) -> bool:
-        """Return whether scaler may turn swap off and install packages on new hosts, by --prepare or a setting."""
-        return self.prepare or self.cluster.settings.prepare_hosts
+        """Return whether scaler may prepare new hosts, by ``allow_preparation`` or a setting."""
+        return self._allows_preparation or self.cluster.settings.prepare_hosts
 
     @property
     def kube(self) -> Kube:
@@ -228,14 +231,14 @@ class Session(Runner):
             own_members=member_ids_added_by_scaler(self.cluster.name, self.etcd),
             # The hosts that have answered over SSH so far.
             answered=self.ssh.answered,
-            balancers_down=self.balancers_down,
-            preflight=self.preflight,
-            rechecks=self.rechecks,
+            balancers_down=self.planning.balancers_down,
+            preflight=self.planning.postponed_preflight,
+            rechecks=self.planning.rechecks,
         )
         # Pass on the time at which etcd was last found to be stable.
-        context[STABLE_AT] = self.stable_at
-        context[STABLE_PERIOD] = self.stable_period
-        context[DOWN_BALANCERS] = self.worker_sections.down
+        context[STABLE_AT] = self.planning.etcd_stable_at
+        context[STABLE_PERIOD] = self.planning.etcd_stable_period
+        context[DOWN_BALANCERS] = self.planning.worker_sections.down
         return context
 
     def context_for_planning(
@@ -245,14 +248,10 @@ class Session(Runner):
         plan = Plan(change=change, cluster=self.cluster.name, hosts=tuple(hosts), steps=(), adds_to=adds_to, dead=dead)
         return self.context(plan)
 
-    @property
-    def skipped_balancers(self) -> dict[str, str]:
-        """Return the load balancers that were found to be down, with the reason."""
-        return {name: error.message for name, error in self.balancers_down.items()}
-
     def with_skipped_balancers(self, plan: Plan, warnings: Sequence[str] = ()) -> Plan:
         """Return a copy of ``plan`` that skips the load balancers that are down, and has further ``warnings``."""
-        return plan.model_copy(update={"warnings": (*plan.warnings, *warnings), "skipped": self.skipped_balancers})
+        skipped = self.planning.skipped_balancers
+        return plan.model_copy(update={"warnings": (*plan.warnings, *warnings), "skipped": skipped})
 
     def with_checked_balancers(self, plan: Plan) -> Plan:
         """Check the load balancers that ``plan`` uses.
@@ -283,7 +282,7 @@ class Session(Runner):
             self.server = failover.choose_server(self.kube, self.cluster, changed_masters) or self.server
         # An unfinished move to another API endpoint blocks some changes.
         if moves.could_block(plan):
-            moves.must_not_block(self.context(plan), self.ssh, self.exempt_from_checks)
+            moves.must_not_block(self.context(plan), self.ssh, self.planning.exempt_from_checks)
         addresses.must_be_known(addresses.needed_by(plan, self.cluster))
         hooks.check_programs(plan, self.cluster)
         inventory_steps.check_removals(plan, self.cluster)
@@ -294,10 +293,10 @@ class Session(Runner):
         """Refuse ``plan`` if a host cannot run its steps, or if manual edits on a load balancer cannot be kept."""
         # Nothing runs on a load balancer that is down, so it needs no check, unless the host has another role.
         names_with_other_role = {host.name for host in (*self.cluster.masters, *self.cluster.etcd, *plan.hosts)}
-        unused_balancers = self.balancers_down.keys() - names_with_other_role
-        self.exempt_from_checks |= unused_balancers
+        unused_balancers = self.planning.balancers_down.keys() - names_with_other_role
+        self.planning.exempt(unused_balancers)
         edited_balancers = host_checks.check_and_find_edited_balancers(
-            self.ssh, self.cluster, plan, self.exempt_from_checks
+            self.ssh, self.cluster, plan, self.planning.exempt_from_checks
         )
         if edited_balancers:
             balancer_files.must_validate(self.context(plan), self.ssh, edited_balancers)
@@ -366,8 +365,7 @@ def any_opened(cluster: Cluster | CloudCluster) -> Iterator[Session | CloudSessi
     if isinstance(cluster, CloudCluster):
         yield CloudSession(cluster)
         return
-    with opened(cluster) as session:
-        session.fail_over()
+    with opened_with_failover(cluster) as session:
         yield session
 
 
@@ -403,7 +401,15 @@ def opened(cluster: Cluster) -> Iterator[Session]:
         scratch = private / "credentials"
         scratch.mkdir(mode=0o700)
         session = Session(cluster, ssh, playbooks, store_of(cluster), SystemClock(), scratch, routes=Routes(choice))
-        session.use(cluster)
+        session.load(cluster)
+        yield session
+
+
+@contextmanager
+def opened_with_failover(cluster: Cluster) -> Iterator[Session]:
+    """Connect the clients of ``cluster``, to another API server if the one in the kubeconfig does not answer."""
+    with opened(cluster) as session:
+        session.fail_over()
         yield session
 
 

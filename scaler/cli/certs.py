@@ -143,12 +143,11 @@ def approve_requests(
     with changing("certs approve", replace(flags, verbose=verbose)) as command:
         from scaler.app.certs import serving
         from scaler.app.change import Proposal
-        from scaler.app.session import opened, read_cluster
+        from scaler.app.session import opened_with_failover, read_cluster
         from scaler.cli.output import requests_view
         from scaler.plan.plan import AnyPlan
 
-        with opened(read_cluster(flags.cluster)) as session:
-            session.fail_over()
+        with opened_with_failover(read_cluster(flags.cluster)) as session:
             command.report.say("reading the certificate requests")
 
             def check(found: serving.ServingRequests) -> None:

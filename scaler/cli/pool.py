@@ -110,11 +110,10 @@ def _with_cluster_autoscaler(report: Report, session: CloudSession, pools: Seque
 
 def _own_pools(cluster: str, name: str | None = None) -> tuple[PoolStatus, ...]:
     """Return the pools of a self-managed cluster: all, or the one called ``name``."""
-    from scaler.app.session import opened, read_cluster
+    from scaler.app.session import opened_with_failover, read_cluster
     from scaler.app.status import pools
 
-    with opened(read_cluster(cluster)) as session:
-        session.fail_over()
+    with opened_with_failover(read_cluster(cluster)) as session:
         return pools.inspect(session) if name is None else (pools.find(session, name),)
 
 

@@ -122,7 +122,7 @@ def _hosts(report: Report, cluster: str) -> Iterator[_Source]:
 
         def read() -> StatusView:
             if has_changed(session.cluster):
-                session.use(read_cluster(cluster))
+                session.load(read_cluster(cluster))
             seen = collect(session)
             found = problems(seen)
             return StatusView(partial(view, seen, found), _data(seen, found), error(seen, found), found)

@@ -109,6 +109,10 @@ class Runner(Protocol):
             self.shared_journals = download.SharedJournals(error=e)
         return self.shared_journals
 
+    def ignore_shared_journals(self) -> None:
+        """Plan as if the cluster had no journals."""
+        self.shared_journals = download.SharedJournals()
+
     def all_runs(self) -> list[Run]:
         """Return all runs of all machines, oldest first; ``shared_journals`` has the reason if some may be missing."""
         if self.has_api:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import re
 from collections import defaultdict
 from graphlib import TopologicalSorter
@@ -73,3 +74,20 @@ def test_each_maintenance_command_has_its_planning_recipe_steps_and_view() -> No
     assert commands
     for folder in commands:
         assert {"planning", "recipe", "steps", "view"} <= {path.stem for path in folder.iterdir()}, folder.name
+
+
+def session_assignments(text: str) -> list[str]:
+    """Return what ``text`` sets or deletes in a session, also inside of its planning state."""
+    targets = (node for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Attribute | ast.Subscript))
+    changed = (ast.unparse(node) for node in targets if not isinstance(node.ctx, ast.Load))
+    return [target for target in changed if re.search(r"(\b|_)(session|planning)\.", target)]
+
+
+def test_no_other_file_assigns_to_a_session() -> None:
+    assert session_assignments("self._session.planning.rechecks[name] = check; self.session = other") == [
+        "self._session.planning.rechecks[name]"
+    ]
+    # The session of drivers/power.py is that of the library for Redfish.
+    others = SOURCES.keys() - {Path("app/session.py"), Path("drivers/power.py")}
+    candidates = [path for path in others if re.search(r"session\.|planning\.", SOURCES[path])]
+    assert {path: found for path in candidates if (found := session_assignments(SOURCES[path]))} == {}

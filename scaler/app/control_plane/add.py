@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app import dns_spread, preflight
+from scaler.app import preflight
 from scaler.app.control_plane import addition, etcd_clients, later_steps, promotion
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.control_plane.repair import plan_repair
+from scaler.app.joining import amendments
 from scaler.app.load_balancers import checks as load_balancer_checks
-from scaler.app.workers import outdated_settings
 from scaler.errors import InputError
 from scaler.gateways.inventory import preview
-from scaler.plan import file_sources
 from scaler.plan.membership import RowKind
 from scaler.plan.plan import Drain
 from scaler.plan.recipes import add_etcd, add_master
@@ -80,13 +79,8 @@ def plan_new_masters(
         addresses=endpoint_addresses,
         rejoins=snapshot.rejoins,
     )
-    plan = dns_spread.add_to_join_plan(session, plan)
-    plan = outdated_settings.add_to_plan(session, snapshot.state, plan)
+    plan = amendments.add_to_plan(session, snapshot.state, plan, snapshot.findings)
     plan = promotion.add_to_plan(session, snapshot.state, plan, drain or Drain())
-    # Choose the running workers from which the new hosts get binaries and images.
-    plan = file_sources.add_to_plan(session.cluster, snapshot.state, plan)
-    # Add the steps that prepare the hosts, such as fixes for the findings of preflight.
-    plan = preflight.with_preparation(session, plan, snapshot.findings)
     return _check_and_plan_new_balancers(session, plan, progress)
 
 

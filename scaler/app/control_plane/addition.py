@@ -8,7 +8,7 @@ from scaler.app import addresses, networks, preflight, returned_hosts
 from scaler.app.control_plane import balancer_checks, parity, promotion
 from scaler.app.control_plane.down_hosts import with_down_host_hints
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
-from scaler.app.rejoins import RejoinFinder
+from scaler.app.joining.rejoins import RejoinFinder
 from scaler.app.workers.add import check_version_skew
 from scaler.errors import GuardError, PreflightError, UnreachableError
 from scaler.gateways import kube
@@ -80,7 +80,7 @@ def inspect(
     # The lost members are about to be removed, so they may be unhealthy.
     leaving_peer_urls = [etcd_health.peer_url(host) for host in lost]
     # Each plan watches etcd for the full time.
-    session.stable_period.end()
+    session.planning.etcd_stable_period.end()
     with Threads(3) as pool:
         # The check of etcd accepts a learner only if an earlier run of scaler added it.
         members_added_by_scaler = member_ids_added_by_scaler(session.name, session.etcd)
@@ -90,7 +90,7 @@ def inspect(
             session.clock,
             members_added_by_scaler,
             leaving_urls=leaving_peer_urls or None,
-            period=None if lost else session.stable_period,
+            period=None if lost else session.planning.etcd_stable_period,
         )
         # The binaries to install must be in the store on this machine.
         needed_binaries = session.installer.masters.store_binaries(cluster.settings, hosts, becomes)
@@ -103,8 +103,7 @@ def inspect(
 
     if lost:
         _staying_members_must_be_healthy(etcd_state, leaving_peer_urls)
-    # Record for the steps when etcd was last known to be stable.
-    session.stable_at = session.clock.monotonic()
+    session.planning.record_stable_etcd(session.clock.monotonic())
     if difference := etcd_health.data_difference(session.etcd, etcd_state):
         raise GuardError(difference, hint="find the inconsistent member first; nothing was changed")
     version_warnings = _check_etcd_version(cluster, etcd_state)
@@ -337,7 +336,7 @@ def _find_rejoins(session: Session, state: ClusterState, addition: Addition) -> 
     if addition.group == "masters" and not copies_existing_master:
         nodes_without_master_role = {node.name for node in state.nodes if not node.is_master}
         # Preflight has recorded the names of the hosts on which it found the files of a node.
-        hosts_with_node_files = session.installed
+        hosts_with_node_files = session.planning.hosts_with_node_files
         candidate_names = nodes_without_master_role | hosts_with_node_files
         candidates = [host for host in addition.hosts if host.name in candidate_names]
         finder.inspect(candidates, without_role=nodes_without_master_role)

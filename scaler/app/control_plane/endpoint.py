@@ -68,8 +68,8 @@ def prepare(
     for move in moves:
         _must_be_writable(cluster, move)
     if dead or (staying and any(failure_at(session.kube, old) for old in {move.old for move in moves})):
-        session.cluster = _after(cluster, moves)
-        session.server = new if "admin_kubeconfig" in masters else ""
+        session.use(_after(cluster, moves))
+        session.use_server(new if "admin_kubeconfig" in masters else "")
         session.begin_planning()
     return (*earlier, *moves)
 

@@ -36,7 +36,7 @@ def add_to_plan(session: Session, plan: Plan) -> Plan:
         # The CNI does not use this etcd.
         return plan
     leaving = {host.name for host in plan.leaving}
-    members = (*cluster.etcd, *session.earlier_rounds.joining(plan.removes_from))
+    members = (*cluster.etcd, *session.planning.earlier_rounds.joining(plan.removes_from))
     staying_urls = [client_url(host) for host in members if host.name not in leaving]
     joining_urls = [client_url(host) for host in plan.joining]
     # These Nodes affect how many pods of the CNI the update restarts.

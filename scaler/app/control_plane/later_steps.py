@@ -35,7 +35,7 @@ def check(session: Session, plan: Plan) -> Plan:
     """Raise PreflightError if a later step of ``plan`` would fail; return the plan with its warnings."""
     plan = session.with_checked_balancers(plan)
     # A plan that is made in advance is made again, and checked, once the earlier rounds have run.
-    if plan.empty or plan.without_api or session.earlier_rounds.plans:
+    if plan.empty or plan.without_api or session.planning.earlier_rounds.plans:
         return plan
     context = session.context(plan)
     obstacles = list(_master_obstacles(context))

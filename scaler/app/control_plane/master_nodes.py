@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app import networks, preflight
+from scaler.app.joining.rejoins import RejoinFinder
 from scaler.app.leaving_hosts import must_be_same
-from scaler.app.rejoins import RejoinFinder
 from scaler.errors import PreflightError
 from scaler.gateways import kube
 from scaler.install import node_roles

@@ -102,7 +102,7 @@ class RunningHosts:
         settings_to_keep = []
         differences_by_setting = self._find_differences(planned)
         for component, setting in sorted(differences_by_setting):
-            if self._session.earlier_rounds.reconfigures(component):
+            if self._session.planning.earlier_rounds.reconfigures(component):
                 continue
             differences_by_pair = differences_by_setting[component, setting]
             reference = self._choose_reference(component, setting, differences_by_pair, planned)
@@ -183,7 +183,7 @@ class RunningHosts:
 
         Raises PreflightError if a ``new`` member would get a smaller quota than the largest of the running members.
         """
-        if not self._etcd_quotas or self._session.earlier_rounds.reconfigures(ETCD):
+        if not self._etcd_quotas or self._session.planning.earlier_rounds.reconfigures(ETCD):
             return
         installer = self._session.installer.masters
         quotas = dict(self._etcd_quotas)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
@@ -79,15 +78,15 @@ def inspect(
     names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     hosts = choose(cluster, names, group)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
-    with_new_balancers = with_balancers(cluster, session.earlier_rounds.joining("loadbalancers"))
+    with_new_balancers = with_balancers(cluster, session.planning.earlier_rounds.joining("loadbalancers"))
     remove_master.refuse_the_last(with_new_balancers, group, [host.name for host in hosts], joining=bool(joining))
     moves = endpoint.prepare(session, hosts, joining, dead=dead) if group == "masters" else ()
-    remaining = without(session, hosts) if dead else session
+    remaining = session.without(hosts) if dead else session
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     is_minority = len(remaining.cluster.etcd) < quorum.quorum(len(cluster.etcd))
     timeout = _MINORITY_SECONDS if dead and is_minority else etcd_health.TIMEOUT_SECONDS
     with _stable_etcd(remaining, () if joining else hosts, group, timeout) as etcd:
-        session.stable_at = session.clock.monotonic()
+        session.planning.record_stable_etcd(session.clock.monotonic())
         voting = frozenset(host.name for host in hosts if etcd.at(etcd_health.peer_url(host)))
         try:
             state = kube.inspect(remaining.kube)
@@ -123,7 +122,7 @@ def inspect(
             )
         nodes = [host.name for host in hosts if group == "masters"]
         network = networks.may_leave(remaining, nodes, state, hosts if dead and cluster.has_stacked_etcd else ())
-        gets_room = bool(joining) or session.earlier_rounds.adds_room(cluster)
+        gets_room = bool(joining) or session.planning.earlier_rounds.adds_room(cluster)
         drained = check_drain(session, state, nodes, drain, dead=dead, joining=gets_room)
         return Removal(
             hosts=tuple(ordered),
@@ -183,16 +182,6 @@ def choose(cluster: Cluster, names: Sequence[str], group: Group) -> tuple[Host, 
                 f"{name} is one of the {other} in {cluster.hosts_file}", hint=f"scaler {REMOVE_COMMANDS[other]} {name}"
             )
     return tuple(members[name] for name in names if name in members)
-
-
-def without(session: Session, hosts: Sequence[Host]) -> Session:
-    """Return a copy of the session whose cluster has no group with ``hosts``, so that none of them is contacted."""
-    away = {host.name for host in hosts}
-    groups = ("masters", "etcd", "workers", "loadbalancers")
-    left = {name: tuple(h for h in getattr(session.cluster, name) if h.name not in away) for name in groups}
-    copied = copy.copy(session)
-    copied.cluster = session.cluster.model_copy(update=left)
-    return copied
 
 
 @contextmanager

@@ -31,7 +31,7 @@ def plan_masters(
     leaving = _inspect(session, names, group="masters", drain=drain, dead=dead, progress=progress)
     plan = remove_master.plan(session.cluster, leaving, drain=drain, allow_even=allow_even)
     plan = etcd_clients.add_to_plan(session, plan)
-    if session.earlier_rounds.joining("loadbalancers"):
+    if session.planning.earlier_rounds.joining("loadbalancers"):
         # The load balancers that take over cannot be checked before they exist.
         return plan
     return later_steps.check(session, plan)
@@ -76,5 +76,5 @@ def _inspect(
     """Check the removal, also of lost hosts that were moved to standby, or after rounds that add hosts."""
     if dead:
         running.use_for_lost_hosts(session, names, group)
-    joining = session.earlier_rounds.joining(group)
+    joining = session.planning.earlier_rounds.joining(group)
     return removal.inspect(session, names, group=group, drain=drain, dead=dead, progress=progress, joining=joining)

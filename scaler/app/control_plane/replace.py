@@ -40,7 +40,7 @@ def prepare(
     # The number of masters does not change, so an even number is allowed.
     removed = remove_master.plan(session.cluster, found, drain=drain, allow_even=True)
     lost = leaving if dead else ()
-    staying = removal.without(session, lost) if lost else session
+    staying = session.without(lost) if lost else session
     try:
         added = (
             None

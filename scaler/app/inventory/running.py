@@ -82,7 +82,7 @@ def use_for_lost_hosts(session: Session, names: Collection[str], group: str) -> 
         return
     running = inspect(session).cluster
     if names_of(hosts) & names_of(getattr(running, group)):
-        session.cluster = running
+        session.use(running)
 
 
 class _RoleFinder:

@@ -58,7 +58,7 @@ def with_checks(session: Session, target: Cluster, plan: Plan, *, progress: Call
     for name in to_prepare:
         _add_recheck(session, target, plan, plan.host(name))
 
-    warnings += member_lists.balancer_warnings(plan, target, session.balancers_down)
+    warnings += member_lists.balancer_warnings(plan, target, session.planning.balancers_down)
     return session.with_skipped_balancers(prepare_hosts.extend_step(plan, to_prepare), warnings)
 
 
@@ -77,42 +77,42 @@ def _check_host(session: Session, target: Cluster, plan: Plan, host: Host, facts
 
 def _add_recheck(session: Session, target: Cluster, plan: Plan, host: Host) -> None:
     """Add the checks of a load balancer to the checks that are repeated after the preparation of ``host``."""
-    earlier_recheck = session.rechecks.get(host.name)
+    earlier_recheck = session.planning.rechecks.get(host.name)
 
     def recheck() -> list[Finding]:
         findings = list(earlier_recheck()) if earlier_recheck else []
         facts = balancer_host.inspect(session.ssh, host, target.settings)
         return findings + _check_host(session, target, plan, host, facts)
 
-    session.rechecks[host.name] = recheck
+    session.planning.set_recheck(host.name, recheck)
 
 
 def read_hosts(session: Session, target: Cluster, plan: Plan) -> dict[str, BalancerFacts]:
     """Return the facts of the load balancers of ``target``; an existing one that is down is left out from now on."""
     results = on_each(target.loadbalancers, lambda host: balancer_host.inspect(session.ssh, host, target.settings))
     _record_down_balancers(session, plan, results, target.settings.api_port)
-    remaining = {name: result for name, result in results.items() if name not in session.balancers_down}
+    remaining = {name: result for name, result in results.items() if name not in session.planning.balancers_down}
     errors = {name: result for name, result in remaining.items() if isinstance(result, ScalerError)}
     # Load balancers that are down fail the check only if no other one remains.
-    warnings_or_raise(system_findings(errors if remaining else session.balancers_down))
+    warnings_or_raise(system_findings(errors if remaining else session.planning.balancers_down))
     return {name: result for name, result in remaining.items() if not isinstance(result, ScalerError)}
 
 
 def _record_down_balancers(
     session: Session, plan: Plan, results: Mapping[str, BalancerFacts | ScalerError], port: int
 ) -> None:
-    """Record in the session each existing load balancer that is unreachable, or does not listen at ``port``."""
+    """Record each existing load balancer that is unreachable, or does not listen at ``port``."""
     for host in session.cluster.loadbalancers:
         if host.name not in results:
             continue
         result = results[host.name]
         if is_unanswered(result):
-            session.balancers_down[host.name] = result
+            session.planning.skip_balancer(host.name, result)
         elif not isinstance(result, ScalerError) and host not in plan.hosts and port not in result.ports:
-            session.balancers_down[host.name] = ScalerError(f"nothing listens at port {port}")
+            session.planning.skip_balancer(host.name, ScalerError(f"nothing listens at port {port}"))
     # A host that the operator has named is repaired, and not left out.
     for host in plan.joining:
-        session.balancers_down.pop(host.name, None)
+        session.planning.include_balancer(host.name)
 
 
 def _must_be_supported(target: Cluster) -> None:
@@ -143,7 +143,7 @@ def _check_vip(session: Session, target: Cluster, hosts: Sequence[Host], facts: 
             hint="the VIP and all load balancers must be in one subnet; nothing was changed",
         )
     if owner := _find_other_owner(session, target, hosts[0], facts):
-        down = ", ".join(session.balancers_down) or "that host"
+        down = ", ".join(session.planning.balancers_down) or "that host"
         remedy = "choose a free address" if is_new else f"repair the load balancer on {down}, or power {down} off"
         raise PreflightError(f"the VIP {vip} is in use by {owner}", hint=f"{remedy}; nothing was changed")
     if is_new:

@@ -27,7 +27,7 @@ def connect(session: Session) -> dict[str, str]:
         reasons = by_host((name, f"{name}: {why}") for name, why in not_ready.items())
         raise UnreachableError("no master serves this machine:\n" + reasons, hint="find the cause: scaler status")
     if not session.has_api:
-        session.server = next(server for name, server in servers.items() if name not in not_ready)
+        session.use_server(next(server for name, server in servers.items() if name not in not_ready))
         session.begin_planning()
     return not_ready
 
@@ -39,7 +39,7 @@ def return_to_endpoint(session: Session) -> None:
     endpoint = session.kube.at("").within(_SECONDS)
     if wait_while(session.clock, endpoint.why_not_ready, timeout=_RETURN_SECONDS, every=1.0):
         return
-    session.server = ""
+    session.use_server("")
 
     def has_unready_nodes() -> bool:
         return not all(node.ready for node in nodes(session.kube))

@@ -44,7 +44,7 @@ def prepare(session: Session, names: Sequence[str], *, dead: bool, progress: Cal
     must_be_possible(cluster, "remove-loadbalancer")
     named = {host.name: host for name in names if (host := cluster.host_named(name))}
     target = cluster.model_copy(update={"loadbalancers": tuple(hosts_except(cluster.loadbalancers, named))})
-    joining = session.earlier_rounds.joining("loadbalancers")
+    joining = session.planning.earlier_rounds.joining("loadbalancers")
     target = load_balancers.with_balancers(target, joining)
     members = [host for host in named.values() if host in cluster.loadbalancers]
     _must_keep_endpoint(target, members, dead=dead)
@@ -57,7 +57,7 @@ def prepare(session: Session, names: Sequence[str], *, dead: bool, progress: Cal
         # The load balancers that take over cannot be checked before they exist.
         sets_peers = bool(joining) or _check_remaining(session, target, plan)
         plan = load_balancers.removal(cluster, hosts, dead=dead, sets_peers=sets_peers)
-        warnings += member_lists.balancer_warnings(plan, cluster, session.balancers_down)
+        warnings += member_lists.balancer_warnings(plan, cluster, session.planning.balancers_down)
         warnings += single_point_warnings(target)
     absent = tuple(name for name in names if cluster.host_named(name) not in hosts)
     return session.with_skipped_balancers(plan.model_copy(update={"present": absent}), warnings)
@@ -116,7 +116,7 @@ def _read_leaving(session: Session, hosts: Sequence[Host], *, dead: bool) -> dic
 def _check_remaining(session: Session, target: Cluster, plan: Plan) -> bool:
     """Refuse ``plan`` unless the other load balancers can take all clients; return whether they all are scaler's."""
     facts, context = read_hosts(session, target, plan), session.context(plan)
-    hosts, vip = hosts_except(target.loadbalancers, session.balancers_down), target.settings.vip
+    hosts, vip = hosts_except(target.loadbalancers, session.planning.balancers_down), target.settings.vip
     for host in hosts:
         why = driver_of(context).probe(driver_clients(context), lb.Balancer(host.name, host))
         if why or (vip and facts[host.name].installed and "keepalived" not in facts[host.name].running):
@@ -126,7 +126,7 @@ def _check_remaining(session: Session, target: Cluster, plan: Plan) -> bool:
             )
     with as_preflight_error():
         must_have_no_clients(context, {name: ScalerError(f"{name}: SSH does not answer") for name in plan.dead})
-        must_have_no_clients(context, session.balancers_down)
+        must_have_no_clients(context, session.planning.balancers_down)
     own = all(each.installed for each in facts.values())
     for name, why in validate_balancers(context, target, hosts if own and vip else ()).items():
         raise PreflightError(f"{name}: {why}", hint=_UNCHANGED)

@@ -84,7 +84,7 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
     if not isinstance(intended, Plan):
         raise InputError(f"run {run.name} changed pools of a managed cluster")
     if intended.applies_inventory:
-        session.cluster = running.inspect(session).cluster
+        session.use(running.inspect(session).cluster)
     if not run.is_copy:
         intended = real_values.restore(session.cluster, intended)
     others = history.changed_later(run, all_runs)
@@ -97,7 +97,8 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
         if any(other.name == later[-1] for other in history.unfinished(all_runs)):
             hint += f"; then continue that run: scaler runs resume {later[-1]}"
         raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=hint)
-    session.prepare |= bool(prepare_hosts.planned_preparations(intended))
+    if prepare_hosts.planned_preparations(intended):
+        session.allow_preparation()
     if not intended.kind.replan:
         raise InputError(
             f"{intended.change} cannot be resumed",

@@ -74,7 +74,7 @@ def prepare(
     """Inspect the hosts that ``run`` changed, and return which of them can be rolled back; nothing is changed."""
     intended = _undoable_plan(run, all_runs)
     if intended.applies_inventory:
-        session.cluster = running.inspect(session).cluster
+        session.use(running.inspect(session).cluster)
     older_runs = [other for other in all_runs if other.order < run.order]
     before = earlier_runs(intended, older_runs)
     for earlier_run in before.all_runs():

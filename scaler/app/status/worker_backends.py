@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 def find_problems(session: Session) -> tuple[BackendProblem, ...]:
     """Read the load balancers; a section that ``worker_backends`` lacks is only a warning."""
     cluster = session.cluster
-    survey = session.worker_sections
+    survey = session.planning.worker_sections
     survey.finish(session.ssh, cluster)
     try:
         problems = [BackendProblem(message=text, next="scaler apply") for text in compare.differences(session).values()]

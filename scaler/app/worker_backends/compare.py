@@ -30,7 +30,7 @@ def differences(session: Session) -> dict[str, str]:
     cluster = session.cluster
     if not cluster.settings.managed_backends:
         return {}
-    survey = session.worker_sections
+    survey = session.planning.worker_sections
     survey.finish(session.ssh, cluster)
     survey.must_match(cluster)
     all_nodes = nodes(session.kube)
@@ -44,5 +44,5 @@ def differences(session: Session) -> dict[str, str]:
 
 def unread_balancers(session: Session) -> dict[str, str]:
     """Return the reason for each load balancer that ``differences`` could not compare."""
-    down = session.worker_sections.down
+    down = session.planning.worker_sections.down
     return {host.name: down[host.name].message for host in session.cluster.managed_balancers if host.name in down}

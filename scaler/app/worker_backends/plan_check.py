@@ -32,7 +32,7 @@ def check(session: Session, plan: Plan) -> list[str]:
     if plan.without_api or not plan.has_step("stops-service", "starts-service", "deletes-worker-backends"):
         return warnings
     cluster = session.cluster
-    survey = session.worker_sections
+    survey = session.planning.worker_sections
     stopping = [plan.host(name) for name in plan.hosts_of("stops-service")]
     leaving = plan.reachable(host for host in stopping if plan.removes(host))
     seconds = _REFUSAL_SECONDS if leaving else _WARNING_SECONDS
@@ -52,7 +52,7 @@ def check(session: Session, plan: Plan) -> list[str]:
 def _outage_warnings(session: Session, plan: Plan) -> Iterator[str]:
     """Yield a warning for each section whose only working node stops."""
     stopping = {*plan.hosts_of("reboots"), *(host.name for host in plan.leaving)}
-    sections = [section for section in session.worker_sections.sections if section.listed(plan.hosts)]
+    sections = [section for section in session.planning.worker_sections.sections if section.listed(plan.hosts)]
     if plan.joining or not stopping or not sections:
         return
     ready = {node.name for node in nodes(session.kube) if node.ready}
@@ -74,7 +74,7 @@ def _new_balancer_warnings(session: Session, plan: Plan) -> Iterator[str]:
 def _section_warnings(session: Session, plan: Plan, leaving: Sequence[Host]) -> list[str]:
     """Return a warning for each section that is not named, is missing, or cannot be read."""
     cluster = session.cluster
-    survey = session.worker_sections
+    survey = session.planning.worker_sections
     concerned = cluster.nodes if plan.adds_to == "workers" and plan.joining else plan.hosts
     warnings = [f"{message}; {advice}" for message, advice in survey.describe_unnamed(cluster, concerned)]
     for entry in cluster.settings.managed_backends:
@@ -90,7 +90,7 @@ def _section_warnings(session: Session, plan: Plan, leaving: Sequence[Host]) -> 
 
 def _must_reach_one_balancer(session: Session, leaving: Sequence[Host]) -> None:
     """Refuse a removal if nothing shows whether a managed section has other servers."""
-    down = session.worker_sections.down
+    down = session.planning.worker_sections.down
     for entry in session.cluster.settings.managed_backends:
         names = [host.name for host in session.cluster.balancers_of(entry)]
         of_pool = [host for host in leaving if entry.pool in {None, host.pool}]
@@ -103,7 +103,7 @@ def _must_reach_one_balancer(session: Session, leaving: Sequence[Host]) -> None:
 
 
 def _must_empty_no_section(session: Session, plan: Plan) -> None:
-    survey = session.worker_sections
+    survey = session.planning.worker_sections
     emptied = [section for section in survey.sections if _becomes_empty(session, plan, section)]
     if not emptied:
         return
@@ -131,7 +131,7 @@ def _becomes_empty(session: Session, plan: Plan, section: ServerSection) -> bool
     ready = {node.name for node in nodes(session.kube) if node.ready}
     if not any(host.name in ready and _is_enabled(section, host) for host in leaving):
         return False
-    earlier = session.earlier_rounds
+    earlier = session.planning.earlier_rounds
     new = [*plan.joining, *earlier.joining("workers")]
     if any(other.has_step("updates-worker-backends") for other in earlier.plans):
         new += cluster.working()
@@ -162,7 +162,7 @@ def _leaving(session: Session, plan: Plan, section: ServerSection) -> list[Host]
 def _planned_edits(session: Session, plan: Plan) -> list[list[SectionEdit]]:
     """Return the edits of each load balancer."""
     by_balancer: dict[str, list[SectionEdit]] = {}
-    for section in session.worker_sections.managed:
+    for section in session.planning.worker_sections.managed:
         edit = SectionEdit(section)
         for name in plan.hosts_of("stops-service"):
             edit.disable(plan.host(name))

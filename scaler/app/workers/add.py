@@ -5,15 +5,14 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import addresses, dns_spread, preflight
-from scaler.app.workers import outdated_settings
+from scaler.app import addresses
+from scaler.app.joining import amendments
 from scaler.app.workers.examination import Examination, examine
 from scaler.errors import PreflightError
 from scaler.gateways import kube
 from scaler.gateways.inventory import preview
 from scaler.model import versions
 from scaler.model.summaries import host_list
-from scaler.plan import file_sources
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import NodeState
 from scaler.preflight import NEXT_STEP, Finding, as_text, refusals, warnings_in
@@ -46,7 +45,7 @@ def prepare(
     """
     session.require_local_files()
     cluster = session.cluster
-    session.worker_sections.start(session.ssh, cluster)
+    session.planning.worker_sections.start(session.ssh, cluster)
     # The inventory file may list a node by DNS name only. The session has since read its IP address from its Node,
     # so the session's copy of such a host replaces the caller's.
     resolved_members = {host.name: host for host in addresses.nodes_without_ip(cluster)}
@@ -88,7 +87,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     # A silent host is powered on, but does not answer over SSH yet.
     to_boot = examined.off | examined.silent
     if to_boot:
-        _postpone_preflight(session, to_boot)
+        session.planning.postpone_preflight(to_boot, partial(_examine_after_boot, session))
 
     plan = add_node.plan(
         session.cluster,
@@ -100,19 +99,9 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
         to_boot=to_boot,
         rejoins=rejoins,
     )
-    plan = dns_spread.add_to_join_plan(session, plan)
-    plan = outdated_settings.add_to_plan(session, state, plan)
-    plan = file_sources.add_to_plan(session.cluster, state, plan)
-    plan = preflight.with_preparation(session, plan, examined.findings, to_boot)
+    plan = amendments.add_to_plan(session, state, plan, examined.findings, to_boot)
     saved_labels_and_taints = kept_marks.read(session.kube, joining)
     return plan.model_copy(update={"marks": saved_labels_and_taints})
-
-
-def _postpone_preflight(session: Session, to_boot: frozenset[str]) -> None:
-    """Let a step run the preflight of the hosts named in ``to_boot``, once they have booted."""
-    # The checks before the run skip the hosts that count as checked.
-    session.exempt_from_checks |= to_boot
-    session.preflight = partial(_examine_after_boot, session)
 
 
 def _examine_after_boot(session: Session, hosts: Sequence[Host]) -> tuple[Finding, ...]:

@@ -6,8 +6,8 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import networks, preflight
+from scaler.app.joining.rejoins import RejoinFinder
 from scaler.app.networks import NetworkSnapshot
-from scaler.app.rejoins import RejoinFinder
 from scaler.drivers import power
 from scaler.errors import UnreachableError
 from scaler.gateways.kube import kubeconfig
@@ -145,7 +145,7 @@ def _check_kubelet_authentication(session: Session, network: NetworkSnapshot) ->
 
 def _still_installed(session: Session, hosts: Sequence[Host]) -> list[Host]:
     """Return the ``hosts`` on which preflight found the files of a node that may belong to this cluster."""
-    return [host for host in hosts if host.name in session.installed]
+    return [host for host in hosts if host.name in session.planning.hosts_with_node_files]
 
 
 def _network_after_build(network_task: Future[NetworkSnapshot], build_task: Future[NodeBuild]) -> NetworkSnapshot:

@@ -60,7 +60,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
     names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     if to_standby:
         _must_suit_standby(cluster, names, dead=dead)
-    session.worker_sections.start(session.ssh, cluster)
+    session.planning.worker_sections.start(session.ssh, cluster)
     if state is None:
         progress(f"reading cluster {cluster.name}")
         state = kube.inspect(session.kube)

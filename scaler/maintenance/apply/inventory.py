@@ -46,7 +46,7 @@ def must_have_cluster(cluster: Cluster) -> None:
 
 def read_differences(session: Session, report: ChangeReport) -> HostDifferences:
     """Compare the inventory's groups with the hosts that run, and give these to the session."""
-    session.cluster = session.cluster.listed or session.cluster
+    session.use(session.cluster.listed or session.cluster)
     session.require_local_files()
     addresses.must_be_known(session.cluster.control_plane.values())
     report.say(f"comparing cluster {session.name} with its inventory")
@@ -56,7 +56,7 @@ def read_differences(session: Session, report: ChangeReport) -> HostDifferences:
         report.warn(f"{name}: {program} is stopped; unless it gets new settings, run there: systemctl start {program}")
     found.stale_balancers.extend(_find_stale_workers(session, found.cluster))
     returned = returned_hosts.among(session.for_next_plan(found.cluster), found.cluster.hosts().values())
-    session.cluster = found.cluster
+    session.use(found.cluster)
     return HostDifferences(found, returned)
 
 

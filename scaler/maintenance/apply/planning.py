@@ -25,7 +25,6 @@ from scaler.maintenance.settings import recovery
 from scaler.maintenance.worker_backends import planning as worker_backends
 from scaler.model.summaries import host_list
 from scaler.plan.catalog.changes import REMOVE_COMMANDS
-from scaler.plan.earlier_rounds import EarlierRounds
 from scaler.plan.plan import CombinedPlan
 
 if TYPE_CHECKING:
@@ -152,15 +151,14 @@ class RoundPlanner:
             return remove_control_plane.plan_members(session, names, allow_even=True, dead=False, progress=progress)
         if request.group == "loadbalancers":
             return remove_balancers.prepare(session, names, dead=False, progress=progress)
-        joining = session.earlier_rounds.adds_room(session.cluster)
+        joining = session.planning.earlier_rounds.adds_room(session.cluster)
         at_once = self._options.max_unavailable
         return remove_workers.prepare(
             session, names, drain=drain, max_unavailable=at_once, dead=False, joining=joining, progress=progress
         )
 
     def _add_round(self, request: RoundRequest) -> None:
-        session = self._session.for_next_plan(self._cluster)
-        session.earlier_rounds = EarlierRounds(tuple(planned.plan for planned in self.rounds))
+        session = self._session.for_next_plan(self._cluster, [planned.plan for planned in self.rounds])
         try:
             plan = self.plan_round(session, request)
         except (PreflightError, GuardError, UnreachableError) as refusal:

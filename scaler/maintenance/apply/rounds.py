@@ -104,7 +104,7 @@ class Applier:
         clusters = [session.cluster]
         for planned in planner.rounds:
             change.check_round(planned.session, planned.plan)
-            session.machine_ids |= planned.session.machine_ids
+            session.planning.record_machine_ids(planned.session.planning.machine_ids)
             clusters.append(cluster_after(clusters[-1], planned.plan))
         fingerprint = fingerprint_files(session.cluster, plan)
         printer = partial(self.show, plan, clusters)
@@ -173,7 +173,7 @@ class Applier:
                 digest = inventory.digest(cluster.hosts_file)
                 listed = with_endpoint(cluster.listed, move.new).model_copy(update={"hosts_digest": digest})
                 cluster = with_groups(listed, names_by_group(cluster))
-        self.session.cluster = cluster_after(cluster, finished.plan)
+        self.session.use(cluster_after(cluster, finished.plan))
 
 
 def _drop_postponed_work(result: CombinedResult, removed: Sequence[str]) -> None:
@@ -196,7 +196,7 @@ def _effects_by_host(planned: PlannedRound) -> dict[str, Mapping[str, object]]:
     """Return the parts of a plan that the operator has confirmed for each host, by their names in a message."""
     plan = planned.plan
     return {
-        "machine ID": planned.session.machine_ids,
+        "machine ID": planned.session.planning.machine_ids,
         "identity": plan.identities,
         "preparation": planned_preparations(plan),
         "drain": dict.fromkeys(plan.hosts_of("drains"), True),

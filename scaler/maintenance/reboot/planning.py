@@ -146,6 +146,6 @@ def _plan(
         identities=workloads.node_identities(state, nodes),
         pods=tuple(forecast.pods),
         reboot=how,
-        skipped=session.skipped_balancers,
+        skipped=session.planning.skipped_balancers,
     )
     return dns_spread.add_to_maintenance(session, state, plan)

@@ -10,7 +10,6 @@ from scaler.app.control_plane import down_hosts, endpoint
 from scaler.drivers import cni, lb
 from scaler.engine import history
 from scaler.engine.lease import UNLOCK
-from scaler.engine.shared.download import SharedJournals
 from scaler.errors import GuardError, LockedError, PreflightError, ScalerError
 from scaler.facts.running import APISERVER
 from scaler.gateways.inventory import fenced
@@ -90,7 +89,7 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
         began = f"{restore.began:%Y-%m-%d %H:%M:%S} UTC"
         warnings.append(f"this continues the restore that began on {began}; no member's data is replaced twice")
         # The cluster may still have the journals of the snapshot, by which the inventory would be out of date.
-        session.shared_journals = SharedJournals()
+        session.ignore_shared_journals()
     warnings += standby.balancer_warnings(session, recipe.new_balancers(session.cluster, restore))
     plan = _plan(session, found, restore, done, warnings)
     plan = nodes.with_nodes(session, plan, _restored_nodes(found, snapshot))
@@ -241,7 +240,7 @@ def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warn
     names, direct = [host.name for host in lost], cluster.settings.endpoint_for(serving[0], master=True)
     moves = endpoint.moves_from_lost(cluster, lost, direct)
     # The endpoint may be lost, or lead to the old data.
-    session.server = direct
+    session.use_server(direct)
     network = cni.driver_for(cluster.settings.cni).brought_by_scaler(cluster.settings)
     if restore.fenced and done != "swapped":
         _must_set_etcd_servers(session, found, restore)
@@ -276,7 +275,7 @@ def _with_balancers(session: Session, plan: Plan) -> Plan:
     """Return ``plan`` with a warning for each way by which clients can still reach a lost host."""
     cluster, context = session.cluster, session.context(plan)
     leave_out_stopped_balancers(context)
-    warnings = member_lists.balancer_warnings(plan, cluster, session.balancers_down)
+    warnings = member_lists.balancer_warnings(plan, cluster, session.planning.balancers_down)
     lost = [host for host in plan.leaving if host in cluster.masters]
     warnings += [] if endpoint.lost_owner(cluster, lost) else endpoint.warnings(cluster, lost, plan.endpoint_moves)
     has_balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)

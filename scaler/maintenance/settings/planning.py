@@ -244,7 +244,7 @@ class _Planner:
         """Return why a ``group`` of services does not work now; empty if it does."""
         node = self.state.node(name)
         if group == "loadbalancer":
-            return self.session.skipped_balancers.get(name, "")
+            return self.session.planning.skipped_balancers.get(name, "")
         if group == "node" and node is None:
             return "its Node is not found; see scaler status"
         if group == "node" and node and not node.ready:

@@ -340,7 +340,7 @@ class _Planner:
             pods=tuple(forecast.pods),
             upgrade=upgrade,
             resumes=self._resumed_run(),
-            skipped=self.session.skipped_balancers,
+            skipped=self.session.planning.skipped_balancers,
         )
         plan = dns_spread.add_to_maintenance(self.session, self.state, plan)
         return dns_spread.add_to_new_image(self.session, self.state, plan) if upgrade.dns else plan

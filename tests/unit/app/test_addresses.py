@@ -75,7 +75,7 @@ def test_a_member_keeps_the_address_of_its_node_whatever_dns_answers(
 ) -> None:
     dns["w1.example"] = answers
     live = session(tmp_path, (), workers=resolved(named("w1")))
-    live.use(live.cluster)
+    live.load(live.cluster)
     assert [(host.address, host.unresolved) for host in live.cluster.workers] == [("10.0.0.2", "")]
     assert list(live.warnings) == [naming("w1", "w1.example", answer, "10.0.0.2") for answer in answers]
 

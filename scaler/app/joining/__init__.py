@@ -1,0 +1,1 @@
+"""What the planning of new workers and of new masters shares."""

@@ -1,0 +1,34 @@
+"""Add to a recipe's plan what depends on the running cluster and on preflight, alike for workers and masters."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.app import dns_spread, preflight
+from scaler.app.workers import outdated_settings
+from scaler.plan import file_sources
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable
+
+    from scaler.app.session import Session
+    from scaler.model.state import ClusterState
+    from scaler.plan.plan import Plan
+    from scaler.preflight import Finding
+
+
+def add_to_plan(
+    session: Session, state: ClusterState, plan: Plan, findings: Iterable[Finding], to_boot: Collection[str] = ()
+) -> Plan:
+    """Return the ``plan`` of a join with the parts that its recipe cannot know.
+
+    ``findings`` are those of preflight; ``to_boot`` names the hosts that cannot be checked until they have booted.
+    """
+    # A step after the join spreads the cluster's DNS, if it would run on one node.
+    plan = dns_spread.add_to_join_plan(session, plan)
+    # Warnings name the nodes that have other settings than the new ones get.
+    plan = outdated_settings.add_to_plan(session, state, plan)
+    # Running workers send binaries and images to the new hosts.
+    plan = file_sources.add_to_plan(session.cluster, state, plan)
+    # The first steps prepare the hosts, and update the fence of an earlier restore.
+    return preflight.with_preparation(session, plan, findings, to_boot)

@@ -1,0 +1,82 @@
+"""Hold what planning finds out for the checks and steps of one plan; it is not part of the stored plan."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from scaler.app.worker_backends.survey import SectionSurvey
+from scaler.plan.earlier_rounds import EarlierRounds
+from scaler.steps.etcd.health import StablePeriod
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Mapping, Sequence
+
+    from scaler.errors import ScalerError
+    from scaler.model.inventory import Host
+    from scaler.preflight import Finding
+
+    Recheck = Callable[[], Sequence[Finding]]
+    PostponedPreflight = Callable[[Sequence[Host]], Sequence[Finding]]
+
+
+@dataclass
+class PlanningState:
+    """The findings of planning. Each plan begins with a new state, and only its methods change it."""
+
+    # The plans that run before this one, while a later round of a command is planned in advance.
+    earlier_rounds: EarlierRounds = field(default_factory=EarlierRounds)
+    # The monotonic time at which etcd was last known to be stable, and the watch that a step may continue.
+    etcd_stable_at: float = float("-inf")
+    etcd_stable_period: StablePeriod = field(default_factory=StablePeriod)
+    # The hosts that were checked already, or that are down or have yet to boot.
+    exempt_from_checks: set[str] = field(default_factory=set)
+    # The machine ID of each host that preflight has probed.
+    machine_ids: dict[str, str] = field(default_factory=dict)
+    # The probed hosts that may have a node of this cluster installed.
+    hosts_with_node_files: set[str] = field(default_factory=set)
+    # A load balancer that is down for the plan is left out of the run too.
+    balancers_down: dict[str, ScalerError] = field(default_factory=dict)
+    worker_sections: SectionSurvey = field(default_factory=SectionSurvey)
+    # The preflight of the hosts that are off, which runs once they have booted.
+    postponed_preflight: PostponedPreflight | None = None
+    # For each host that needs a preparation, the checks to repeat afterwards.
+    rechecks: dict[str, Recheck] = field(default_factory=dict)
+
+    @property
+    def skipped_balancers(self) -> dict[str, str]:
+        """Return the load balancers that were found to be down, with the reason."""
+        return {name: error.message for name, error in self.balancers_down.items()}
+
+    def record_stable_etcd(self, at: float) -> None:
+        """Record that etcd was stable at the monotonic time ``at``, so that the first step need not watch it again."""
+        self.etcd_stable_at = at
+
+    def record_machine_ids(self, machine_ids: Mapping[str, str]) -> None:
+        """Record the machine IDs of probed hosts, by name."""
+        self.machine_ids.update(machine_ids)
+
+    def record_node_files(self, name: str) -> None:
+        """Record that the host ``name`` may have a node of this cluster installed."""
+        self.hosts_with_node_files.add(name)
+
+    def exempt(self, names: Collection[str]) -> None:
+        """Leave the hosts ``names`` out of the checks before the run."""
+        self.exempt_from_checks.update(names)
+
+    def skip_balancer(self, name: str, cause: ScalerError) -> None:
+        """Leave the load balancer ``name``, which is down, out of the plan and its run."""
+        self.balancers_down[name] = cause
+
+    def include_balancer(self, name: str) -> None:
+        """Keep the load balancer ``name`` in the plan, even if it is down."""
+        self.balancers_down.pop(name, None)
+
+    def postpone_preflight(self, to_boot: Collection[str], preflight: PostponedPreflight) -> None:
+        """Let a step run the ``preflight`` of the hosts ``to_boot``, once they have booted."""
+        self.exempt(to_boot)
+        self.postponed_preflight = preflight
+
+    def set_recheck(self, name: str, recheck: Recheck) -> None:
+        """Let a step call ``recheck`` after it has prepared the host ``name``."""
+        self.rechecks[name] = recheck
