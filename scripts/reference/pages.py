@@ -4,16 +4,26 @@ import re
 from collections import Counter
 from pathlib import Path
 
-from scripts.reference import catalogs, commands
+from scripts.reference import catalogs, commands, joins
 
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
+CONTRIBUTING = Path(__file__).parents[2] / "contributing"
 # A block has no other mark inside, so a lost mark never makes written text part of a block.
 _BLOCK = re.compile(r"<!-- ([^\n>]+) begin -->(?:(?!<!--).)*<!-- \1 end -->", re.DOTALL)
 
 
 def outdated(directory: Path = REFERENCE) -> dict[Path, str]:
-    """Return the new text of each page that differs from the code; exits unless each block is marked exactly once."""
-    blocks = commands.blocks() | catalogs.blocks()
+    """Return the new text of each page of the reference that differs from the code."""
+    return _outdated(directory, commands.blocks() | catalogs.blocks())
+
+
+def outdated_for_contributors() -> dict[Path, str]:
+    """Return the new text of each page for contributors that differs from the code."""
+    return _outdated(CONTRIBUTING, joins.blocks())
+
+
+def _outdated(directory: Path, blocks: dict[str, str]) -> dict[Path, str]:
+    """Return the pages in ``directory`` that ``blocks`` change; exits unless each block is marked exactly once."""
     pages = {path: path.read_text(encoding="utf-8") for path in sorted(directory.rglob("*.md"))}
     marked = Counter(name for text in pages.values() for name in _BLOCK.findall(text))
     expected = Counter(blocks.keys())

@@ -23,7 +23,7 @@ from scaler.steps.context import NoUndo
 from scaler.verify import checks as verify_checks
 from scripts.reference.commands import COMMANDS
 from scripts.reference.markdown import from_text
-from scripts.reference.pages import REFERENCE, outdated
+from scripts.reference.pages import REFERENCE, outdated, outdated_for_contributors
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -62,7 +62,7 @@ def _variables() -> set[str]:
 
 
 def test_the_generated_blocks_match_the_code() -> None:
-    assert [path.name for path in outdated()] == [], "run: make reference"
+    assert [path.name for path in outdated() | outdated_for_contributors()] == [], "run: make reference"
 
 
 def _edited_copy(directory: Path, page: str, old: str, new: str) -> Path:
