@@ -247,9 +247,9 @@ def adopt(
 ) -> None:
     """Write the inventory of a cluster that scaler did not build.
 
-    Nothing is changed on its hosts. Everything is read through one master. The new directory has the hosts, the
-    variables with the place where each was read, SSH host keys, an administrator's kubeconfig, the digests of the
-    binaries in use, and the model from which add-node builds workers.
+    Nothing is changed on its hosts. scaler finds them through one master, and logs in to them too. The new directory
+    has the hosts, the variables with the place where each was read, SSH host keys, an administrator's kubeconfig, the
+    digests of the binaries in use, and the model from which add-node builds workers.
 
     Exit code 0: written, or no difference. 3: the directory exists. 4: differences, or the cluster cannot
     be adopted.

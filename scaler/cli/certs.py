@@ -54,7 +54,7 @@ def list_certificates(
     ] = False,
     flags: ClusterFlags,
 ) -> None:
-    """List every certificate with its end.
+    """List the cluster's certificates with their ends.
 
     Read the files that the components name, the administrator's kubeconfig and pki_dir, and what etcd, API servers and
     kubelets show in a handshake. Only SSH is needed, not the API. Nothing is changed.

@@ -92,7 +92,7 @@ def new(
     ] = [],  # noqa: B006 - as above
     output: Format = Output.text,
 ) -> None:
-    """Write a first inventory, which explains every variable. Nothing that exists is overwritten.
+    """Write a first inventory, with comments on its variables. Nothing that exists is overwritten.
 
     An ADDRESS of a host can be a DNS name. Separate hosts by commas, blanks or line ends; ranges are like 192.0.2.21-23
     or w[1:3]. Several masters need --vip or --loadbalancers. A managed cluster gets an example of jobs.

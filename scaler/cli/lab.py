@@ -317,7 +317,7 @@ def do(
         typer.Argument(
             help="on (power on), stop (shut down cleanly), kill (cut the power), reboot, cut (disconnect the network), "
             "mend (connect it again), fill (fill the disk), unfill, reset (erase the host and leave it off), "
-            "clock=SECONDS (shift the time of new logins).",
+            "clock=SECONDS (shift the time of new logins; clock=0 undoes the shift).",
             autocompletion=_verbs,
         ),
     ],

@@ -51,10 +51,11 @@ def reboot(
     drain_flags: BasicDrainFlags,
     flags: Annotated[ChangeFlags, Without("prepare", "commit")],
 ) -> None:
-    """Reboot hosts without an outage.
+    """Reboot hosts in turn, while the API stays available.
 
     Drain, reboot, smoke test and uncordon: one worker first, then the others, then masters and etcd members one at a
-    time. The first failure stops the rest. The same command continues, and reboots no host twice.
+    time. The first failure stops the rest. The same command continues, and reboots no host twice. The plan names
+    each workload that will have no Ready pod; --no-outage refuses that.
 
     Exit code 0: all are rebooted. 2: some are. 4: a host is unhealthy, or a pod needs a drain option. 5: the API or
     etcd's quorum would be lost. 9: the first host failed.

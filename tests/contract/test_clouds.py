@@ -174,6 +174,12 @@ def test_reports_a_partial_resize_with_the_reason(rig: Rig) -> None:
     assert "sold out" in envelope["error"]["message"]
 
 
+def test_pool_show_says_why_machines_never_became_nodes(rig: Rig) -> None:
+    rig.provider.faults.sold_out = 3
+    rig.run("scale", "--pool", "web", "--to", "10", "--yes", exit_code=2)
+    assert "sold out" in str(rig.run("pool", "show", "web")["data"])
+
+
 def test_a_rollback_lowers_the_size_to_the_machines_that_started(rig: Rig) -> None:
     rig.provider.faults.sold_out = 3
     rig.run("scale", "--pool", "web", "--to", "10", "--rollback", "--yes", exit_code=2)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 import subprocess
 from pathlib import Path
 
@@ -10,7 +12,7 @@ from typer.testing import CliRunner
 
 from scaler.cli.main import app
 from tests.messages import naming
-from tests.unit.cli.command_tree import COMMANDS, help_of
+from tests.unit.cli.command_tree import COMMANDS, help_of, parsed
 
 
 @pytest.mark.parametrize(
@@ -24,6 +26,8 @@ from tests.unit.cli.command_tree import COMMANDS, help_of
         ("scale", ("--partial", "includes --partial-shrink")),
         ("remove-master", ("--dead", "verifies", "SSH")),
         ("adopt", ("--trust-host-keys", "unknown SSH host key")),
+        ("lab do", ("clock=0", "undoes")),
+        ("reboot", ("no Ready pod", "--no-outage")),
     ],
 )
 def test_help_explains(command: str, words: tuple[str, ...]) -> None:
@@ -55,6 +59,13 @@ def test_a_time_is_a_duration_or_seconds(command: str, option: str, text: str, s
 @pytest.mark.parametrize("option", ["--cluster", "-c", "--name"])
 def test_the_cluster_is_named_as_in_other_commands(command: str, option: str) -> None:
     assert COMMANDS[command].make_context(command, [option, "prod"]).params["name"] == "prod"
+
+
+def test_the_commands_of_the_readme_exist_with_their_options() -> None:
+    blocks = "".join(re.findall(r"(?s)```.*?```", (Path(__file__).parents[3] / "README.md").read_text("utf-8")))
+    lines = re.findall(r"(?m)^(?:\$ )?scaler (.*)", blocks)
+    commands = {parsed(shlex.split(line, comments=True)).command_path for line in lines}
+    assert commands >= {"scaler add-node", "scaler add-master", "scaler scale", "scaler job run"}
 
 
 def test_the_version_of_a_clone_has_its_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
