@@ -100,7 +100,7 @@ def test_the_manual_and_the_playbook_delete_hard_links_and_no_real_manifest(clus
     assert len(manifests(cluster, "m1")) == 3
     real, restart = "kube-scheduler.manifest", "systemctl restart kube-controller-manager"
     shell(f"rm {MANIFESTS}/{real}; echo 'kind: Pod' > {MANIFESTS}/{real}; cp -a kube-*.service /root")
-    page = (Path(__file__).parents[2] / "docs/how-to/install-and-upgrade.md").read_text()
+    page = (Path(__file__).parents[2] / "contributing/formats.md").read_text()
     section = page.partition("Delete hard links on masters")[2]
     shell(section.partition("```sh")[2].partition("```")[0] + restart)
     assert manifests(cluster, "m1") == [real]

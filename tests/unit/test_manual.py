@@ -1,4 +1,4 @@
-"""The manual begins each how-to with an example, has no history, and belongs to this version."""
+"""The manual lists its pages, begins each how-to with an example, has no history, and agrees with the README."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from scaler import __version__
 ROOT = Path(__file__).parents[2]
 PAGES = [ROOT / "CHANGELOG.md", *sorted((ROOT / "docs").rglob("*.md"))]
 HOW_TOS = sorted((ROOT / "docs" / "how-to").glob("*.md"))
+README = (ROOT / "README.md").read_text("utf-8")
 # Not a part of a longer name, such as the ID of a run.
 HASH = re.compile(r"(?<![\w=-])(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,8}(?![\w-])")
 
@@ -33,6 +34,26 @@ def test_each_link_of_the_pages_outside_the_manual_has_its_file() -> None:
     targets = [page.parent / path for page in pages for path in link.findall(page.read_text("utf-8"))]
     assert targets
     assert [target for target in targets if not target.exists()] == []
+
+
+def test_the_first_page_links_each_other_one() -> None:
+    """The toctrees are no links on a git host."""
+    index = ROOT / "docs" / "index.md"
+    table = index.read_text("utf-8").partition("## All pages")[2]
+    linked = {index.parent / path for path in re.findall(r"\]\((.*?)\)", table)}
+    assert linked == set(index.parent.rglob("*.md")) - {index}
+
+
+def test_the_figures_of_the_readme_are_those_of_the_benchmarks() -> None:
+    figure = re.compile(r"\d[\d.,]*(?: s)? \([\d.,]+ to [\d.,]+\)")
+    measured = figure.findall((ROOT / "docs" / "benchmarks.md").read_text("utf-8"))
+    quoted = figure.findall(README)
+    medians = {each.partition(" ")[0] for each in measured}
+    totals = re.findall(r"\*\* of ([\d,]+)", README)
+    assert quoted
+    assert totals
+    assert set(quoted) - set(measured) == set()
+    assert set(totals) - medians == set()
 
 
 @pytest.mark.parametrize("page", HOW_TOS, ids=lambda page: page.name)

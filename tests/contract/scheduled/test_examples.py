@@ -11,7 +11,7 @@ import yaml
 
 from scaler.cloud import providers
 from tests.contract.drain.objects import on_disk
-from tests.contract.scheduled.examples import HOW_TO, README, ROOT, example, printed
+from tests.contract.scheduled.examples import BACKUP, HOW_TO, README, ROOT, example, printed
 from tests.fakes.deployments import FakeDeployments
 from tests.fakes.scheduled import CloudCluster, OwnCluster, on, scale_job
 from tests.servers.rig import run_here
@@ -33,7 +33,7 @@ def generated(directory: Path) -> Any:
     return yaml.safe_load((directory / "jobs.yaml").read_text("utf-8"))
 
 
-@pytest.mark.parametrize("page", [README, HOW_TO], ids=lambda page: page.name)
+@pytest.mark.parametrize("page", [README, HOW_TO, BACKUP], ids=lambda page: page.name)
 def test_sudo_finds_the_scaler_of_pipx_and_installs_for_its_owner(page: Path, tmp_path: Path) -> None:
     # Like sudo with a secure_path, which lacks the user's directories.
     write_program(tmp_path / "bin/sudo", f'PATH={tmp_path}/bin; exec "$@"')
@@ -44,7 +44,7 @@ def test_sudo_finds_the_scaler_of_pipx_and_installs_for_its_owner(page: Path, tm
     assert re.fullmatch(r"job install --cluster \w+ --as jane\n", result.stdout), result.stderr
 
 
-@pytest.mark.parametrize("page", [README, HOW_TO], ids=lambda page: page.name)
+@pytest.mark.parametrize("page", [README, HOW_TO, BACKUP], ids=lambda page: page.name)
 def test_each_printed_file_gives_its_timers_a_local_time_zone(page: Path, own: OwnCluster) -> None:
     for document in printed(page):
         jobs = {name: scale_job(job["schedule"], to=3) for name, job in document["jobs"].items()}
@@ -88,6 +88,17 @@ def test_the_file_of_the_how_to_writes_the_metrics_that_its_alerts_need(cloud: C
     rules = {rule["alert"]: rule["expr"] for rule in printed(HOW_TO, "groups")[0]["groups"][0]["rules"]}
     ((metric, label),) = re.findall(r"absent\((\w+)\{(.*)\}\)", rules["ScalerJobAbsent"])
     assert re.search(rf"(?m)^{metric}\{{.*{label}.*\}} ", metrics)
+
+
+def test_the_backup_job_keeps_the_snapshots_of_two_weeks(own: OwnCluster) -> None:
+    (document,) = printed(BACKUP)
+    directory = own.directory / "backup"
+    document["jobs"]["etcd-backup"]["action"]["directory"] = str(directory)
+    own.write_jobs(**document["jobs"])
+    for day in range(2, 17):
+        assert own.timer("etcd-backup", f"{day:02}T02:00")["result"] == "done"
+    days = sorted(path.name.split("-")[2] for path in directory.glob("*.db"))
+    assert days == [f"202603{day:02}" for day in range(3, 17)]
 
 
 def test_the_examples_lead_to_what_terraform_must_ignore_on_each_cloud() -> None:
