@@ -198,6 +198,20 @@ def test_apply_repairs_the_kubelet_that_it_broke_although_a_renewal_has_failed_o
         life.recover(applied)
 
 
+def test_apply_repairs_the_kubelet_that_it_broke_although_a_reboot_has_failed_on_it() -> None:
+    with living() as life:
+        life.editor.edit("kubelet=broken")
+        life.kill_when_a_service_fails("apply")
+        life.give_up()
+        assert life.run("reboot m1").code == 9
+        life.editor.correct()
+        applied = life.run("apply")
+        assert "900Ti" not in life.cluster.service_settings.on_disk("m1", "kubelet")
+        assert "(reboot) has not finished" in applied.data["skipped"]["m1"]
+        assert "m1" in life.cluster.reboots.cordoned()
+        life.recover(applied)
+
+
 def test_apply_names_the_removal_of_a_host_that_dies_before_its_round() -> None:
     with living("one master") as life:
         life.editor.edit("etcd=new", "w1=standby")

@@ -204,7 +204,7 @@ def _triage(
 ) -> _Triage:
     """Sort the unhealthy workers. A worker that this command tried to repair is never skipped without an error."""
     triage, now, hosts = _Triage(), session.clock.now(), {host.name: host for host in session.cluster.workers}
-    tried = {host.name for plan in done for host in plan.hosts if plan.change == recipe.REPAIR}
+    tried = {host.name for plan in done for host in plan.hosts if plan.kind.repairs_nodes}
     for name in sorted(name for name in tried & hosts.keys() if not state.node(name)):
         triage.refused[name] = PreflightError("its Node was deleted", hint=f"scaler add-node {name}")
     due = dict[str, _Broken]()

@@ -90,9 +90,9 @@ class _Planner:
         # The hosts that do not get all of their changes, with the reason. The unavailable ones get none.
         self.skipped: dict[str, str] = {}
         self.unavailable: set[str] = set()
-        # A renewal of certificates cannot finish while a service is broken. So its hosts still get the groups that
-        # an earlier rollout has left unverified, and nothing else.
-        self.renewing: set[str] = set()
+        # The hosts of an unfinished run that cannot finish while a service is broken, like a reboot. They still get
+        # the groups that an earlier rollout has left unverified, and nothing else.
+        self.only_repaired: set[str] = set()
         self.unfinished_counts = Counter[ServiceGroup]()
 
         self.hosts = cluster.control_plane | {host.name: host for host in cluster.workers}
@@ -110,8 +110,8 @@ class _Planner:
                 continue
             hint = history.finish_or_abandon_hint(run.name)
             self.skipped[name] = f"run {run.name} ({run.change}) has not finished with it; {hint}"
-            if run.change == "certs renew" and not self.cluster.settings.adopted:
-                self.renewing.add(name)
+            if run.plan and run.plan.kind.allows_settings_repair and not self.cluster.settings.adopted:
+                self.only_repaired.add(name)
             else:
                 self.unavailable.add(name)
 
@@ -158,7 +158,7 @@ class _Planner:
         """Find the changes of files, and skip those whose restarts are not safe."""
         hosts = [self.hosts[name] for name in self._available()]
         # The first master gets the change of CoreDNS, so it should be one that is not skipped.
-        hosts.sort(key=lambda host: host.name in self.renewing)
+        hosts.sort(key=lambda host: host.name in self.only_repaired)
         results = compare_hosts(self.session, self.state, hosts, progress)
         for result in results.values():
             if not isinstance(result, ScalerError):
@@ -171,10 +171,10 @@ class _Planner:
                 self._leave_out(host.name, without_name(host.name, result.with_hint))
             elif node and (why := why_not_joined(node, result.machine_id)):
                 self._leave_out(host.name, why)
-            elif host.name in self.renewing and not result.change.unfinished:
+            elif host.name in self.only_repaired and not result.change.unfinished:
                 self.unavailable.add(host.name)
             else:
-                change = _only_unfinished(result.change) if host.name in self.renewing else result.change
+                change = _only_unfinished(result.change) if host.name in self.only_repaired else result.change
                 comparisons[host.name] = result._replace(change=self._with_unhealthy(host.name, change))
 
         order = list(comparisons)
@@ -223,7 +223,7 @@ class _Planner:
         change = comparison.change
         self.warnings += [f"{name}: {warning}" for warning in comparison.warnings]
         reasons = list(comparison.conflicts)
-        if name in self.renewing:
+        if name in self.only_repaired:
             reasons.append(self.skipped[name])
         for group in comparison.change.rolling:
             # An unfinished change may be the cause of a fault. Any other fault would fail the verification.
@@ -256,7 +256,7 @@ class _Planner:
     def compare_marks(self) -> None:
         """Find the changes of labels and taints."""
         for name, change in pool_marks.changes(self.cluster, self.state).items():
-            if name not in self.hosts or name in self.unavailable or name in self.renewing:
+            if name not in self.hosts or name in self.unavailable or name in self.only_repaired:
                 continue
             # The pods of a node that is not Ready do not terminate, so it cannot be drained.
             if change.evicts_pods and not self._is_in_rollout(name) and (fault := self._fault_of(name, "node")):

@@ -52,6 +52,11 @@ class ChangeEntry(NamedTuple):
     abandon_advice: tuple[str, ...] = ()
     # Its hosts get new certificates. That cannot wait, so stale backends of a load balancer only cause a warning.
     renews_certificates: bool = False
+    # It cannot finish while a service is broken, and changes no settings. So while it is unfinished on a host, apply
+    # may still repair the services that an earlier rollout has left unverified there.
+    allows_settings_repair: bool = False
+    # It acts on nodes because they are not Ready, and replaces those that a reboot does not bring back.
+    repairs_nodes: bool = False
     # If an interrupted run can leave the API down: the function that plans how it comes back, before a resume.
     recovers_api: str | None = None
     # A host works after each of its steps that has no undo. So it is not incomplete if another host stops the run.
@@ -276,6 +281,7 @@ HOST_CHANGES = {
     "reboot": ChangeEntry(
         "maintenance",
         replan="maintenance.reboot.planning:replan",
+        allows_settings_repair=True,
         view="maintenance.reboot.view:RebootView",
         rollback_by="undo",
         fields={"drain", "seen", "reboot"},
@@ -406,6 +412,7 @@ HOST_CHANGES = {
         steps={"traffic_stopped", "reboot_requested", "hosts_booted", "join_verified", *_PUT_BACK, "hosts_fenced"},
         phases={"traffic_stopped": "Reboot", **dict.fromkeys(("join_verified", *_PUT_BACK), "Serve")},
         job_actions={"repair"},
+        repairs_nodes=True,
     ),
     "certs renew": ChangeEntry(
         "maintenance",
@@ -425,6 +432,7 @@ HOST_CHANGES = {
         },
         job_actions={"certs"},
         renews_certificates=True,
+        allows_settings_repair=True,
         words={"etcd_snapshot": "Snapshot of etcd"},
         abandon_advice=("its services may still use their old certificates: scaler certs renew {host}",),
     ),

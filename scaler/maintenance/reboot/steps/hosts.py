@@ -15,7 +15,7 @@ from scaler.gateways.ssh import host_script, is_away
 from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.host.change.power import BOOT_ID, LOG
 from scaler.install import etc_hosts
-from scaler.maintenance.reboot.recipe import REPAIR, REPAIRED_ANNOTATION
+from scaler.maintenance.reboot.recipe import REPAIRED_ANNOTATION
 from scaler.maintenance.reboot.steps.service import must_be_spared
 from scaler.model.base import Value
 from scaler.model.run_state import RunState
@@ -114,7 +114,7 @@ class RequestReboot(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Reboot all hosts in parallel."""
-        if context.plan.change == REPAIR:
+        if context.plan.kind.repairs_nodes:
             if _options(context.plan).by_power:
                 _must_have_own_bmc(context, hosts)
             _must_be_not_ready(context, hosts)
@@ -200,7 +200,7 @@ def _wait(context: StepContext, host: Host) -> None:
 
     context.say(f"{host.name}: waiting for a new boot ID")
     if why := wait_while(context.clock, not_booted, timeout=Exact(how.boot_timeout), every=1.0):
-        is_worker = context.plan.change != REPAIR and host.name not in context.cluster.control_plane
+        is_worker = not context.plan.kind.repairs_nodes and host.name not in context.cluster.control_plane
         lost = f"; if it is lost: scaler replace-node {host.name} --dead" if is_worker else ""
         raise StepError(f"it has not booted after {how.boot_timeout} s: {why}", hint="check its console" + lost)
     context.answered.add(host.name)
