@@ -84,6 +84,7 @@ def install(service: ServiceUnit, *, now: bool) -> None:
     if now:
         for argv in commands(service):
             run(argv, timeout=180)
+        units.SystemdManager(user=False).flush_links()
 
 
 def commands(service: ServiceUnit) -> list[list[str]]:

@@ -18,6 +18,7 @@ from scaler.errors import InputError, ScalerError
 from scaler.gateways.local import scaler_process
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import ProcessError, run
+from scaler.host import disk
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -118,6 +119,7 @@ def remove(path: Path) -> None:
         path.unlink(missing_ok=True)
     except PermissionError as e:
         raise _refused(path) from e
+    disk.flush_parent(path)
 
 
 def _refused(path: Path) -> InputError:
@@ -165,6 +167,7 @@ class SystemdManager(NamedTuple):
         """Start timers now, and enable them for each boot."""
         if timers:
             self._call("enable", "--now", *timers)
+            self.flush_links()
 
     def restart(self, timers: Sequence[str]) -> None:
         """Restart active timers, so that they calculate their next time again."""
@@ -175,6 +178,11 @@ class SystemdManager(NamedTuple):
         """Stop timers now, and disable them for each boot."""
         if timers:
             self._call("disable", "--now", *timers)
+            self.flush_links()
+
+    def flush_links(self) -> None:
+        """Flush the links that enable units; systemctl does not."""
+        disk.flush_tree(own_directory() if self.user else SYSTEM)
 
     def runs(self, unit: str) -> bool:
         """Return whether the unit is running at this moment, also while it starts or stops."""

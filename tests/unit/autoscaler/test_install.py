@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -14,12 +15,12 @@ from scaler.autoscaler.worker import DrainOptions
 from scaler.errors import InputError
 from scaler.gateways.local import units
 from scaler.gateways.local.process import run
+from scaler.host import disk
 from tests.unit import examples
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from scaler.autoscaler.install import ServiceUnit
+    from scaler.gateways.local.process import Completed
 
 CLUSTER = examples.cluster(settings=examples.settings(pools={"web": {}}))
 PLAIN = ServerOptions(Endpoint("127.0.0.1", 8086), None)
@@ -137,3 +138,28 @@ def test_reports_a_unit_that_cannot_be_written(tmp_path: Path) -> None:
 def test_a_cluster_without_pools_gets_no_unit(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="no pools"):
         install.unit(examples.cluster(), PLAIN, user="", directory=tmp_path)
+
+
+@pytest.mark.parametrize("action", ["autoscaler", "start timers", "stop timers"])
+def test_the_links_that_enable_units_are_flushed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, action: str) -> None:
+    links, unflushed = tmp_path / "units" / "default.target.wants", set[Path]()
+    links.mkdir(parents=True)
+    verbs: list[str] = []
+
+    def systemctl(argv: list[str], **_: object) -> Completed:
+        for verb in {"enable", "disable"}.intersection(argv):
+            verbs.append(verb)
+            unflushed.add(links)
+        return run(["true"])
+
+    monkeypatch.setattr(units, "SYSTEM", links.parent)
+    monkeypatch.setattr(units, "require_systemd", lambda: None)
+    monkeypatch.setattr(disk, "flush", lambda path: unflushed.discard(Path(path)))
+    for module in (units, install):
+        monkeypatch.setattr(module, "run", systemctl)
+    manager = units.SystemdManager(user=False)
+    if action == "autoscaler":
+        install.install(service_unit(tmp_path), now=True)
+    else:
+        (manager.start if action == "start timers" else manager.stop)(["nightly.timer"])
+    assert (len(verbs), unflushed) == (1, set())
