@@ -102,8 +102,8 @@ def _heading(text: str) -> None:
 
 
 def _write_report(path: Path) -> None:
-    latest = max(each["run"] for each in run_json("runs", "list")["data"]["runs"])
-    _step("runs", "show", latest, "--html", str(path))
+    (latest,) = run_json("runs", "list", "--count=1")["data"]["runs"]
+    _step("runs", "show", latest["run"], "--html", str(path))
 
 
 def _step(*argv: str, expected: int = 0) -> None:
