@@ -20,6 +20,7 @@ UNITS := tests -n 2 --dist worksteal $(NO_HANG)
 UNIT_MARKERS := not ansible and not lab and not cloud and not long
 STAGE := scripts/stage.sh
 PYTEST := $(BIN)/python -m pytest
+FILL_STORE := $(STAGE) "components for the store" $(BIN)/python -m scripts.fill_store
 # What make check selects from.
 CHECKS := tests -n 2 --dist loadscope -m "not lab and not api_server and not long" $(NO_HANG)
 LONG = $(PART) $(SINCE:%=--since=%) $(TURN:%=--turn=%) $(if $(filter-out 0,$(ALL)),--all)
@@ -89,7 +90,7 @@ else
 endif
 
 store: $(BIN)/.installed $(if $(NO_LAB),,packages)
-	@$(STAGE) "components for the store" $(BIN)/python -m scripts.fill_store
+	@$(FILL_STORE)
 
 ## make check   for each commit: linters, types, quick tests, and slower ones of what changed; SINCE=COMMIT BUDGET=SECONDS
 check: $(BIN)/.installed
@@ -124,8 +125,9 @@ $(LINTED)/roles: $(BIN)/.installed $(wildcard .ansible-lint* $(shell find playbo
 ## make long    the other scenarios that have not passed on this commit; PART="verify jobs" ALL=1 SINCE=COMMIT (takes root)
 long: PACKAGES += $(OLD) buildah chromium ipmitool qemu-system-x86
 long: export SCALER_TEST_KUBERNETES ?= newest
-long: store
-	$(BIN)/python -m scripts.long $(LONG) $(JOBS:%=--jobs=%) $(if $(filter-out 0,$(AGAIN)),--again)
+long: $(BIN)/.installed packages
+	$(BIN)/python -m scripts.long $(LONG) --fill-store='$(FILL_STORE)' \
+	    $(JOBS:%=--jobs=%) $(if $(filter-out 0,$(AGAIN)),--again)
 
 ## make parts   the parts of make long, with their results on this commit, or SINCE=COMMIT
 parts: $(BIN)/.installed

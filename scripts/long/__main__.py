@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import shlex
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -30,6 +31,7 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, choices=(0, 1, 2), default=2, help="parts at a time; 0 prints the table")
     parser.add_argument("--all", action="store_true", help="run every layout and version of each scenario")
     parser.add_argument("--turn", type=int, default=week, help="selects the variants; by default the week's number")
+    parser.add_argument("--fill-store", metavar="COMMAND", help="runs first, if a waiting test needs the store")
     options = parser.parse_args()
     try:
         selected = parts.select(parts.find(Path("tests")), options.part)
@@ -43,12 +45,19 @@ def main() -> int:
     if options.jobs:
         waiting = tests if options.again else selection.waiting(tests, directories)
         with suppress(KeyboardInterrupt):
+            if options.fill_store and any(test.needs_store for test in waiting):
+                _fill_store(options.fill_store)
             for jobs, alone in ((options.jobs, False), (1, True)):
                 _run_all(_by_part(selected, [test for test in waiting if test.alone == alone]), directories, jobs)
     _print(table.render(_by_part(selected, tests), directories))
     if left_out := len(every) - len(tests):
         _print(f"TURN={options.turn} leaves out {left_out} tests of other variants or on virtual machines: see ALL=1.")
     return int(bool(selection.waiting(tests, directories)))
+
+
+def _fill_store(command: str) -> None:
+    if status := subprocess.run(shlex.split(command), check=False).returncode:
+        sys.exit(status)
 
 
 def _collect(selected: list[parts.Part]) -> list[LongTest]:

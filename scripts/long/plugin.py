@@ -14,6 +14,10 @@ from scripts.long.selection import LongTest
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+# Tests in these directories run no component of the store, unless they have one of these markers.
+_ON_FAKES = ("tests/unit/", "tests/life/")
+_WITH_PROGRAMS = {"lab", "api_server", "ansible"}
+
 
 class Lister:
     """Writes the collected tests to a file."""
@@ -57,7 +61,8 @@ def _describe(item: pytest.Function) -> LongTest:
     fixtures = item._fixtureinfo.name2fixturedefs  # noqa: SLF001 - pytest has no public way to a fixture's scope
     shared = [name for name, definitions in fixtures.items() if definitions[-1].scope in {"module", "class"}]
     sequence = f"{file} {_values(item, shared)}" if shared else item.nodeid
-    return LongTest(item.nodeid, bool(item.get_closest_marker("alone")), sequence, *_rotation(item, file))
+    needs_store = not file.startswith(_ON_FAKES) or any(each.name in _WITH_PROGRAMS for each in item.iter_markers())
+    return LongTest(item.nodeid, bool(item.get_closest_marker("alone")), sequence, *_rotation(item, file), needs_store)
 
 
 def _rotation(item: pytest.Function, file: str) -> tuple[str, str]:

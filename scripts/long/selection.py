@@ -21,6 +21,7 @@ class LongTest(NamedTuple):
     # Both are empty without the marker ``rotating``.
     scenario: str
     variant: str
+    needs_store: bool
 
     @property
     def file(self) -> Path:

@@ -125,6 +125,18 @@ def test_merged_files_share_a_process_and_only_those_that_failed_run_again(check
     assert (checkout.long("status", "--again").status, checkout.started()) == (0, ["status"])
 
 
+def test_the_store_is_filled_only_for_a_waiting_test_that_needs_it(checkout: Checkout, tmp_path: Path) -> None:
+    checkout.add("a")
+    (checkout.root / "tests/lab").rename(checkout.root / "tests/life")
+    (checkout.root / "tests/lab").mkdir()
+    checkout.add("b")
+    checkout.commit()
+    filled = tmp_path / "filled"
+    assert (checkout.long("a", f"--fill-store=touch {filled}").status, filled.exists()) == (0, False)
+    assert (checkout.long("--fill-store=false").status, checkout.started()) == (1, [])
+    assert (checkout.long(f"--fill-store=touch {filled}").status, filled.exists()) == (0, True)
+
+
 def test_results_of_earlier_commits_count_only_with_since(checkout: Checkout) -> None:
     checkout.add("a")
     checkout.add("b", "assert False")
