@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Protocol
 from scaler.cloud import recipes
 from scaler.cloud.providers import Rebalancing
 from scaler.engine import history
+from scaler.model.journal_facts import RebalancingChanged, facts_of_type
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -14,9 +15,6 @@ if TYPE_CHECKING:
     from scaler.cloud.providers import Cloud
     from scaler.model.pools import Pool
     from scaler.plan.pool_plan import PoolPlan
-
-FACT = "suspended_rebalancing"
-RESUMED = "resumed_rebalancing"
 
 
 class _Session(Protocol):
@@ -42,10 +40,9 @@ def left_suspended(session: _Session) -> list[str]:
         # That run resumes them at its end.
         return []
     suspended: set[str] = set()
-    for fact in (fact for run in runs for fact in run.facts if FACT in fact):
-        # Runs of earlier releases did not overlap, so each of their facts has all suspended groups.
-        resumed = set(fact.get(RESUMED, suspended))
-        suspended = (suspended - resumed) | set(fact[FACT])
+    for run in runs:
+        for fact in facts_of_type(RebalancingChanged, run.facts):
+            suspended = fact.apply_to(suspended)
     return sorted(suspended)
 
 

@@ -11,7 +11,7 @@ from scaler.cloud.replace import runs as replacements
 from scaler.engine import history
 from scaler.engine.earlier_runs import earlier_runs
 from scaler.errors import ConflictError, InputError
-from scaler.model.pools import Operation
+from scaler.model.journal_facts import NodesReported, OperationStarted, facts_of_type
 from scaler.model.sizes import SizeRange
 from scaler.plan.catalog.steps import has_tag
 from scaler.plan.plan import Drain
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.session import CloudSession
     from scaler.engine.run_summary import Run
+    from scaler.model.pools import Operation
     from scaler.plan.pool_plan import NodeMachine, Wants
 
 
@@ -171,12 +172,12 @@ def _replacement_warnings(session: CloudSession, first: Wants, rest: Wants) -> l
 
 def _known_nodes(run: Run, first: Wants) -> dict[str, str] | None:
     """Return the Nodes not to report as added: those from before the change, and those that ``run`` has reported."""
-    recorded = [fact["there"] for fact in run.facts if "there" in fact]
+    recorded = [fact.there for fact in facts_of_type(NodesReported, run.facts)]
     # A run that was killed or stopped wrote its Nodes only to the journal, and did not report them.
     return recorded[-1] if recorded and run.status in {"done", "failed"} else first.original_nodes
 
 
 def _operations(run: Run, change: str) -> list[Operation]:
     """Return the operations for ``change`` in the journal of the run, oldest first."""
-    operations = [Operation.model_validate(fact["operation"]) for fact in run.facts if "operation" in fact]
+    operations = [fact.operation for fact in facts_of_type(OperationStarted, run.facts)]
     return [operation for operation in operations if operation.change == change]

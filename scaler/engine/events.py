@@ -5,9 +5,10 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any, Literal, Protocol
 
-from pydantic import Field
+from pydantic import Field, ValidationError
 
 from scaler.model.base import Value
+from scaler.model.journal_facts import Fact, parse_fact
 
 Kind = Literal[
     "run-started",
@@ -45,6 +46,14 @@ class Event(Value):
     version: int = 0
     job: str = ""
     continues: dict[str, tuple[str, ...]] | None = None
+
+    @property
+    def fact(self) -> Fact | None:
+        """The fact of a ``step-fact``; None for other events, and for a fact that is unknown or malformed."""
+        try:
+            return parse_fact(self.data) if self.kind == "step-fact" else None
+        except ValidationError:
+            return None
 
 
 class Observer(Protocol):

@@ -8,7 +8,7 @@ import fcntl
 import io
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import TYPE_CHECKING, BinaryIO
 
 import platformdirs
 
@@ -20,6 +20,8 @@ from scaler.host import disk
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+
+    from scaler.model.journal_facts import Fact
 
 # The journal format that this scaler writes and can resume.
 VERSION = 1
@@ -133,10 +135,15 @@ def _parse_event(line: bytes) -> Event | None:
     return event if event.at.tzinfo else None
 
 
-def read_facts(cluster: str) -> Iterator[dict[str, Any]]:
+def facts_in(path: Path) -> list[Fact]:
+    """Return the facts that the steps of one run recorded."""
+    return [fact for event in Reader(path) if (fact := event.fact)]
+
+
+def read_facts(cluster: str) -> Iterator[Fact]:
     """Yield the facts that the steps of all runs on ``cluster`` recorded, oldest run first."""
     for path in journal_paths(cluster):
-        yield from (event.data for event in Reader(path) if event.kind == "step-fact")
+        yield from facts_in(path)
 
 
 def is_open(path: Path) -> bool:

@@ -404,7 +404,7 @@ class Engine:
         """From now on, send the context's messages and facts as events of ``step`` on the hosts ``names``."""
         self._context.say = lambda message: self._send("step-progress", step, names, message)
         self._context.announce = lambda message: self._send("step-progress", step, names, message, {ANNOUNCED: True})
-        self._context.note = lambda data: self._send("step-fact", step, names, data=data)
+        self._context.note = lambda fact: self._send("step-fact", step, names, data=fact.to_json())
 
     def _send(
         self,

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
 
-from scaler.engine.journal import VERSION, Reader
+from scaler.engine.journal import VERSION, Reader, facts_in
 from scaler.engine.undo import has_undo
 from scaler.errors import InputError
 from scaler.gateways.kube import journals
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.engine.events import Event
+    from scaler.model.journal_facts import Fact
     from scaler.plan.plan import AnyPlan
 
 RUN_AGAIN = "run the original command again: it continues from the cluster's state"
@@ -207,9 +208,9 @@ class Run:
         return list(Reader(self.path))
 
     @property
-    def facts(self) -> list[dict[str, Any]]:
+    def facts(self) -> list[Fact]:
         """Read the facts that the steps recorded."""
-        return [event.data for event in Reader(self.path) if event.kind == "step-fact"]
+        return facts_in(self.path)
 
     @cached_property
     def finished(self) -> set[str]:

@@ -31,6 +31,7 @@ from scaler.install.transfer import HostFile, from_store
 from scaler.model import node_features, profiles, versions
 from scaler.model.base import Value
 from scaler.model.endpoints import first_ipv6
+from scaler.model.journal_facts import BootstrapTokens, Fact, facts_of_type
 from scaler.model.node_marks import Marks
 from scaler.model.run_state import RunState, T
 from scaler.model.state import Csr, Taint
@@ -62,9 +63,7 @@ _HOSTS_PER_MINUTE = 20
 TOKEN_GROUP = "system:bootstrappers:scaler"  # noqa: S105 - no secret
 _UNITS = ("containerd", "kube-lb", "kubelet", "kube-proxy", "pod-routes", "pod-bird")
 # The ID of each host's bootstrap token, from this run or an earlier one.
-TOKEN_IDS = RunState[dict[str, str]](
-    lambda context: {name: token for fact in context.earlier_facts for name, token in fact.get("tokens", {}).items()}
-)
+TOKEN_IDS = RunState[dict[str, str]](lambda context: _token_ids_in(context.earlier_facts))
 # The pod CIDRs of each registered Node, separated by a comma.
 POD_CIDRS = RunState[dict[str, str]](lambda _: {})
 # The IPv6 addresses that the plan does not have, by host.
@@ -100,7 +99,7 @@ class JoinContext(Protocol):
         """Return the run's value for ``key``."""
 
     @property
-    def note(self) -> Callable[[dict[str, Any]], None]:
+    def note(self) -> Callable[[Fact], None]:
         """Return the function that writes a fact to the journal."""
 
     def say_in_any_step(self, message: str) -> None:
@@ -348,7 +347,7 @@ class TemplateNodes(NodeInstaller):
         # Only the token IDs, not the secrets: with them a rollback can delete the tokens before they expire.
         identities = {name: token[0] for name, token in tokens.items()}
         context[TOKEN_IDS].update(identities)
-        context.note({"tokens": identities})
+        context.note(BootstrapTokens(tokens=identities))
         context.kube.apply([bootstrap_binding()])
         context.kube.create(_token(context, *tokens[name], self._token_minutes) for name in keys)
         context.kube.create(objects)
@@ -569,6 +568,14 @@ def _token(context: JoinContext, identity: str, secret: str, minutes: int) -> Js
             "description": f"scaler run {context.run}",
         },
     }
+
+
+def _token_ids_in(facts: Sequence[Fact]) -> dict[str, str]:
+    """Return the ID of each host's last bootstrap token."""
+    token_ids: dict[str, str] = {}
+    for fact in facts_of_type(BootstrapTokens, facts):
+        token_ids |= fact.tokens
+    return token_ids
 
 
 def _random(length: int) -> str:

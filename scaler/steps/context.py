@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Subject
+    from scaler.model.journal_facts import Fact
     from scaler.model.roster import Roster
     from scaler.model.run_state import RunState, T
     from scaler.model.verify_pods import VerifyPods
@@ -53,7 +54,7 @@ class RunContext:
     say: Callable[[str], None] = lambda _: None
     # Unlike progress, such a message stays on the screen and in the journal.
     announce: Callable[[str], None] = lambda _: None
-    note: Callable[[dict[str, Any]], None] = lambda _: None
+    note: Callable[[Fact], None] = lambda _: None
     fence: Callable[[], None] = lambda: None
     take_lease: Callable[[], None] = lambda: None
     pause: Callable[[], None] = lambda: None
@@ -66,7 +67,7 @@ class RunContext:
     step_result: str = ""
     undo_result: str = ""
     warnings: list[str] = field(default_factory=list)
-    earlier_facts: list[dict[str, Any]] = field(default_factory=list)
+    earlier_facts: list[Fact] = field(default_factory=list)
     _state: dict[RunState[Any], Any] = field(default_factory=dict)
     _state_lock: RLock = field(default_factory=RLock)
 
@@ -126,7 +127,7 @@ class RunContext:
         """Return the cluster's members as they are now; None if it has no inventory of hosts."""
         return None
 
-    def recall(self, fact: dict[str, Any]) -> None:
+    def recall(self, fact: Fact) -> None:
         """Keep a fact of an earlier run; call this before any step creates its state from ``earlier_facts``."""
         self.earlier_facts.append(fact)
 

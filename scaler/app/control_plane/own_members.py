@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.engine.journal import read_facts
 from scaler.errors import ScalerError
+from scaler.model.journal_facts import AddLearnerIntent, MemberAdded, PromoteIntent
 
 if TYPE_CHECKING:
     from scaler.gateways.etcd import Etcd
@@ -20,12 +21,13 @@ def member_ids_added_by_scaler(cluster: str, etcd: Etcd) -> set[int]:
     member_ids = set()
     urls_without_id: set[str] = set()
     for fact in read_facts(cluster):
-        peer_url = fact.get("peer_url", "")
-        if "member" in fact:
-            member_ids.add(int(fact["member"], 16))
-            urls_without_id.discard(peer_url)
-        elif peer_url and fact.get("intent", "").startswith("member add"):
-            urls_without_id.add(peer_url)
+        if isinstance(fact, AddLearnerIntent):
+            urls_without_id.add(fact.peer_url)
+        elif isinstance(fact, MemberAdded):
+            member_ids.add(int(fact.member, 16))
+            urls_without_id.discard(fact.peer_url or "")
+        elif isinstance(fact, PromoteIntent):
+            member_ids.add(int(fact.member, 16))
     if urls_without_id:
         member_ids |= _learners_at(etcd, urls_without_id)
     return member_ids

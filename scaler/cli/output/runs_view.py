@@ -52,13 +52,14 @@ def learn_secrets(run: Run) -> None:
 
 def details(run: Run, known: History) -> dict[str, Any]:
     """Return all details of one run."""
+    events = run.events
     return {
         **data(run, known),
         "plan": run.plan.to_json() if run.plan else None,
         "failed": run.failed,
         "left": run.not_undone,
-        "facts": run.facts,
-        "events": [event.model_dump(mode="json", exclude_defaults=True) for event in run.events],
+        "facts": [event.data for event in events if event.kind == "step-fact"],
+        "events": [event.model_dump(mode="json", exclude_defaults=True) for event in events],
     }
 
 

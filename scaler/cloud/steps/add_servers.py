@@ -11,6 +11,7 @@ from scaler.cloud.servers import record
 from scaler.cloud.steps import base, verify_nodes
 from scaler.errors import AmbiguousError, CloudError, ConflictError, PartialError, ScalerError, StillGoingError
 from scaler.gateways import kube
+from scaler.model.journal_facts import OperationStarted
 from scaler.model.pools import Progress
 from scaler.model.servers import ServerRequest
 from scaler.steps.context import FixedDescription, NoUndo
@@ -91,7 +92,7 @@ def _request(context: CloudContext) -> dict[str, ScalerError]:
         except CloudError as e:
             errors |= dict.fromkeys(batch, e)
         else:
-            context.note({"operation": operation.model_dump(mode="json", exclude_defaults=True)})
+            context.note(OperationStarted(operation=operation))
             refused = {each.what: CloudError(each.message, request=operation.request) for each in operation.troubles}
             record.settle(context.kube, refused)
             errors |= refused

@@ -13,6 +13,7 @@ from scaler.errors import AmbiguousError, CloudError, ConflictError, ScalerError
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import KubeError, nodes_with_label
 from scaler.gateways.timeouts import Exact
+from scaler.model.journal_facts import Intent, OperationStarted
 from scaler.model.pools import Operation, Progress
 from scaler.model.run_state import RunState
 from scaler.plan import zones
@@ -100,7 +101,7 @@ def pool_of_plan(context: CloudContext) -> Pool:
 
 def note_intent(context: CloudContext, what: str) -> None:
     """Write the next request to the journal: if the run is killed after this, the request may have been sent or not."""
-    context.note({"intent": what})
+    context.note(Intent(intent=what))
 
 
 def wait(context: CloudContext, poll: Callable[[], T], what: str, operation: Operation | None = None) -> T:
@@ -145,7 +146,7 @@ def _is_overloaded(error: KubeError) -> bool:
 
 def wait_for_end(context: CloudContext, operation: Operation, what: str) -> Progress:
     """Write ``operation`` to the journal for a resumed run, and poll it until it ends or ``wait_seconds`` are over."""
-    context.note({"operation": operation.model_dump(mode="json", exclude_defaults=True)})
+    context.note(OperationStarted(operation=operation))
 
     progress = Progress(state="running")
 

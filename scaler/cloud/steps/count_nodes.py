@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud.machines import runs_on
+from scaler.model.journal_facts import NodesReported
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -46,4 +47,5 @@ def _report(context: CloudContext, added: Mapping[str, str], removed: Sequence[s
     context.measures |= {"added": dict(added), "removed": list(removed)}
     earlier = context.plan.wants.original_nodes or {}
     # A run that resumes this one must not report the same Nodes again.
-    context.note({"there": {name: uid for name, uid in earlier.items() if name not in removed} | dict(added)})
+    remaining = {name: uid for name, uid in earlier.items() if name not in removed}
+    context.note(NodesReported(there=remaining | dict(added)))

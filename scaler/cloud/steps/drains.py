@@ -6,12 +6,12 @@ import sys
 from typing import TYPE_CHECKING
 
 from scaler.cloud.machines import nodes_of
-from scaler.cloud.open_drains import BEGUN, ENDED, DrainedNode
 from scaler.cloud.steps.removal import TERMINATING
 from scaler.errors import ScalerError
 from scaler.gateways import kube
 from scaler.gateways.kube import pods
 from scaler.model import traffic_signal
+from scaler.model.journal_facts import DrainBegun, DrainedNode, DrainEnded
 from scaler.model.run_state import RunState
 from scaler.plan.pool_plan import PoolUnit
 from scaler.steps.cluster.hooks import RunHooks, run_hooks
@@ -40,7 +40,7 @@ class PoolHooksBeforeDrain(RunHooks):
         existing = kube.nodes(context.kube, [host.name for host in hosts])
         drained = [_describe(node, pools) for node in existing if is_same(context.plan, node)]
         for node in drained:
-            context.note({BEGUN: node.model_dump()})
+            context.note(DrainBegun(drain_begun=node))
             context[OPEN_DRAINS][node.name] = node
         return dict(run_hooks(context, self.action, [node.for_hooks for node in drained]))
 
@@ -66,7 +66,7 @@ def notify(context: CloudContext, action: HookAction, names: Iterable[str]) -> N
         context.warn(f"{name}: {why}")
     if action != "after-drain":
         for name in names:
-            context.note({ENDED: name})
+            context.note(DrainEnded(drain_ended=name))
             del drains[name]
 
 

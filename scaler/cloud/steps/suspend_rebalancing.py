@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud import rebalancing
 from scaler.cloud.providers import Rebalancing
 from scaler.errors import CredentialsError, ScalerError
+from scaler.model.journal_facts import RebalancingChanged
 from scaler.model.run_state import RunState
 from scaler.steps.context import NoUndo
 
@@ -68,7 +68,7 @@ def _record(context: CloudContext, groups: Sequence[str]) -> None:
     """Write to the journal in which ``groups`` the next run must resume rebalancing if this one is killed."""
     names = list(dict.fromkeys(groups))
     resumed = [group for group in context[SUSPENDED_GROUPS] if group not in names]
-    context.note({rebalancing.FACT: names, rebalancing.RESUMED: resumed})
+    context.note(RebalancingChanged(suspended_rebalancing=names, resumed_rebalancing=resumed))
     context[SUSPENDED_GROUPS] = names
 
 

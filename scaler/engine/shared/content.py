@@ -7,13 +7,13 @@ brought in by an edited Secret either.
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Any
 
-from pydantic import BaseModel, Field
+from pydantic import BaseModel
 
 from scaler.engine.events import Event
 from scaler.gateways.kube.journals import RUN_NAME, Moment
-from scaler.model.pools import Operation
+from scaler.model.journal_facts import parse_fact
 from scaler.model.redaction import SECRETS, redact
 from scaler.plan.catalog.changes import find_change
 from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS, SHARED_MAPPINGS
@@ -117,19 +117,10 @@ def _strip_control_characters(value: Any) -> Any:  # noqa: ANN401 - any JSON val
     return _CONTROL.sub("", value) if isinstance(value, str) else value
 
 
-class _Fact(BaseModel):
-    """The facts that later runs act on; others are only shown."""
+class _Time(BaseModel):
+    """The time of an event, in the range that can be compared and printed."""
 
     at: Moment
-    intent: str = ""
-    member: str = Field(default="0", pattern=r"^[0-9a-f]{1,16}$")
-    peer_url: str = ""
-    tokens: dict[str, Annotated[str, Field(pattern=r"^[a-z0-9]{6}$")]] = Field(default={})
-    there: dict[str, str] = Field(default={})
-    moved_hosts: list[str] = Field(default=[])
-    suspended_rebalancing: list[str] = Field(default=[])
-    resumed_rebalancing: list[str] = Field(default=[])
-    operation: Operation | None = None
 
 
 def validated(run: str, content: bytes) -> bytes:
@@ -173,11 +164,12 @@ def _planned(first: Event) -> set[tuple[str, str]]:
 
 
 def _is_valid(event: Event, planned: set[tuple[str, str]]) -> bool:
-    """Return whether ``event`` is possible with the ``planned`` steps; raises ValueError for a malformed fact."""
-    fact = event.data if event.kind == "step-fact" else {}
-    _Fact.model_validate({**fact, "at": event.at})
+    """Return whether ``event`` is possible with the ``planned`` steps; raises ValueError for a malformed value."""
+    _Time(at=event.at)
+    if event.kind == "step-fact":
+        parse_fact(event.data)
     if event.kind in {"step-intent", "step-done"}:
         return all((event.step, host) in planned for host in event.hosts)
     if event.kind == "run-ended":
         return event.data.get("status", "done") in {"done", "failed", "stopped", "aborted"}
-    return "operation" not in fact or fact["operation"] is not None
+    return True

@@ -24,6 +24,7 @@ from scaler.gateways.inventory.definitions import last_modified_ns
 from scaler.gateways.kube import ForbiddenError, InvalidError, applied, journals
 from scaler.gateways.kube.journals import InventoryChange, InventoryOrigin, JournalSummary, StoredJournal
 from scaler.gateways.timeouts import scaled
+from scaler.model.journal_facts import Intent
 from scaler.plan.catalog.steps import has_tag
 from scaler.plan.endpoint_change import EndpointChange, summarize_move
 from scaler.steps.base import StepContext
@@ -198,9 +199,8 @@ class Uploader:
             began = self._clock.monotonic()
             self._upload_if_due(event)
             self.seconds += self._clock.monotonic() - began
-        # A step records a fact with the key "intent" just before an action, like removing an etcd member.
-        step_is_about_to_act = event.kind == "step-fact" and "intent" in event.data
-        if step_is_about_to_act:
+        # A step records an intent just before an action, like removing an etcd member.
+        if isinstance(event.fact, Intent):
             # Raise an error if the run has lost the Lease during the upload, or while the step waited.
             self._context.fence()
 

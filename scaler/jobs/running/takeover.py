@@ -14,6 +14,7 @@ from scaler.gateways.timeouts import Exact
 from scaler.jobs import argv
 from scaler.jobs.actions import Scale
 from scaler.jobs.running import calls, shared_runs
+from scaler.model.journal_facts import OperationStarted, facts_of_type
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
 
@@ -98,7 +99,7 @@ def _has_set_size(known: History, run: Run) -> bool:
         return False
     if run.plan.removes_from:
         return not known.undoable_hosts(run)
-    return any(fact.get("operation", {}).get("change") == "set-size" for fact in run.facts)
+    return any(fact.operation.change == "set-size" for fact in facts_of_type(OperationStarted, run.facts))
 
 
 def wait_for_earlier_job(run: JobRun) -> bool:

@@ -9,6 +9,7 @@ from scaler.gateways.etcd import etcdctl_line
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import seconds_for
 from scaler.model.base import Value
+from scaler.model.journal_facts import CompactIntent
 from scaler.plan import may_stop
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane.restart import MEMBER_SECONDS, HostRestart
@@ -90,7 +91,7 @@ class CompactEtcd(FixedDescription, NoUndo):
         state = context.etcd.inspect()
         must_allow(state)
         revision = max(status.header.revision for status in state.status.values())
-        context.note({"intent": "compact", "revision": revision})
+        context.note(CompactIntent(revision=revision))
         context.etcd.compact(revision)
         return {}
 

@@ -12,6 +12,7 @@ from scaler.gateways.ssh import is_away, on_each
 from scaler.maintenance.reboot import facts, recipe
 from scaler.maintenance.reboot.steps.service import why_needed
 from scaler.maintenance.rolling.checks import why_not_joined
+from scaler.model.journal_facts import RebootIntent, facts_of_type
 from scaler.model.summaries import by_host
 from scaler.plan import quorum
 from scaler.plan.endpoint import find_single_point
@@ -103,10 +104,11 @@ def _lines(reasons: Mapping[str, str]) -> str:
 
 def _recorded_boot_id(name: str, runs: Sequence[Run]) -> str:
     """Return the boot ID with which one of ``runs`` requested the reboot of the host; empty if none did."""
-    requests = (
-        fact for run in runs for fact in run.facts if fact.get("intent") == "reboot" and fact.get("host") == name
-    )
-    return next((str(fact.get("boot_id", "")) for fact in requests), "")
+    for run in runs:
+        for fact in facts_of_type(RebootIntent, run.facts):
+            if fact.host == name:
+                return fact.boot_id
+    return ""
 
 
 def _has_rebooted(found: CurrentBoot | ScalerError, old: str) -> bool:

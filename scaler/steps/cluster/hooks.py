@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 from contextlib import ExitStack, contextmanager, suppress
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import Kube, nodes
 from scaler.gateways.kube.kubeconfig_export import is_default, pinned_environment
 from scaler.gateways.local import process
 from scaler.gateways.timeouts import Exact
+from scaler.model.journal_facts import Fact, HookRan
 from scaler.plan.recipes.hooks import UNDO
 from scaler.steps.base import NoUndo
 
@@ -32,7 +33,7 @@ class _HookContext(Protocol):
 
     def say(self, message: str, /) -> None: ...
 
-    def note(self, fact: dict[str, Any], /) -> None: ...
+    def note(self, fact: Fact, /) -> None: ...
 
     @property
     def cluster(self) -> Cluster | CloudCluster: ...
@@ -124,7 +125,7 @@ def run_hooks(
         for hook in hooks:
             context.say(f"{name}: running hook {hook.name}")
             status, why = _call_hook(context, hook, name, request, broken)
-            context.note({"hook": hook.name, "action": action, "host": name, "status": status})
+            context.note(HookRan(hook=hook.name, action=action, host=name, status=status))
             if status == 0:
                 continue
             if may_refuse:

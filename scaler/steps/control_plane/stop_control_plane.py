@@ -9,6 +9,7 @@ from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
 from scaler.gateways.timeouts import scaled
+from scaler.model.journal_facts import DeleteMasterLeaseIntent
 from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS
@@ -85,7 +86,7 @@ def _must_leave_endpoints(context: StepContext, host: Host, prefix: str) -> None
     # An API server that was killed has not removed its lease, which stays until it expires.
     key = f"{prefix}/masterleases/{host.address}"
     context.say(f"{host.name}: its address is still an endpoint of 'kubernetes'; its lease {key} is deleted")
-    context.note({"intent": "delete masterlease", "key": key})
+    context.note(DeleteMasterLeaseIntent(key=key))
     context.etcd.delete(key)
     if _stays_an_endpoint(context, host):
         raise StepError(

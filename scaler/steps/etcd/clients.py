@@ -8,6 +8,7 @@ from scaler.drivers import cni
 from scaler.errors import StepError
 from scaler.gateways.kube import resources
 from scaler.model.etcd_list import RESTART_ANNOTATION
+from scaler.model.journal_facts import EtcdEndpointsChanged
 from scaler.steps.base import hosts_except
 from scaler.steps.etcd.client_pods import ClientPods, PodRestart
 from scaler.steps.etcd.health import client_url, peer_url
@@ -62,7 +63,9 @@ def _update(context: StepContext, leaving: Sequence[Host]) -> None:
     # If the list is right already, an earlier run has left only the restart.
     changed = not etcd_list.equals(urls)
     if changed:
-        context.note({"etcd_endpoints": sorted(urls), "etcd_endpoints_before": sorted(etcd_list.copies[0])})
+        context.note(
+            EtcdEndpointsChanged(etcd_endpoints=sorted(urls), etcd_endpoints_before=sorted(etcd_list.copies[0]))
+        )
         driver.set_etcd_list(clients, etcd_list, urls)
     context.later[etcd_list.tool] = etcd_list.tool_update(urls)
     ClientPods(context, _restart_for(context.kube, etcd_list)).restart(everywhere=changed)

@@ -12,6 +12,7 @@ from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.endpoints import join_host_port
 from scaler.model.etcd import EtcdState
+from scaler.model.journal_facts import QuorumChanged
 from scaler.model.run_state import RunState
 from scaler.plan import may_stop, quorum
 from scaler.steps.base import FixedDescription, NoUndo
@@ -458,12 +459,14 @@ def measure_two_voter_period(context: StepContext) -> None:
     context[_TWO_VOTERS_SINCE] = now if has_two_voters else None
 
 
-def report_quorum(context: StepContext, state: EtcdState, change_details: dict[str, str]) -> None:
-    """Record ``change_details`` in the journal with the number of voters and the quorum, and report both numbers."""
+def report_quorum(
+    context: StepContext, state: EtcdState, *, promoted: str | None = None, removed: str | None = None
+) -> None:
+    """Record and report the number of voters and the quorum, after a host was ``promoted`` or ``removed``."""
     voter_count = len(state.voting_members)
     quorum_size = quorum.quorum(voter_count)
     tolerated_count = quorum.tolerance(voter_count)
-    context.note({**change_details, "voters": voter_count, "quorum": quorum_size})
+    context.note(QuorumChanged(voter=promoted, removed=removed, voters=voter_count, quorum=quorum_size))
     context.say(f"etcd's voting members: {voter_count}, quorum: {quorum_size}, failures tolerated: {tolerated_count}")
 
 

@@ -16,6 +16,7 @@ from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import api_pause, host_script, on_each
 from scaler.gateways.timeouts import limit_text
 from scaler.model.base import Value
+from scaler.model.journal_facts import MoveLeaderIntent
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.etcd.health import peer_url, retry_until_done
 
@@ -122,7 +123,7 @@ def _move(context: StepContext, host: Host, successors: list[Member]) -> str:
     successor = _successor(context, state, own)
     successors.append(successor)
     context.say(f"moving etcd's leadership from {own.called} to {successor.called}")
-    context.note({"intent": "move leader", "from": own.hex, "to": successor.hex})
+    context.note(MoveLeaderIntent(leader=own.hex, to=successor.hex))
     with pause_api_servers(context, context.plan.reachable(context.masters)):
         context.etcd.move_leader(own, successor)
     return f"{successor.called} did not take over"

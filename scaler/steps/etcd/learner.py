@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import GuardError, ScalerError, StepError
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text, scaled
+from scaler.model.journal_facts import AddLearnerIntent, MemberAdded, RemoveLearnerIntent, RemoveMemberIntent
 from scaler.model.run_state import RunState
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane.place_files import ETCD_UNIT, INITIAL_CLUSTER, install_hosts
@@ -39,10 +40,15 @@ START_SECONDS = 30.0
 # systemd reports the end of that wait at once, while a request to the learner may hang until its own timeout.
 UNIT_WAIT_SECONDS = 8
 
+
+def _earlier_peer_urls(context: StepContext) -> set[str]:
+    """Return the peer URLs of the members that the continued runs may have added or removed."""
+    facts_with_url = (AddLearnerIntent, MemberAdded, RemoveMemberIntent)
+    return {fact.peer_url for fact in context.earlier_facts if isinstance(fact, facts_with_url) and fact.peer_url}
+
+
 # The peer URLs of the members that this run, or a run that it continues, may have added.
-_REQUESTED_PEER_URLS = RunState[set[str]](
-    lambda context: {fact["peer_url"] for fact in context.earlier_facts if fact.get("peer_url")}
-)
+_REQUESTED_PEER_URLS = RunState[set[str]](_earlier_peer_urls)
 
 
 def has_lost_its_member(context: StepContext, host: Host) -> bool:
@@ -83,7 +89,7 @@ class AddLearner(FixedDescription):
             url = peer_url(host)
             member = _find_or_add_member(context, host)
             context.own_members.add(member.id)
-            context.note({"member": member.hex, "peer_url": url})
+            context.note(MemberAdded(member=member.hex, peer_url=url))
             name = context.installer.masters.member_name(host)
             context[INITIAL_CLUSTER][host.name] = initial_cluster(context.etcd.members(), name, url)
         return {}
@@ -137,7 +143,7 @@ def _remove_learner(context: StepContext, url: str) -> str:
     if member is None:
         return ""
     _must_not_vote(member)
-    context.note({"intent": "member remove", "removed": member.hex})
+    context.note(RemoveLearnerIntent(removed=member.hex))
     context.etcd.remove(member)
     return "etcd accepted the request"
 
@@ -156,7 +162,7 @@ def _find_or_add_member(context: StepContext, host: Host) -> Member:
         _must_not_be_foreign_learner(context, host, existing_member)
         context[_REQUESTED_PEER_URLS].add(url)
         return existing_member
-    context.note({"intent": "member add --learner", "peer_url": url})
+    context.note(AddLearnerIntent(peer_url=url))
     # Record the URL before the request, which may take effect even if it fails.
     context[_REQUESTED_PEER_URLS].add(url)
     return _add_learner(context, url)

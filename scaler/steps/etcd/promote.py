@@ -16,6 +16,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text, scaled_int, seconds_for
 from scaler.model.base import Value
+from scaler.model.journal_facts import LeaderChanged, PromoteIntent
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.place_files import ETCD_UNIT
@@ -171,7 +172,7 @@ class _CatchUpWatch:
         is_first_sample = self._term < 0
         if not is_first_sample and term != self._term:
             self._context.say(f"etcd has a new leader, {leader.called} (term {term})")
-            self._context.note({"leader": leader.hex, "term": term})
+            self._context.note(LeaderChanged(leader=leader.hex, term=term))
         self._term = term
 
     def _track_applied_index(self, applied_index: int) -> None:
@@ -237,7 +238,7 @@ class PromoteMember(FixedDescription, NoUndo):
                 )
             health.measure_two_voter_period(context)
             state = _wait_for_stable_period(context, health.AFTER_CHANGE_SECONDS)
-            health.report_quorum(context, state, {"voter": host.name})
+            health.report_quorum(context, state, promoted=host.name)
         return {}
 
 
@@ -280,7 +281,7 @@ def _try_to_promote(context: StepContext, url: str) -> str:
         # etcd does not check this: it would promote a learner that caught up and then failed.
         return "the learner does not answer"
     _must_have_room(health.with_quotas(context.etcd, state), member)
-    context.note({"intent": "member promote", "member": member.hex})
+    context.note(PromoteIntent(member=member.hex))
     context.etcd.promote(member, state.leader)
     # The caller's next attempt checks whether the promotion took effect.
     return "etcd accepted the request, but still lists a learner"

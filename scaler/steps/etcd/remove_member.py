@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.gateways.timeouts import limit_text
+from scaler.model.journal_facts import RemoveMemberIntent
 from scaler.plan import quorum
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane.place_files import ETCD_UNIT
@@ -52,7 +53,7 @@ class RemoveMember(FixedDescription):
                     f"the member at {peer_url(host)} is still in etcd's list after {limit_text(SECONDS)}: {why}"
                 )
             measure_two_voter_period(context)
-            report_quorum(context, context.etcd.inspect(), {"removed": host.name})
+            report_quorum(context, context.etcd.inspect(), removed=host.name)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -69,7 +70,7 @@ def _remove(context: StepContext, host: Host) -> str:
     if member is None:
         return _still_listed(context, state, url)
     _must_be_removable(context, state, member, dead=host.name in context.plan.dead)
-    context.note({"intent": "member remove", "id": member.hex, "peer_url": url})
+    context.note(RemoveMemberIntent(id=member.hex, peer_url=url))
     context.etcd.remove(member)
     return "etcd accepted the request"
 

@@ -10,6 +10,7 @@ from scaler.facts import snapshots
 from scaler.gateways.local.files import sha256
 from scaler.host import disk
 from scaler.model.etcd import MemberStatus
+from scaler.model.journal_facts import SnapshotTaken
 from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
@@ -91,7 +92,7 @@ class SnapshotSaved(NoUndo):
             progress=context.say,
             before_upgrade_from=versions_before_upgrade,
         )
-        context.note({"snapshot": str(target), "revision": saved.revision, "hash": saved.hash})
+        context.note(SnapshotTaken(snapshot=str(target), revision=saved.revision, hash=saved.hash))
         if _changes_versions(context.plan):
             # This snapshot is the only way back to the old versions, so the run's result names it.
             context.measures["snapshot"] = str(target)

@@ -13,6 +13,7 @@ from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import LostError, host_script, is_away
 from scaler.gateways.timeouts import Exact
+from scaler.model.journal_facts import PowerOnIntent, facts_of_type
 from scaler.model.run_state import RunState
 from scaler.preflight import refusals, warnings_in
 from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
@@ -29,7 +30,7 @@ UNUSABLE = "unusable"
 _STARTUP_SECONDS = 60.0
 # The hosts that this run, or a run that it continues, powered on.
 _POWERED_ON = RunState[set[str]](
-    lambda context: {name for fact in context.earlier_facts if isinstance(name := fact.get("powered_on"), str)}
+    lambda context: {fact.powered_on for fact in facts_of_type(PowerOnIntent, context.earlier_facts)}
 )
 
 
@@ -116,7 +117,7 @@ def _power_on(context: StepContext, host: Host) -> None:
     """Switch ``host`` on if SSH does not answer and its BMC reports it as off."""
     if _ssh_error(context, host) and power.state(context.cluster, host) == "off":
         context[_POWERED_ON].add(host.name)
-        context.note({"intent": "power on", "powered_on": host.name})
+        context.note(PowerOnIntent(powered_on=host.name))
         power.switch(context.cluster, host, "on")
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from scaler.cloud import recipes, resume
 from scaler.errors import NotOfferedError
+from scaler.model.journal_facts import Intent, NodesReported
 from scaler.model.pools import Autoscaling, Pool
 from scaler.plan.pool_plan import NodeMachine, Wants
 
@@ -69,7 +70,9 @@ def test_warns_if_a_killed_run_did_not_lower_the_size() -> None:
     ("status", "there"), [("failed", {"b": "2"}), ("interrupted", {"a": "1"}), ("stopped", {"a": "1"})]
 )
 def test_each_node_is_reported_by_exactly_one_run(status: str, there: dict[str, str]) -> None:
-    run = cast("Run", SimpleNamespace(status=status, facts=[{"intent": "set-size"}, {"there": {"b": "2"}}]))
+    run = cast(
+        "Run", SimpleNamespace(status=status, facts=[Intent(intent="set-size"), NodesReported(there={"b": "2"})])
+    )
     first = Wants(original_nodes={"a": "1"})
     assert resume._known_nodes(run, first) == there
     assert resume._known_nodes(cast("Run", SimpleNamespace(status=status, facts=[])), first) == {"a": "1"}

@@ -14,6 +14,7 @@ from scaler.engine.events import Event
 from scaler.engine.journal import RESERVED_BYTES, Journal, read_facts
 from scaler.engine.run import Engine
 from scaler.errors import ScalerError
+from scaler.model.journal_facts import MemberAdded
 from scaler.steps.base import NoUndo
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import RUN, Fakes, hosts
@@ -158,14 +159,21 @@ def test_the_facts_of_all_runs_are_returned_oldest_run_first(state: Path) -> Non
     fact = '{{"kind": "step-fact", "at": "2026-03-01T00:00:00Z", "run": "1", "data": {{"member": "{}"}}}}\n'
     (runs / "20260302-000000-aaaa.jsonl").write_text(fact.format("3"))
     (runs / "20260301-000000-bbbb.jsonl").write_text(fact.format("1") + '{"kind": "step-done"}\n' + fact.format("2"))
-    assert [each["member"] for each in read_facts("prod")] == ["1", "2", "3"]
+    assert list(read_facts("prod")) == [MemberAdded(member=member) for member in "123"]
 
 
 def test_a_line_truncated_by_a_crash_is_skipped(state: Path) -> None:
     runs = state / "prod" / "runs"
     runs.mkdir(parents=True)
     (runs / "1.jsonl").write_bytes(FACT + b'{"kind": "step-fact", "da\xff')
-    assert list(read_facts("prod")) == [{"member": "1"}]
+    assert list(read_facts("prod")) == [MemberAdded(member="1")]
+
+
+def test_a_malformed_fact_does_not_hide_the_others(state: Path) -> None:
+    runs = state / "prod" / "runs"
+    runs.mkdir(parents=True)
+    (runs / "1.jsonl").write_bytes(FACT.replace(b'"member": "1"', b'"member": "m1"') + FACT)
+    assert list(read_facts("prod")) == [MemberAdded(member="1")]
 
 
 def test_a_cluster_without_runs_has_no_facts(state: Path) -> None:
@@ -176,10 +184,10 @@ def test_a_cluster_without_runs_has_no_facts(state: Path) -> None:
 def test_the_fact_of_a_step_is_in_the_journal_and_its_progress_is_not(state: Path) -> None:
     del state
     journal = Journal("prod", "1")
-    for kind in ("step-progress", "step-fact"):
-        journal.on_event(Event(kind=kind, at=BEGIN, run="1", step="a", data={"member": kind}))
+    for kind, member in (("step-progress", "1"), ("step-fact", "2")):
+        journal.on_event(Event(kind=kind, at=BEGIN, run="1", step="a", data={"member": member}))
     journal.close()
-    assert list(read_facts("prod")) == [{"member": "step-fact"}]
+    assert list(read_facts("prod")) == [MemberAdded(member="2")]
 
 
 def test_a_full_disk_is_noticed_before_the_next_step_and_the_events_until_then_fit(
@@ -227,7 +235,7 @@ def test_facts_are_read_although_reserved_space_follows_them(state: Path) -> Non
     runs = state / "prod" / "runs"
     runs.mkdir(parents=True)
     (runs / "1.jsonl").write_bytes(FACT + b"\0" * 4096)
-    assert list(read_facts("prod")) == [{"member": "1"}]
+    assert list(read_facts("prod")) == [MemberAdded(member="1")]
 
 
 def test_half_a_line_on_a_full_disk_does_not_spoil_the_next_one(

@@ -132,7 +132,7 @@ def test_a_lost_learner_is_removed_from_etcd_and_reported_as_not_reset(
 
 def test_what_a_run_did_to_etcd_is_in_its_journal(there: FakeControlPlane) -> None:
     add_masters(there)
-    keys = [next(iter(fact)) for fact in read_facts("prod")]
+    keys = [next(iter(fact.to_json())) for fact in read_facts("prod")]
     assert keys.count("member") == 2
     assert keys.count("voter") == 2
     assert keys.count("snapshot") == 2

@@ -14,6 +14,7 @@ from scaler import steps
 from scaler.engine.run import Engine, Outcome
 from scaler.errors import AbortedError, LockedError, ScalerError, UnreachableError
 from scaler.gateways.ssh import SshResult
+from scaler.model.journal_facts import Intent, MemberAdded
 from scaler.plan.plan import StepSpec
 from scaler.steps.base import NoUndo
 from tests.fakes.clock import BEGIN
@@ -451,7 +452,7 @@ def test_what_is_left_for_later_is_in_the_outcome(set_up: Callable[..., Setup]) 
 def test_the_fact_of_a_step_is_sent_between_its_intent_and_its_outcome(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail)}
-    verbs["a"].meanwhile = lambda context: context.note({"member": "2a"})
+    verbs["a"].meanwhile = lambda context: context.note(MemberAdded(member="2a"))
     setup = set_up(["n1"], trail, verbs)
     setup.run()
     events = [(event.kind, event.step, event.data) for event in setup.recorder.events[1:-1]]
@@ -462,7 +463,7 @@ def test_the_fact_of_a_step_is_sent_between_its_intent_and_its_outcome(set_up: C
 def test_a_step_does_not_act_if_the_journal_refuses_its_fact(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail)}
-    verbs["a"].meanwhile = lambda context: context.note({"intent": "member add"})
+    verbs["a"].meanwhile = lambda context: context.note(Intent(intent="member add"))
     setup = set_up(["n1"], trail, verbs)
     outcome = Engine(setup.fakes.context, [setup.recorder, Deaf("step-fact", "a")]).run()
     assert "No space left" in outcome.failed["n1"]

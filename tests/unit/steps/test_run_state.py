@@ -9,6 +9,7 @@ from threading import Barrier, BrokenBarrierError
 from typing import TYPE_CHECKING
 
 from scaler.install.workers import TOKEN_IDS
+from scaler.model.journal_facts import BootstrapTokens, MemberAdded
 from scaler.model.run_state import RunState
 from tests.fakes.context import Fakes
 
@@ -39,9 +40,9 @@ def test_threads_create_a_value_once(tmp_path: Path) -> None:
 
 def test_a_value_is_restored_from_the_newest_facts_of_earlier_runs(tmp_path: Path) -> None:
     context = Fakes(tmp_path, ()).context
-    context.recall({"tokens": {"n1": "aaaaaa", "n2": "bbbbbb"}})
-    context.recall({"member": "2a"})
-    context.recall({"tokens": {"n1": "cccccc"}})
+    context.recall(BootstrapTokens(tokens={"n1": "aaaaaa", "n2": "bbbbbb"}))
+    context.recall(MemberAdded(member="2a"))
+    context.recall(BootstrapTokens(tokens={"n1": "cccccc"}))
     assert context[TOKEN_IDS] == {"n1": "cccccc", "n2": "bbbbbb"}
 
 

@@ -13,6 +13,7 @@ from scaler.maintenance.certs.steps.services import APISERVER, restart_service
 from scaler.maintenance.endpoint.facts import TextEdit
 from scaler.maintenance.endpoint.steps import edits
 from scaler.maintenance.endpoint.steps.kubeconfigs import move_all_back
+from scaler.model.journal_facts import RestartIntent, facts_of_type
 from scaler.pki import bundles, names
 from scaler.plan import may_stop
 from scaler.steps.base import FixedDescription
@@ -94,10 +95,10 @@ def _load(context: StepContext, host: Host) -> None:
         entries = (each.entry for each in files.read(context, host).certificates)
         return any(each.source == "served" and APISERVER in each.stale for each in entries)
 
-    interrupted = any(fact.get("host") == host.name for fact in context.earlier_facts)
+    interrupted = any(fact.host == host.name for fact in facts_of_type(RestartIntent, context.earlier_facts))
     restart = HostRestart(context, host, may_stop.RESTART, may_have_disabled_masters=interrupted)
     if wait_while(context.clock, is_stale, timeout=RELOAD_SECONDS, every=1.0):
-        context.note({"intent": "restart", "host": host.name})
+        context.note(RestartIntent(host=host.name))
         service = files.read(context, host).services[APISERVER]
         restart.run(lambda: restart_service(context, host, APISERVER, service))
     elif interrupted:

@@ -17,6 +17,7 @@ from scaler.maintenance.certs.steps.services import SETTLE_SECONDS, restart_serv
 from scaler.maintenance.endpoint import facts
 from scaler.maintenance.endpoint.steps import edits
 from scaler.model.endpoints import split_host_port
+from scaler.model.journal_facts import HostsMoved, facts_of_type
 from scaler.model.run_state import RunState
 from scaler.model.summaries import by_host
 from scaler.steps.base import FixedDescription, failures_on
@@ -67,7 +68,9 @@ def move_all_back(context: StepContext) -> None:
 
 
 def _moved_hosts(context: StepContext) -> list[Host]:
-    names = {name for fact in context.earlier_facts for name in fact.get("moved_hosts", ())}
+    names: set[str] = set()
+    for fact in facts_of_type(HostsMoved, context.earlier_facts):
+        names.update(fact.moved_hosts)
     moved_back = context[_MOVED_BACK]
     names -= moved_back
     cluster = context.cluster
@@ -80,7 +83,7 @@ def _move(context: StepContext, host: Host) -> None:
         each for each in before.edits(context.cluster, host, change) if each.path in change.kubeconfigs[host.name]
     ]
     _must_reach(context, host, change.new)
-    context.note({"moved_hosts": [host.name]})
+    context.note(HostsMoved(moved_hosts=[host.name]))
     edits.apply(context, host, planned)
     try:
         _restart_pending(context, host)

@@ -18,6 +18,7 @@ from scaler.install import etc_hosts
 from scaler.maintenance.reboot.recipe import REPAIRED_ANNOTATION
 from scaler.maintenance.reboot.steps.service import must_be_spared
 from scaler.model.base import Value
+from scaler.model.journal_facts import RebootIntent
 from scaler.model.run_state import RunState
 from scaler.plan.plan import Reboots
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
@@ -146,7 +147,7 @@ def _reboot(context: StepContext, host: Host) -> None:
     # Another member may have failed while the command ran.
     must_be_spared(context, host)
     old = context[_BOOT_IDS][host.name] = how.boot_ids.get(host.name) or _boot_id(context, host)
-    context.note({"intent": "reboot", "host": host.name, "boot_id": old})
+    context.note(RebootIntent(host=host.name, boot_id=old))
     # The connection may end before the response; the next step finds out what happened.
     with suppress(UnreachableError):
         result = host_script.run_change(context.ssh, host, "power.reboot", {"boot_id": old}, timeout=30)

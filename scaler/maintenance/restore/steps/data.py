@@ -17,6 +17,7 @@ from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.recipe import new_revision
 from scaler.model.base import Value
 from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles, RestoreRecord
+from scaler.model.journal_facts import DataVerified
 from scaler.model.run_state import RunState
 from scaler.model.versions import parts
 from scaler.plan import etcd_versions
@@ -210,7 +211,7 @@ class ProveData(FixedDescription, NoUndo):
         for name, member in members.items():
             _must_fit(restore, name, member, proof.data.size_bytes)
         context[PROOFS].append(proof.model_copy(update={"host": host.name}))
-        context.note({"revision": proof.data.revision})
+        context.note(DataVerified(revision=proof.data.revision))
         return {}
 
 

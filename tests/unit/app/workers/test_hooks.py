@@ -19,6 +19,7 @@ from scaler.errors import AbortedError, InputError
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.inventory import digest
 from scaler.gateways.local.process import alive
+from scaler.model.journal_facts import HookRan, facts_of_type
 from tests.fakes import context
 from tests.messages import naming
 from tests.unit.app.workers.hooks import N1, N2, S1, W1, cluster_with, hook, removal
@@ -51,8 +52,8 @@ def test_hooks_run_around_each_drain_and_removal_and_are_journaled(tmp_path: Pat
     assert (outcome.succeeded, outcome.warnings) == (("n1", "n2"), ())
     each = [f"{action} {name}" for name in ("n1", "n2") for action in ("before-drain", "after-drain", "after-remove")]
     assert calls(tmp_path) == ["before-remove n1", "before-remove n2", *each]
-    facts = [fact for fact in history.runs("prod")[0].facts if "hook" in fact]
-    assert [f"{fact['action']} {fact['host']}" for fact in facts if fact["status"] == 0] == calls(tmp_path)
+    facts = facts_of_type(HookRan, history.runs("prod")[0].facts)
+    assert [f"{fact.action} {fact.host}" for fact in facts if fact.status == 0] == calls(tmp_path)
 
 
 def test_a_hook_gets_the_host_and_the_run_as_json(tmp_path: Path) -> None:

@@ -6,6 +6,7 @@ import pytest
 
 from scaler.errors import StepError
 from scaler.install.credentials import etcd_subject, read_pair
+from scaler.model.journal_facts import AddLearnerIntent
 from scaler.pki.certificates import SERVER, CertificateSubject, issue
 from scaler.steps.control_plane.stage_master import STAGE_MASTER as STEP
 from scaler.steps.etcd import learner, snapshot
@@ -49,7 +50,7 @@ def test_all_files_are_installed_and_nothing_runs(plane: FakeControlPlane) -> No
 @pytest.mark.parametrize("is_member", [False, True])
 def test_only_the_data_of_a_removed_learner_is_deleted(plane: FakeControlPlane, *, is_member: bool) -> None:
     url = "https://10.0.0.2:2380"
-    plane.context.earlier_facts.append({"peer_url": url})
+    plane.context.earlier_facts.append(AddLearnerIntent(peer_url=url))
     if is_member:
         plane.etcd.add_learner(url)
     plane.machines["m2"].files["/var/lib/etcd/data"] = "old"

@@ -28,7 +28,7 @@ def there(tmp_path: Path) -> FakeControlPlane:
 @pytest.fixture
 def facts(there: FakeControlPlane) -> list[dict[str, Any]]:
     noted: list[dict[str, Any]] = []
-    there.context.note = noted.append
+    there.context.note = lambda fact: noted.append(fact.to_json())
     return noted
 
 

@@ -38,7 +38,7 @@ def learner(there: FakeControlPlane) -> FakeMember:
 
 def test_the_learner_is_promoted_and_the_new_quorum_is_reported_and_recorded(there: FakeControlPlane) -> None:
     noted: list[dict[str, Any]] = []
-    there.context.note = noted.append
+    there.context.note = lambda fact: noted.append(fact.to_json())
     assert STEP.apply(there.context, [M2]) == {}
     assert there.etcd.voters == ["m1", "m2"]
     assert there.fakes.said[-1] == "etcd's voting members: 2, quorum: 2, failures tolerated: 0"

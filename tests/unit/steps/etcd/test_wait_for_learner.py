@@ -89,7 +89,7 @@ def test_a_leader_that_is_busy_is_followed_within_a_second_of_its_writes(there: 
 
 def test_a_new_leader_is_reported_recorded_and_compared_with(there: FakeControlPlane) -> None:
     noted: list[dict[str, Any]] = []
-    there.context.note = noted.append
+    there.context.note = lambda fact: noted.append(fact.to_json())
 
     def elected() -> None:
         there.etcd.stop("10.0.0.1")
