@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -12,10 +14,12 @@ from scaler.adopt import files, hosts
 from scaler.adopt.hosts import Login
 from scaler.adopt.model import AdoptionFacts, ClusterReading, HostBinary, HostReading
 from scaler.app.inventory.existing import ApiReading
+from scaler.cli import access
 from scaler.errors import InputError, PreflightError
 from scaler.facts.components.collect import SetUp
 from scaler.facts.components.model import HostProperties
 from scaler.gateways.ssh import HostKeyError
+from scaler.gateways.ssh.known_hosts import keys_of
 from tests.servers.sshd import sshd
 from tests.unit import examples
 
@@ -53,6 +57,17 @@ def test_the_first_address_that_shows_a_key_is_trusted_under_its_name(tmp_path: 
         answered, errors = hosts.trust(login, tried, tmp_path / "new", lambda _: pytest.fail("the key is known"))
     assert (answered, list(errors)) == ({"w1": "w1.example"}, ["w2"])
     assert (tmp_path / "new").read_text().startswith(f"[w1.example]:{login.port} ")
+
+
+@pytest.mark.parametrize("is_trusted", [True, False])
+def test_without_a_terminal_only_the_option_trusts_unknown_keys(tmp_path: Path, *, is_trusted: bool) -> None:
+    with sshd(tmp_path) as server:
+        (tmp_path / "empty").touch()
+        login = Login("ops", server.connection.port, None, tmp_path / "empty")
+        accept = access._accept(Mock(), yes=is_trusted)
+        with nullcontext() if is_trusted else pytest.raises(InputError, match="not a terminal"):
+            hosts.trust(login, {"w1": ["127.0.0.1"]}, tmp_path / "new", accept)
+    assert bool(keys_of(tmp_path / "new", f"[127.0.0.1]:{login.port}")) is is_trusted
 
 
 def test_a_line_for_a_ca_is_skipped_and_a_revoked_key_is_refused(tmp_path: Path) -> None:

@@ -240,6 +240,13 @@ def test_a_missing_ssh_key_does_not_hide_what_is_missing_offline() -> None:
     )
 
 
+def test_the_export_includes_a_named_image() -> None:
+    assert (
+        "registry.example.com/app:1"
+        in scaler("offline export prod.tar --plan --image registry.example.com/app:1")["images"]
+    )
+
+
 def test_the_export_has_each_architecture_the_upgrade_and_the_networks_images() -> None:
     Path("prod/host_vars").mkdir()
     Path("prod/host_vars/w1.yml").write_text("kubernetes_arch: arm64")

@@ -86,6 +86,13 @@ def test_load_balancers_get_time_to_notice_the_node_of_the_replacement(site):
     assert evicted_after[0] >= site.apps.start_seconds + site.cluster.settings.traffic_wait_seconds
 
 
+def test_a_reboot_names_the_outage_of_a_workload_and_refuses_it_on_request(site):
+    site.apps.add("web", "w1")
+    change_settings(site.cluster, drain_surge=False)
+    assert naming("Deployment default/web", "no Ready pod") in site.plan("reboot w1")["warnings"]
+    assert site.run("reboot w1 --no-outage", exit_code=4)["error"]["message"] == naming("default/web")
+
+
 @pytest.mark.parametrize("reason", ["drain_surge", "may not patch pods"])
 def test_without_a_surge_the_plan_names_the_outage_and_the_pod_is_evicted(site, reason):
     site.apps.add("web", "w1")
