@@ -1,7 +1,8 @@
 """A cluster's life on the lab's hosts, for as long as one likes: `make soak MINUTES=10 SEED=7`.
 
 It draws from the commands of ``tests/life``, strikes most of them with a fault, follows the advice as printed, and then
-judges the cluster. Each seed has a lab of its own, so two soaks can run side by side.
+judges the cluster. The site's clients send requests all the time.
+Each seed has a lab of its own, so two soaks can run side by side.
 """
 # ruff: noqa: T201 - the output is the story of the cluster
 
@@ -21,7 +22,8 @@ from typing import TYPE_CHECKING, Any
 
 from tests.lab.conftest import keep_labs, running_cluster
 from tests.lab.judge import assert_cluster_works
-from tests.lab.soak_site import LabSite
+from tests.lab.site import Site, running_site
+from tests.lab.soak_site import FRONT, LabSite
 from tests.lab.writing import SELDOM, writing
 from tests.life.advice import Operator, Result, command_line
 from tests.life.commands import lines_of, possible_rows, split_edits
@@ -32,7 +34,8 @@ if TYPE_CHECKING:
 
     Act = Callable[[], Any]
 
-UP = ("--vip", "--loadbalancers", "2", "--masters", "3", "--workers", "2")
+UP = ("--vip", "--loadbalancers", "2", "--masters", "4", "--workers", "3")
+REQUESTS_PER_SECOND = 5
 MIB = 1 << 20
 # Each fault, with the number of writes that may fail because they are under way through what it strikes.
 FAULTS = {
@@ -44,6 +47,8 @@ FAULTS = {
     "a disk is full": 40,
     "a host reboots": 40,
 }
+# No request of the applications' clients may fail because of these.
+HARMLESS_FAULTS = ("nothing happens", "the controller is killed", "the controller is interrupted", "a member is killed")
 # A soak has too few rounds to leave these commands to chance: each has its turn once in ``CYCLE`` rounds.
 TURNS, CYCLE = {3: "restore --snapshot", 4: "upgrade"}, 7
 # A fault lasts for this many events of the run.
@@ -57,15 +62,28 @@ def deal_faults(chance: random.Random) -> Iterator[str]:
 
 
 class Soak:
-    def __init__(self, site: LabSite, chance: random.Random) -> None:
+    def __init__(self, site: LabSite, applications: Site, chance: random.Random) -> None:
+        self.applications = applications
         self.site, self.cluster, self.chance = site, site.cluster, chance
         self.rounds = 0
         self._faults = deal_faults(chance)
 
     def play_round(self) -> None:
-        site = self.site
         self.rounds += 1
         print(f"--- round {self.rounds}")
+        with self.applications.outside_traffic() as traffic:
+            is_harmless = self._change_and_recover()
+        print(traffic.report())
+        if is_harmless:
+            assert not traffic.failures(), "requests failed, although the change was planned and no host failed"
+        self.site.restock()
+        self._keep_two_workers()
+        assert_cluster_works(self.cluster, seconds=180)
+        print("# the cluster works")
+
+    def _change_and_recover(self) -> bool:
+        """Run one command with its fault; return whether the applications' clients must not have noticed it."""
+        site = self.site
         site.write(f"round-{self.rounds}")
         event = self._let_something_happen()
         edits, line = split_edits(self._draw_line())
@@ -88,9 +106,14 @@ class Soak:
             assert len(written.figures["failures"]) <= FAULTS[fault], written.figures
         site.must_have_all_writes()
         site.editor.correct()
-        site.restock()
-        assert_cluster_works(self.cluster, seconds=180)
-        print("# the cluster works")
+        return fault in HARMLESS_FAULTS and not event and not line.startswith("restore")
+
+    def _keep_two_workers(self) -> None:
+        """Add workers until the applications outlast the drain of one."""
+        words = self.site.words()
+        missing = max(2 - len(words["worker"]), 0)
+        for name in words["spare_worker"][:missing]:
+            assert self.site.run(f"add-node {name}").code == 0
 
     def _let_something_happen(self) -> str:
         site, words = self.site, self.site.words()
@@ -186,12 +209,16 @@ def main() -> None:
     print(f"state directories: {state}")
     with running_cluster(f"soak{options.seed}", state / "first", keep=keep_labs(), up=UP) as cluster:
         site = LabSite(cluster)
-        for line in ("add-node n1", "add-master m2 m3", "snapshot"):
+        for line in ("add-node n1 n2", "add-master m2 m3"):
             assert site.run(line).code == 0
-        soak = Soak(site, random.Random(options.seed))  # noqa: S311 - replays, no secret
-        end = time.monotonic() + options.minutes * 60
-        while time.monotonic() < end:
-            soak.play_round()
+        site.start_front()
+        with running_site(cluster, rate=REQUESTS_PER_SECOND, front=FRONT) as applications:
+            # A restore keeps the applications, since they are in the snapshot.
+            assert site.run("snapshot").code == 0
+            soak = Soak(site, applications, random.Random(options.seed))  # noqa: S311 - replays, no secret
+            end = time.monotonic() + options.minutes * 60
+            while time.monotonic() < end:
+                soak.play_round()
     shutil.rmtree(state)
     print(f"{soak.rounds} rounds, seed {options.seed}: all held")
 

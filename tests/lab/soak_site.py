@@ -22,6 +22,16 @@ if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
 GROUPS = ("masters", "etcd", "workers", "loadbalancers", "standby")
+# A host on standby that no command and no fault gets: it has the applications' load balancer, and their clients.
+FRONT = "m4"
+FRONT_CONFIG = """
+global
+    stats socket /run/haproxy/admin.sock level admin expose-fd listeners
+defaults
+    mode tcp
+listen idle
+    bind 127.0.0.1:9000
+"""
 # Prints the units that it starts.
 START_STOPPED = """
 for unit in etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy; do
@@ -50,6 +60,7 @@ class LabSite:
         hosts, variables = self.cluster.hosts, self._variables()
         children = yaml.safe_load(self.cluster.inventory.read_text())["all"]["children"]
         groups = {group: list((children.get(group) or {}).get("hosts") or ()) for group in GROUPS}
+        groups["standby"].remove(FRONT)
         words = host_words(groups, [name for name in hosts if self.is_off(name)])
         return words | {
             "version": [variables["kubernetes_version"]],
@@ -121,6 +132,10 @@ class LabSite:
         move_host(self.cluster, name, *groups)
 
     # Hosts.
+
+    def start_front(self) -> None:
+        script = "cat > /etc/haproxy/haproxy.cfg; systemctl restart haproxy"
+        self.cluster.hosts[FRONT].exec(["sh", "-ec", script], stdin=FRONT_CONFIG)
 
     def is_off(self, name: str) -> bool:
         return name in self.cluster.hosts and not self.cluster.hosts[name].running

@@ -36,7 +36,10 @@ TRAFFIC_WAIT_SECONDS = 3 + DOWNLOAD_SECONDS
 
 
 class Site:
-    def __init__(self, cluster: LabCluster, balancer: Balancer, rate: int) -> None:
+    """``front`` is the host of the load balancer."""
+
+    def __init__(self, cluster: LabCluster, balancer: Balancer, rate: int, front: str) -> None:
+        self.front = front
         self.hosts = cluster.hosts
         self.judge = Judge(cluster)
         self.balancer = balancer
@@ -63,14 +66,22 @@ class Site:
     def traffic(self) -> AbstractContextManager[Traffic]:
         """Send requests from the master's network to each section of the load balancer and each ordinary Service."""
         services = self.judge.get("services", NAMESPACE)
-        targets = {}
-        for section in self.balancer.sections:
-            if section != EDGE or "edge" in services:
-                targets[section.name] = f"{self.hosts['lb1'].address}:{section.port}"
+        targets = self._sections(with_edge="edge" in services)
         for name, service in services.items():
             if service["spec"]["type"] == "ClusterIP":
                 targets[f"service/{name}"] = f"{service['spec']['clusterIP']}:80"
-        return sending(targets, self.rate, ["nsenter", "--net", f"--target={self.hosts['m1'].leader}"])
+        return self._sending(targets, "m1")
+
+    def outside_traffic(self) -> AbstractContextManager[Traffic]:
+        """Send requests only to the load balancer, from its own host, so that the clients need no node."""
+        return self._sending(self._sections(with_edge=False), self.front)
+
+    def _sections(self, *, with_edge: bool) -> dict[str, str]:
+        address = self.hosts[self.front].address
+        return {each.name: f"{address}:{each.port}" for each in self.balancer.sections if with_edge or each != EDGE}
+
+    def _sending(self, targets: dict[str, str], source: str) -> AbstractContextManager[Traffic]:
+        return sending(targets, self.rate, ["nsenter", "--net", f"--target={self.hosts[source].leader}"])
 
     def wait_for_ingress(self, *nodes: str) -> None:
         """Wait until the managed section sends requests to the ingress on each of ``nodes``."""
@@ -78,7 +89,7 @@ class Site:
         end = time.monotonic() + 60
         while missing:
             assert time.monotonic() < end, f"{INGRESS.name} sends no request to {sorted(missing)}"
-            connection = HTTPConnection(self.judge.addresses["lb1"], INGRESS.port, timeout=10)
+            connection = HTTPConnection(self.judge.addresses[self.front], INGRESS.port, timeout=10)
             with closing(connection), suppress(OSError):
                 connection.request("GET", "/")
                 missing.discard(connection.getresponse().headers["X-Node"])
@@ -129,24 +140,24 @@ class Site:
 
     @contextmanager
     def sections(self) -> Iterator[None]:
-        """Add the site's sections to the load balancer on lb1."""
+        """Add the site's sections to the load balancer."""
         hosts = {name: address for name, address in sorted(self.judge.addresses.items()) if name.startswith("n")}
         workers = {name: address for name, address in hosts.items() if name in self.judge.group("workers")}
         added = [self.balancer.render(each, workers if each.managed else hosts) for each in self.balancer.sections]
-        before = self.hosts["lb1"].exec(["cat", self.balancer.file]).out
+        before = self.hosts[self.front].exec(["cat", self.balancer.file]).out
         load = ["sh", "-ec", f"cat > {self.balancer.file}; systemctl reload {self.balancer.unit}"]
         try:
-            self.hosts["lb1"].exec(load, stdin=before + "".join(added))
+            self.hosts[self.front].exec(load, stdin=before + "".join(added))
             yield
         finally:
-            self.hosts["lb1"].exec(load, stdin=before)
+            self.hosts[self.front].exec(load, stdin=before)
 
     @contextmanager
     def variables(self) -> Iterator[None]:
         """Name the managed sections in the inventory. All variables are restored after the block."""
         path = self.judge.inventory / "group_vars/all.yml"
         before = path.read_text()
-        backends = [{"section": each.name, "hosts": ["lb1"]} for each in self.balancer.sections if each.managed]
+        backends = [{"section": each.name, "hosts": [self.front]} for each in self.balancer.sections if each.managed]
         added = {"traffic_wait_seconds": TRAFFIC_WAIT_SECONDS, "worker_backends": backends}
         try:
             path.write_text(f"{before}\n{yaml.safe_dump(added)}")
@@ -157,9 +168,14 @@ class Site:
 
 @contextmanager
 def running_site(
-    cluster: LabCluster, balancer: Balancer = HAPROXY, *, rate: int = 20, only: list[applications.Json] | None = None
+    cluster: LabCluster,
+    balancer: Balancer = HAPROXY,
+    *,
+    rate: int = 20,
+    only: list[applications.Json] | None = None,
+    front: str = "lb1",
 ) -> Iterator[Site]:
     """Run the site on a cluster with a worker. Its clients send ``rate`` requests a second to each target."""
-    site = Site(cluster, balancer, rate)
+    site = Site(cluster, balancer, rate, front)
     with site.variables(), site.sections(), site.namespace(), site.running(only or applications.applications()):
         yield site
