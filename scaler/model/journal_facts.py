@@ -1,6 +1,7 @@
 """The facts that steps write to a run's journal, for the operator and for later runs.
 
 A journal does not name the type of a fact: its keys decide. So no two types have the same keys.
+A release ignores a fact with a key that it does not know, so write a further fact instead of adding a key to one.
 A field whose default is None is optional, and is written only if it has a value.
 """
 
