@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.ansible import templates
+from scaler.gateways.ansible.role_variables import RoleVariables
 from scaler.install.binaries import CONTAINERD, etcd_binaries, master_binaries, worker_binaries
 
 if TYPE_CHECKING:
@@ -47,4 +47,7 @@ def text_files(component: str) -> dict[str, str]:
 def render(component: str, settings: Settings, variables: Mapping[str, Any]) -> dict[str, str]:
     """Return the text files of ``component`` as its role writes them with the host's ``variables``, by path."""
     given = settings.model_dump(mode="json", exclude_none=True) | dict(variables)
-    return {path: templates.render_as_role(component, name, given) for path, name in text_files(component).items()}
+    texts = {}
+    for path, template in text_files(component).items():
+        texts[path] = RoleVariables.of_component(component, given).render(template)
+    return texts

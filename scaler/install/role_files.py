@@ -13,12 +13,11 @@ from typing import TYPE_CHECKING, Any, Literal
 
 import jinja2
 
-from scaler import assets
 from scaler.errors import InputError
+from scaler.gateways.ansible.role_variables import RoleVariables, role_defaults
 from scaler.gateways.inventory import node_inputs
-from scaler.gateways.local import safe_yaml, user_files
+from scaler.gateways.local import user_files
 from scaler.install import workers
-from scaler.install.role_variables import RoleVariables
 from scaler.model import node_features, profiles
 
 if TYPE_CHECKING:
@@ -134,7 +133,7 @@ def defaults_of(bundle: BundleName) -> dict[str, Any]:
     """Return the defaults of all roles that the playbook of ``bundle`` loads, as they are written."""
     defaults: dict[str, Any] = {}
     for role in ("cluster", *roles_of(bundle)):
-        defaults |= safe_yaml.read(assets.PLAYBOOKS / "roles" / role / "defaults" / "main.yml")
+        defaults |= role_defaults(role)
     return defaults
 
 

@@ -4,18 +4,14 @@ from __future__ import annotations
 
 import re
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import jinja2
 from jinja2 import meta
 
 from scaler import assets
 from scaler.gateways.ansible import containerd_files, etcd_settings, extra_settings
-from scaler.gateways.local import safe_yaml
 from scaler.model import reservations, runtime, versions
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 _NO_TEXT = re.compile(r"y|n|yes|no|on|off|true|false|null|\d+(\.\d*)?(e-?\d+)?|0[box][\da-f]+")
 
@@ -57,13 +53,6 @@ def variables_of(template: str) -> frozenset[str]:
     return frozenset(meta.find_undeclared_variables(tree)).union(*included)
 
 
-@cache
-def role_defaults(component: str) -> dict[str, Any]:
-    """Return the public variables of a component's role, as they are written."""
-    defaults = safe_yaml.read(assets.PLAYBOOKS / "roles" / component.replace("-", "_") / "defaults" / "main.yml")
-    return {name: value for name, value in defaults.items() if not name.startswith("_")}
-
-
 def _as_name(name: object) -> str:
     """Quote a name that YAML would read as a number, a boolean or null."""
     return f'"{name}"' if _NO_TEXT.fullmatch(str(name)) else str(name)
@@ -72,16 +61,3 @@ def _as_name(name: object) -> str:
 def render(template: str, **values: Any) -> str:  # noqa: ANN401 - a template takes any value
     """Render ``templates/<template>``."""
     return environment().get_template(template).render(**values)
-
-
-def render_as_role(component: str, template: str, variables: Mapping[str, Any]) -> str:
-    """Render a template as the role of ``component`` does: the roles' defaults complete ``variables``."""
-    defaults = role_defaults("cluster") | role_defaults(component)
-    values = dict(variables)
-    # Only the defaults that the template uses: others need filters and variables that only Ansible has.
-    for name in variables_of(template) & (defaults.keys() - variables.keys()):
-        default = defaults[name]
-        if isinstance(default, str) and "{{" in default:
-            default = environment().from_string(default).render(variables)
-        values[name] = default
-    return environment().get_template(template).render(values)

@@ -13,8 +13,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from scaler.errors import InputError
-from scaler.gateways.ansible import templates
 from scaler.gateways.ansible.containerd_files import encode_logins
+from scaler.gateways.ansible.role_variables import RoleVariables
 from scaler.gateways.local import user_files
 from scaler.model import worker_files
 from scaler.model.redaction import SECRETS
@@ -60,7 +60,7 @@ def read_registries(cluster: Cluster, host: Host, *, master: bool = False) -> di
 def render_containerd_config(cluster: Cluster, host: Host, *, master: bool = False) -> str:
     """Return the config.toml of ``host``; raises InputError if its ``containerd_config`` cannot be used."""
     variables = cluster.settings.model_dump(mode="json", exclude_none=True) | cluster.variables_of(host, master=master)
-    return templates.render_as_role("containerd", "containerd/config.toml.j2", variables)
+    return RoleVariables.of_component("containerd", variables).render("containerd/config.toml.j2")
 
 
 def local_files(cluster: Cluster) -> list[Path]:
@@ -99,7 +99,7 @@ def _own_paths(cluster: Cluster, variables: dict[str, Any]) -> set[str]:
     paths = {*settings.kube_apiserver_files, *settings.etcd_files}
     paths.update(str(Path(settings.bin_dir, name)) for name in worker_files.PROGRAMS)
     if settings.cni_plugins_version:
-        directory = variables.get("cni_bin_dir", templates.role_defaults("cluster")["cni_bin_dir"])
+        directory = RoleVariables.of_component("containerd", variables)["cni_bin_dir"]
         paths.update(str(Path(directory, name)) for name in worker_files.CNI_PLUGINS)
     for name in variables.get("registry_mirrors", settings.registry_mirrors):
         paths.add(f"{CERTS_DIRECTORY}/{name}/hosts.toml")

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from scaler.facts.components import unit_files
 from scaler.facts.components.model import Text
 from scaler.facts.running import APISERVER, ETCD
-from scaler.gateways.ansible import templates
+from scaler.gateways.ansible.role_variables import RoleVariables
 from scaler.gateways.local import user_files
 from scaler.host.read import parity
 from scaler.model import profiles
@@ -49,9 +49,10 @@ def own_files(
     given["_kube_controller_manager_has_chain"] = len(bundles.certificates(credentials.get("ca.crt", b""))) > 1
     files = {}
     for component in components:
+        role_variables = RoleVariables.of_component(component, given)
         unit = {f"{_UNITS}/{component}.service": f"{component}/{component}.service.j2"}
         for path, template in (unit | _TEMPLATES.get(component, {})).items():
-            files[path] = templates.render_as_role(component, template, given).encode()
+            files[path] = role_variables.render(template).encode()
     for name, content in credentials.items():
         files.update(dict.fromkeys(_paths_on_host(name), content))
     for path, source in _given_files(cluster, components).items():

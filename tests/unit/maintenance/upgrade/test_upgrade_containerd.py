@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.ansible.templates import render_as_role
+from scaler.gateways.ansible.role_variables import RoleVariables
 from scaler.model.containerd_config import PATH
 from scaler.model.registries import PASSWORDS_PATH, RegistryAccess
 from tests.fakes.upgrades import UpgradingCluster
@@ -45,7 +45,8 @@ def test_settings_and_logins_get_the_new_format(cluster: UpgradingCluster, monke
 
     def install(host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as playbooks pass it
         if PASSWORDS_PATH in variables["scaler_files"]:
-            logins[host.name] = render_as_role("containerd", "containerd/registry-passwords.toml.j2", variables)
+            role_variables = RoleVariables.of_component("containerd", variables)
+            logins[host.name] = role_variables.render("containerd/registry-passwords.toml.j2")
         return install_components(host, variables, check)
 
     cluster.fakes.playbooks.programs["upgrade.yml"] = install

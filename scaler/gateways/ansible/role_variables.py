@@ -16,8 +16,9 @@ import jinja2
 from jinja2 import meta
 from jinja2.nativetypes import NativeEnvironment
 
+from scaler import assets
 from scaler.gateways.ansible import templates
-from scaler.gateways.local import user_files
+from scaler.gateways.local import safe_yaml, user_files
 from scaler.model.versions import parts as version_parts
 
 if TYPE_CHECKING:
@@ -26,12 +27,28 @@ if TYPE_CHECKING:
 _COMPARISONS = {"<": operator.lt, ">=": operator.ge}
 
 
+@cache
+def role_defaults(role: str) -> dict[str, Any]:
+    """Return the defaults of ``role``, as they are written."""
+    return dict(safe_yaml.read(assets.PLAYBOOKS / "roles" / role / "defaults" / "main.yml"))
+
+
 class RoleVariables:
     """The variables of one host: the ``given`` values, and the ``defaults``, which are evaluated on first use."""
 
     def __init__(self, defaults: Mapping[str, Any], given: Mapping[str, Any]) -> None:
         self._defaults = defaults
         self._values = dict(given)
+
+    @classmethod
+    def of_component(cls, component: str, given: Mapping[str, Any]) -> RoleVariables:
+        """Return the variables that the role of ``component``, like kube-proxy, has with the ``given`` values.
+
+        Private defaults are left out: they need the inputs of a whole playbook, so the caller gives their values.
+        """
+        defaults = role_defaults("cluster") | role_defaults(component.replace("-", "_"))
+        public_defaults = {name: value for name, value in defaults.items() if not name.startswith("_")}
+        return cls(public_defaults, given)
 
     def __getitem__(self, name: str) -> Any:  # noqa: ANN401 - any YAML value
         """Return the value of a variable; raises KeyError if there is no such variable."""
