@@ -13,7 +13,7 @@ from scaler.gateways.timeouts import seconds_for
 from scaler.install.installer import node_installer
 from scaler.model.base import Value
 from scaler.model.logs import before_restart, cause
-from scaler.model.redaction import SECRETS, redact, secrets_in
+from scaler.model.redaction import SECRETS, redact
 from scaler.model.run_state import RunState
 from scaler.steps.etcd import start_timeout
 
@@ -167,7 +167,7 @@ def log_excerpt(context: StepContext, host: Host, unit: str) -> str:
     log_until_exit = before_restart(log)
     if log_until_exit and _has_just_restarted(context, host, unit):
         log = log_until_exit
-    line = redact(cause(SECRETS.hide(log)), secrets_in(context.cluster.variables_of(host)))
+    line = redact(cause(SECRETS.hide(log)))
     return f"\njournalctl -u {unit} on {host.name}: {line}" if line else ""
 
 

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.facts.running import APISERVER, ETCD
 from scaler.host.read import parity
 from scaler.model.names import is_address
+from scaler.model.redaction import SECRETS
 from scaler.pki import bundles, names
-from scaler.preflight.parity.setups import as_text, is_secret
+from scaler.preflight.parity.setups import as_text
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -163,7 +164,9 @@ class _Pair:
     def _shown(self, setup: Setup, value: JsonValue) -> str:
         if value is None:
             return f"{setup.host.name} {'would' if setup.planned else 'does'} not set it"
-        text = "a value that is not shown" if is_secret(self._setting, value) else as_text(value)
+        text = as_text(value)
+        if SECRETS.is_secret(self._setting, text):
+            text = "a value that is not shown"
         return f"{setup.host.name} {'would get' if setup.planned else 'has'} {text}"
 
     def _of_files(self, here: str, there: str, *, own: bool) -> Iterator[str]:

@@ -15,9 +15,10 @@ import yaml
 from scaler.facts.running import ETCD
 from scaler.gateways.ansible.etcd_settings import SECTIONS
 from scaler.gateways.ssh.hops import with_real_login
+from scaler.model.redaction import SECRETS
 from scaler.model.setting_lines import with_word
 from scaler.preflight.parity import compare
-from scaler.preflight.parity.setups import as_text, is_secret
+from scaler.preflight.parity.setups import as_text
 
 if TYPE_CHECKING:
     from pydantic import JsonValue
@@ -52,7 +53,8 @@ class Remedies:
             wanted = _moved(value, kept.host, setup.host) if compare.OWN_ADDRESS.fullmatch(name) else value
             if as_text(mine) != as_text(wanted):
                 only = setup.host.name if name.startswith("--") and wanted != value else ""
-                hidden = f"VALUE AS ON {kept.host.name}" if value is not None and is_secret(name, value) else None
+                is_secret = value is not None and SECRETS.is_secret(name, as_text(value))
+                hidden = f"VALUE AS ON {kept.host.name}" if is_secret else None
                 if setup.from_variables:
                     self._set_variable(only, component, name, hidden or (wanted if only else value))
                 else:

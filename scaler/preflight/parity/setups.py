@@ -20,7 +20,6 @@ from scaler.gateways.ssh import host_script, on_each
 from scaler.host.read import parity
 from scaler.model import profiles
 from scaler.model.base import Value
-from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -156,11 +155,6 @@ def profile(running: Sequence[Setup]) -> str:
     found = [setup.found.processes for setup in running]
     component = "kube-scheduler" if any("kube-scheduler" in each for each in found) else ETCD
     return profiles.of_commands(component, (each[component].argv for each in found if component in each))
-
-
-def is_secret(setting: str, value: JsonValue) -> bool:
-    """Return whether ``value`` must not be shown; that of an unknown variable of the environment never is."""
-    return SECRETS.is_secret(setting, as_text(value))
 
 
 def leaving_hosts(cluster: Cluster, running: Sequence[Host]) -> list[Host]:

@@ -8,9 +8,8 @@ from functools import lru_cache
 
 from scaler.maintenance.settings.compare.values import as_text, parse_fields
 from scaler.model import edited_files
-from scaler.model.redaction import HIDDEN, redact
+from scaler.model.redaction import HIDDEN, SECRETS, redact
 from scaler.model.redaction.forms import without_generated_words
-from scaler.preflight.parity.setups import is_secret
 
 NOT_SHOWN = "+(new content, not shown)"
 _MAX_LINES = 40
@@ -87,7 +86,7 @@ def _without_secret(line: str) -> str:
         name = f"--{name}"
     else:
         return redact(line)
-    if is_secret(name, value) or _SECRET_FIELD.search(name):
+    if SECRETS.is_secret(name, value) or _SECRET_FIELD.search(name):
         return redact(start + HIDDEN)
     # By its name alone, redact would also hide --token-auth-file=/etc/tokens.csv.
     is_harmless = re.fullmatch(r"true|false|/[\w./-]+|([0-9]+[hms])+", value) and "@" not in name
