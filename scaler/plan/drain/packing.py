@@ -1,8 +1,8 @@
 """Pack pods into the free resources of nodes.
 
 The scheduler places pods one at a time, and never moves a placed pod. So there are three verdicts: no distribution of
-the pods exists (``Packing.impossible``), the pods fit whichever nodes the scheduler picks (``is_certain``), or neither
-is known.
+the pods exists (``Packing.impossible``), the pods fit whichever nodes the scheduler picks (``Rivals.leave_room``), or
+neither is known.
 """
 
 from __future__ import annotations
@@ -65,6 +65,7 @@ class Rivals:
 
     def __init__(self, groups: Sequence[PodGroup], free: Mapping[str, Room]) -> None:
         self._groups, self._free = groups, free
+        self._count = sum(len(group.pods) for group in groups)
         self._requests = Resources()
         # Pods take a multiple of this from a node: a whole host port, for example.
         self._units = Resources()
@@ -77,36 +78,44 @@ class Rivals:
 
         ``group`` is one of the groups, perhaps with fewer nodes.
         """
+        # To block a node, other pods must use so much of one resource that this pod no longer fits. The sum of their
+        # requests limits how many nodes they can block, and so does their count.
+        nodes = len(group.nodes)
         # In most clusters, all pods together could not fill the nodes. That is quick to see.
+        if self._count - counted < nodes or self._blocked_by_requests(group, self._requests, counted) < nodes:
+            return True
+        requests, others = Resources(), []
+        for rival in self._rivals_of(group):
+            requests.add(rival.requests, len(rival.pods))
+            others += [rival.requests] * (len(rival.pods) - (counted if rival.pods == group.pods else 0))
+        return min(self._blocked_by_requests(group, requests, counted), self._blocked_by_count(group, others)) < nodes
+
+    def _rivals_of(self, group: PodGroup) -> list[PodGroup]:
+        """Return the groups that may use a node of ``group``; a list of nodes that was cut off may have any."""
+        own = set(group.nodes)
+        return [each for each in self._groups if len(each.nodes) >= self._count or not own.isdisjoint(each.nodes)]
+
+    def _blocked_by_requests(self, group: PodGroup, requests: Resources, counted: int) -> int:
+        """Return the most nodes of ``group`` that ``requests`` can block, without those of its ``counted`` pods."""
         blocked = 0
         for name, value in group.requests.items():
-            unit = self._units[name]
-            costs = ((self._free[node][name] - value) // unit * unit + unit for node in group.nodes)
-            blocked += _count_affordable(costs, self._requests[name] - value * counted)
-        if blocked < len(group.nodes):
-            return True
-        own = group._replace(pods=group.pods[: len(group.pods) - counted + 1])
-        return is_certain(own, [own if each.pods == group.pods else each for each in self._groups], self._free)
+            costs = (self._cost(node, name, value) for node in group.nodes)
+            blocked += _count_affordable(costs, requests[name] - value * counted)
+        return blocked
 
+    def _blocked_by_count(self, group: PodGroup, others: Sequence[Resources]) -> int:
+        """Return the most nodes of ``group`` that the ``others`` can block, if each node got the largest of them."""
+        fewest = dict.fromkeys(group.nodes, len(others) + 1)
+        for name, value in group.requests.items():
+            largest = list(accumulate(sorted((each[name] for each in others), reverse=True), initial=0))
+            for node in group.nodes:
+                fewest[node] = min(fewest[node], bisect_left(largest, self._cost(node, name, value)))
+        return _count_affordable(fewest.values(), len(others))
 
-def is_certain(group: PodGroup, groups: Sequence[PodGroup], free: Mapping[str, Room]) -> bool:
-    """Return whether each pod of ``group`` finds room, wherever the other pods of ``groups`` were placed before it."""
-    total = sum(len(each.pods) for each in groups)
-    if len(group.nodes) >= total:
-        return True
-    own = set(group.nodes)
-    rivals = (each for each in groups if len(each.nodes) >= total or not own.isdisjoint(each.nodes))
-    others = [each.requests for each in rivals for pod in each.pods if pod != group.pods[0]]
-    # To block a node, the other pods must use so much of one resource that this pod no longer fits. Two bounds limit
-    # how many nodes they can block: the sum of their requests, and their count, since blocking each node takes a
-    # minimum number of pods. This pod is sure to fit if either bound is below the number of its nodes.
-    by_requests, fewest = 0, dict.fromkeys(own, total)
-    for name, value in group.requests.items():
-        largest = list(accumulate(sorted((each[name] for each in others), reverse=True), initial=0))
-        costs = {node: free[node][name] - value + 1 for node in own}
-        by_requests += _count_affordable(costs.values(), largest[-1])
-        fewest = {node: min(fewest[node], bisect_left(largest, costs[node])) for node in own}
-    return min(by_requests, _count_affordable(fewest.values(), len(others))) < len(own)
+    def _cost(self, node: str, name: str, value: int) -> int:
+        """Return how much of the resource ``name`` other pods must take from ``node`` to leave less than ``value``."""
+        unit = self._units[name]
+        return (self._free[node][name] - value) // unit * unit + unit
 
 
 def _count_affordable(costs: Iterable[int], budget: int) -> int:

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scaler.model.resources import Resources, Room
-from scaler.plan.drain.packing import PodGroup, is_certain, pack
+from scaler.plan.drain.packing import PodGroup, Rivals, pack
 
 NAMES = ("cpu", "memory")
 Case = tuple[list[PodGroup], dict[str, Room]]
@@ -53,7 +53,7 @@ def test_a_packing_is_impossible_exactly_if_no_distribution_exists(case: Case) -
 @given(cases())
 def test_a_certain_pod_finds_room_wherever_the_others_are(case: Case) -> None:
     groups, free = case
-    for group in (each for each in groups if is_certain(each, groups, free)):
+    for group in filter(Rivals(groups, free).leave_room, groups):
         others = {pod: ("", *each.nodes) for each in groups for pod in each.pods if pod != group.pods[0]}
         for nodes in product(*others.values()):
             rooms = rooms_after({pod: node for pod, node in zip(others, nodes, strict=True) if node}, case)
