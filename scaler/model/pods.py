@@ -215,6 +215,12 @@ class Pod(ApiObject):
         return None
 
     @property
+    def controller_key(self) -> tuple[str, str]:
+        """Return the namespace and KIND/NAME of the pod's controller, as the pods of a plan have them."""
+        owner = self.owner
+        return self.metadata.namespace, f"{owner.kind}/{owner.name}" if owner else ""
+
+    @property
     def is_released(self) -> bool:
         """Return whether a drain has released it from its ReplicaSet, so that its replacement starts first."""
         return RELEASED_HASH in self.metadata.annotations

@@ -65,6 +65,11 @@ class Leaving(Value):
         return f"{self.namespace}/{self.name}"
 
     @property
+    def controller_key(self) -> tuple[str, str]:
+        """Return the namespace and KIND/NAME of the pod's controller."""
+        return self.namespace, self.owner
+
+    @property
     def stays(self) -> bool:
         """Return whether a drain leaves the pod on its node."""
         return self.fate in {Fate.daemon, Fate.mirror, Fate.finished}
@@ -113,13 +118,13 @@ def _with_details(pod: Leaving) -> str:
 
 def may_stay_pending(pods: Iterable[Leaving]) -> set[tuple[str, str]]:
     """Return namespace and KIND/NAME of the controllers with a replacement that is not scheduled during the drain."""
-    return {(pod.namespace, pod.owner) for pod in pods if pod.pending or pod.deferred}
+    return {pod.controller_key for pod in pods if pod.pending or pod.deferred}
 
 
 def never_replaced(pods: Sequence[Leaving]) -> set[tuple[str, str]]:
     """Return namespace and KIND/NAME of the controllers whose replacements all stay Pending."""
-    replaced = {(pod.namespace, pod.owner) for pod in pods if pod.starts_elsewhere}
-    return {(pod.namespace, pod.owner) for pod in pods if pod.pending} - replaced
+    replaced = {pod.controller_key for pod in pods if pod.starts_elsewhere}
+    return {pod.controller_key for pod in pods if pod.pending} - replaced
 
 
 def job_failure(controller: dict[str, Any] | None) -> str:

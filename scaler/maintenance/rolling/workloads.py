@@ -184,7 +184,7 @@ def _still_down(
                 blocked = [node.name] if any(scheduling.return_hint(pod, node) for pod in waiting) else []
             else:
                 down = {pod.key for pod in replacements.not_working(session.kube, each)}
-                replicas = (pod for pod in leaving if (pod.namespace, pod.owner) == each.key and not pod.stays)
+                replicas = (pod for pod in leaving if pod.controller_key == each.key and not pod.stays)
                 blocked = sorted({pod.node for pod in replicas if pod.key not in down})
             for name in blocked:
                 subject, hint = evicted.describe(session.kube, each, node)

@@ -30,9 +30,9 @@ def for_reboot(names: Sequence[str], pods: Sequence[Leaving], last: Sequence[End
     If a pod of a workload fits on no other node, no group has more than one of that workload's nodes. Nor does a
     group have all nodes of a Service's ``last`` endpoints.
     """
-    nodes = {(pod.namespace, pod.owner): set[str]() for pod in pods if pod.pending or pod.deferred}
+    nodes = {pod.controller_key: set[str]() for pod in pods if pod.pending or pod.deferred}
     for pod in pods:
-        if pod.fate is not Fate.finished and (pod.namespace, pod.owner) in nodes:
+        if pod.fate is not Fate.finished and pod.controller_key in nodes:
             nodes[pod.namespace, pod.owner].add(pod.node)
     # A node whose pod cannot return reboots alone, since the pod may fit on another node of the batch.
     alone = {pod.node for pod in pods if pod.pending and not pod.returns}

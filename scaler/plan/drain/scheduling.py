@@ -41,17 +41,15 @@ class PodRules:
 
     def rejection(self, node: Node) -> str:
         """Return why the scheduler does not place the pod on ``node``; empty if it may."""
-        spec, labels = self._pod.spec, node.metadata.labels
         taint = next((each for each in node.spec.taints if not tolerates(self._pod, each)), None)
         volume = next((each for each in self._volumes if each.spec.nodes and not each.spec.nodes.selects(node)), None)
-        selected = spec.node_selector.items() <= labels.items()
-        missing_label = next((key for key in self._spread_labels if key not in labels), "")
+        selector = _unmatched_selector(self._pod, node)
+        missing_label = next((key for key in self._spread_labels if key not in node.metadata.labels), "")
         reasons = (
             (not node.ready, "not Ready"),
             (node.spec.unschedulable and not tolerates_cordon(self._pod), "cordoned"),
             (taint, f"taint {taint and taint.key}"),
-            (not selected, "ruled out by the node selector"),
-            (spec.affinity.nodes and not spec.affinity.nodes.selects(node), "ruled out by node affinity"),
+            (selector, f"ruled out by {selector}"),
             (missing_label, f"no label {missing_label}, which its topology spread constraint needs"),
             (volume, f"ruled out by the node affinity of volume {volume and volume.metadata.name}"),
             (self.is_repelled_by(node), "ruled out by pod anti-affinity"),
@@ -105,8 +103,15 @@ def unevaluated_constraint(pod: Pod) -> str:
 
 def selects(pod: Pod, node: Node) -> bool:
     """Return whether the node selector and the node affinity of ``pod`` accept ``node``."""
+    return not _unmatched_selector(pod, node)
+
+
+def _unmatched_selector(pod: Pod, node: Node) -> str:
+    """Return which of the node selector and the node affinity of ``pod`` rules out ``node``; empty if neither does."""
+    if not pod.spec.node_selector.items() <= node.metadata.labels.items():
+        return "the node selector"
     affinity = pod.spec.affinity.nodes
-    return pod.spec.node_selector.items() <= node.metadata.labels.items() and (not affinity or affinity.selects(node))
+    return "node affinity" if affinity and not affinity.selects(node) else ""
 
 
 def attracts_replicas(pod: Pod) -> bool:

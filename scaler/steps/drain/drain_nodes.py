@@ -337,7 +337,7 @@ class _Drain:
         self._seen |= new_uids
         new_pods = [pod for pod in classified if pod.uid in new_uids]
         # The replacement of an evicted pod can come back to the cordoned node; it is not evicted again.
-        self._returned |= {pod.uid for pod in new_pods if (pod.namespace, pod.owner) in self._evicted}
+        self._returned |= {pod.uid for pod in new_pods if pod.controller_key in self._evicted}
         # There may be pods that are newer than the plan, and the operator chose the options for those in the plan.
         unchecked = [pod for pod in new_pods if pod.uid not in self._returned]
         by_key = {pod.key: pod for pod in node_pods}
@@ -373,9 +373,7 @@ class _Drain:
 
     def _replaced(self) -> list[Pod]:
         """Return the moving pods whose replacements the drain waits for."""
-        going = [pod for pod in self._remaining if pod.fate is plan_pods.Fate.moves]
-        expected = [self._pods[pod.uid] for pod in going if (pod.namespace, pod.owner) not in self._never_replaced]
-        return [pod for pod in expected if not pod.placeholder]
+        return [pod for pod in self._moving() if pod.controller_key not in self._never_replaced and not pod.placeholder]
 
     def _evict(self, turn: list[Leaving]) -> None:
         """Request the eviction of the pods in ``turn``, in parallel, and record which requests the API refuses."""
@@ -391,7 +389,7 @@ class _Drain:
                 self._kube.delete(resources.PODS, [pod.name], namespace=pod.namespace, preconditions={"uid": pod.uid})
 
         # Before the requests, since one may take effect although its response is lost.
-        self._evicted |= {(pod.namespace, pod.owner) for pod in turn if pod.owner}
+        self._evicted |= {pod.controller_key for pod in turn if pod.owner}
         refused: dict[str, KubeError] = {}
         for key, error in run_each(by_key, evict, at_once=_AT_ONCE).items():
             if error is None or isinstance(error, NotFoundError):
@@ -407,10 +405,10 @@ class _Drain:
         if old.uid in self._abandoned:
             return True
         new = pods.find_pod(self._kube, old.namespace, old.name)
-        if (old.namespace, old.owner) in self._never_replaced:
+        if old.controller_key in self._never_replaced:
             # The plan accepts that the new pod stays Pending, so only the old one has to end.
             return new is None or new.metadata.uid != old.uid
-        may_stay_pending = self._drain.allow_pending or (old.namespace, old.owner) in self._may_stay_pending
+        may_stay_pending = self._drain.allow_pending or old.controller_key in self._may_stay_pending
         if new is None:
             _kind, _, stateful_set = old.owner.partition("/")
             if not pods.needs_ordinal(self._kube, old.namespace, stateful_set, old.ordinal):

@@ -87,9 +87,9 @@ class EvictedWorkloads:
         self._running: dict[str, list[Controller]] = {}
         # By node: the workloads that may stay down.
         self._accepted: dict[str, list[Controller]] = {}
-        self._pending = {(pod.namespace, pod.owner) for pod in plan.pods if pod.pending}
+        self._pending = {pod.controller_key for pod in plan.pods if pod.pending}
         # The workloads whose replacements are scheduled only when a drained node is deleted, and these by node.
-        self._deferred_keys = {(pod.namespace, pod.owner) for pod in plan.pods if pod.deferred}
+        self._deferred_keys = {pod.controller_key for pod in plan.pods if pod.deferred}
         self._deferred: dict[str, list[Controller]] = {}
         self.has_failed = False
 

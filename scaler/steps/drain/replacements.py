@@ -202,14 +202,9 @@ def _warning(kube: Kube, namespace: str, name: str) -> str:
 
 def _read_manifests(kube: Kube, workloads: Collection[Controller]) -> dict[Controller, JsonObject]:
     """Return the object of each controller; an empty one if it cannot be read, or if its fields are not known."""
-
-    def read(workload: Controller) -> JsonObject:
-        if workload.owner.api_version not in {"apps/v1", "batch/v1"}:
-            return {}
-        return pods.controller(kube, workload.namespace, workload.owner) or {}
-
-    with Threads(_AT_ONCE) as pool:
-        return dict(zip(workloads, pool.map(read, workloads), strict=True))
+    known = [workload for workload in workloads if workload.owner.api_version in {"apps/v1", "batch/v1"}]
+    manifests = read_controllers(kube, known)
+    return {workload: manifests.get(workload) or {} for workload in workloads}
 
 
 def _ready_daemons(manifests: Mapping[Controller, JsonObject]) -> dict[Controller, int]:

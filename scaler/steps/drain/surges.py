@@ -32,7 +32,7 @@ class Surges:
         self._name = name
         self._drain = context.plan.drain or Drain()
         # By namespace and KIND/NAME: the workloads that have an outage according to the plan.
-        self._planned_outages = {(pod.namespace, pod.owner) for pod in context.plan.pods if pod.outage}
+        self._planned_outages = {pod.controller_key for pod in context.plan.pods if pod.outage}
         # The pods in the Node's annotation, by NAMESPACE/NAME.
         self._recorded: set[str] = set()
         # The pods that this drain has released, and why the API refused to release others.
@@ -63,7 +63,7 @@ class Surges:
 
         Raises StepError if --no-outage forbids that.
         """
-        if pod.owner and (pod.metadata.namespace, f"{pod.owner.kind}/{pod.owner.name}") in self._planned_outages:
+        if pod.controller_key in self._planned_outages:
             return False
         if why := self._why_not(pod):
             outage = f"{self._workload.title_of(pod)} has no Ready pod once {pod.key} is evicted: {why}"
