@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -17,7 +18,7 @@ from scaler.gateways.inventory import node_inputs
 from scaler.gateways.inventory.sources import OWN_FILE
 from scaler.gateways.local.git import FileHistory
 from scaler.maintenance.apply.differences import HostDifferences
-from scaler.model.redaction.forms import passwords_in_file
+from scaler.model.redaction.forms import passwords_in_file, passwords_of_logins
 from scaler.steps.load_balancers.backends import read_backends
 
 if TYPE_CHECKING:
@@ -103,4 +104,6 @@ def _adds_password(file: Path, git: FileHistory) -> bool:
 
 def _plain_passwords(text: str) -> set[str]:
     """Return the passwords in ``text``, without values of Ansible Vault, lookups and switches."""
-    return {found for found in passwords_in_file(text) if "{{" not in found and found not in _NO_PASSWORDS}
+    unquoted = re.sub(r"[\"'\n]", " ", text)
+    found = {*passwords_in_file(text), *passwords_of_logins(unquoted)}
+    return {password for password in found - _NO_PASSWORDS if "{{" not in password}

@@ -122,7 +122,6 @@ def passwords_of_logins(value: str) -> list[str]:
 def passwords_in_file(text: str) -> list[str]:
     """Return the values in the ``text`` of a file that are passwords, tokens or keys, by their form or their name."""
     found = [text[start:end] for start, end in certain_secrets(text)]
-    found += passwords_of_logins(re.sub(r"[\"'\n]", " ", text))
     return found + [value for name, value in _FILE_SETTING.findall(text) if is_password_name(name)]
 
 
