@@ -15,8 +15,8 @@ from scripts.check.changes import imports_of
 if TYPE_CHECKING:
     from pathlib import Path
 
-# The last two run the code for hosts on this machine.
-_SYSTEM_DIRECTORIES = ("tests/lab", "tests/contract", "tests/unit/host", "tests/unit/facts/scripts")
+# The last one runs the code for hosts on this machine.
+_SYSTEM_DIRECTORIES = ("tests/lab", "tests/contract", "tests/unit/host")
 # A file with one of these starts servers, starts programs, or runs whole commands.
 _SYSTEM_IMPORTS = (
     "tests.servers",

@@ -44,6 +44,13 @@ def test_no_step_and_no_recipe_checks_whether_the_cluster_is_adopted() -> None:
     assert [str(path) for path, text in steps.items() if question.search(text)] == []
 
 
+def test_each_folder_of_unit_tests_mirrors_a_package() -> None:
+    unit_tests = ROOT.parent / "tests" / "unit"
+    folders = {path.parent.relative_to(unit_tests) for path in unit_tests.rglob("test_*.py")}
+    packages = {path.parent for path in SOURCES} | {Path("benchmarks"), Path("scripts")}
+    assert folders - packages == set()
+
+
 def test_nothing_imports_a_file_of_tests() -> None:
     importing = re.compile(r"^ *(from|import) tests\b(.*|.*\([^)]*)\btest_", re.MULTILINE)
     files = (ROOT.parent / "tests").rglob("*.py")

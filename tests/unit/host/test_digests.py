@@ -15,6 +15,8 @@ from scaler.host.digests import BLOCK, digest_of
 if TYPE_CHECKING:
     from pathlib import Path
 
+pytestmark = pytest.mark.quick
+
 
 @pytest.fixture
 def reads(monkeypatch: pytest.MonkeyPatch) -> list[None]:
