@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
+from itertools import pairwise
 from typing import TYPE_CHECKING
+
+import yaml
 
 from scaler.app import addresses, returned_hosts
 from scaler.app.applied.values import read_text
@@ -18,10 +21,11 @@ from scaler.gateways.inventory import node_inputs
 from scaler.gateways.inventory.sources import OWN_FILE
 from scaler.gateways.local.git import FileHistory
 from scaler.maintenance.apply.differences import HostDifferences
-from scaler.model.redaction.forms import passwords_in_file, passwords_of_logins
+from scaler.model.redaction.forms import is_password_name, passwords_in_file, passwords_of_logins
 from scaler.steps.load_balancers.backends import read_backends
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
     from pathlib import Path
 
     from scaler.app.change import ChangeReport
@@ -105,5 +109,18 @@ def _adds_password(file: Path, git: FileHistory) -> bool:
 def _plain_passwords(text: str) -> set[str]:
     """Return the passwords in ``text``, without values of Ansible Vault, lookups and switches."""
     unquoted = re.sub(r"[\"'\n]", " ", text)
-    found = {*passwords_in_file(text), *passwords_of_logins(unquoted)}
+    found = {*passwords_in_file(text), *passwords_of_logins(unquoted), *_yaml_passwords(text)}
     return {password for password in found - _NO_PASSWORDS if "{{" not in password}
+
+
+def _yaml_passwords(text: str) -> Iterator[str]:
+    """Yield the whole value of each key that names a password, which may have blanks or span lines."""
+    name = ""
+    with suppress(yaml.YAMLError):
+        for previous, token in pairwise(yaml.scan(text)):
+            if not isinstance(token, yaml.ScalarToken):
+                continue
+            if isinstance(previous, yaml.KeyToken):
+                name = token.value
+            elif isinstance(previous, yaml.ValueToken | yaml.AnchorToken) and token.value and is_password_name(name):
+                yield token.value

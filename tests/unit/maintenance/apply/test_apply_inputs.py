@@ -46,6 +46,8 @@ LISTING = {
 PROGRAM = f"#!/bin/sh\necho '{json.dumps(LISTING)}'\n"
 MOTD = {"worker_files": {"/etc/motd": {"src": "motd"}}}
 
+LOGIN = "registries:\n  localhost:\n    username: ops\n    password:"
+
 
 @pytest.fixture(autouse=True)
 def _running_hosts_are_not_compared(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -121,8 +123,10 @@ def test_commit_names_the_files_that_it_leaves_out(tmp_path: Path) -> None:
         ("", "# ansible_password: hunter2", True),
         ("", "# ansible_password: !vault |\n# power_password: \"{{ lookup('env', 'BMC') }}\"", False),
         ("# http://ops:hunter2@localhost:3128", "# http://ops:hunter2@localhost:8080", False),
+        ("", LOGIN + "\n      hunter2", True),
+        (LOGIN + ' "hunter 2"', LOGIN + ' "hunter 3"', True),
     ],
-    ids=["proxy", "proxy without a scheme", "comment", "not plain", "committed before"],
+    ids=["proxy", "proxy without a scheme", "comment", "not plain", "committed before", "next line", "with a blank"],
 )
 def test_commit_adds_no_plain_password(tmp_path: Path, committed: str, edited: str, *, is_left_out: bool) -> None:
     file = tmp_path / "group_vars/all.yml"
