@@ -77,10 +77,11 @@ _WAYS: dict[tuple[Any, str], Callable[..., Iterable[str]]] = {
 
 
 class NamedHosts:
-    """Collects the ``violations``: how each host that no plan named was changed."""
+    """Collects the ``violations``: how each host that no plan named was changed; ``changed`` has all hosts."""
 
     def __init__(self, patched: pytest.MonkeyPatch) -> None:
         self.violations: dict[str, str] = {}
+        self.changed: set[str] = set()
         self._command: object = None
         self._first_plans: dict[object, set[str]] = {}
         self._running: list[set[str]] = []
@@ -119,7 +120,9 @@ class NamedHosts:
     def _watched(self, way: Any, changed: Callable[..., Iterable[str]]) -> Any:
         def watching(*args: Any, **options: Any) -> Any:
             if self._running:
-                for name in set(changed(*args, **options)).difference(*self._running):
+                names = set(changed(*args, **options))
+                self.changed |= names
+                for name in names.difference(*self._running):
                     aliases = _pool_names(args[0], name) | _instance_id(args[0], name)
                     if not aliases.isdisjoint(set().union(*self._running)):
                         continue

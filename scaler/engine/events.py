@@ -26,6 +26,8 @@ Kind = Literal[
 ]
 # The key in the data of a "step-progress" event that people should see at once.
 ANNOUNCED = "announced"
+# The key in the data of a "step-done" event for the hosts that the step has changed beside its own.
+CHANGED = "changed"
 
 
 class Event(Value):
@@ -54,6 +56,12 @@ class Event(Value):
             return parse_fact(self.data) if self.kind == "step-fact" else None
         except ValidationError:
             return None
+
+    @property
+    def changed_hosts(self) -> list[str]:
+        """The hosts that a finished step has changed beside its own; older journals name none."""
+        names = self.data.get(CHANGED)
+        return list(map(str, names)) if isinstance(names, list) else []
 
 
 class Observer(Protocol):

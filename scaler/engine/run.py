@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler import steps
 from scaler.engine.earlier_runs import EarlierRuns, merge_steps
-from scaler.engine.events import ANNOUNCED, Event
+from scaler.engine.events import ANNOUNCED, CHANGED, Event
 from scaler.engine.interrupts import EndOfRun, Interrupts
 from scaler.engine.journal import VERSION
 from scaler.engine.undo import commit_reason, has_undo, undo
@@ -244,10 +244,12 @@ class Engine:
         self._seconds_by_step[spec.step] = self._seconds_by_step.get(spec.step, 0.0) + seconds
 
         succeeded = [name for name in names if name not in failures]
+        # A rollback of the failed hosts may change further hosts, which do not count for the step.
+        changed_hosts = set(self._context.changed_hosts)
         self._record_results(spec.step, succeeded, failures)
         if failures:
             self._handle_failures(plan, failures)
-        self._end_step(spec, succeeded)
+        self._end_step(spec, succeeded, changed_hosts)
         # With "isolate" all other hosts continue; with "undo", only the hosts that can no longer be rolled back.
         continues_despite_failures = plan.on_failure in {"isolate", "undo"}
         return not failures or continues_despite_failures
@@ -261,13 +263,17 @@ class Engine:
         self._send("step-intent", spec.step, names, data=roster_if_changed)
         self._route_messages(spec.step, names)
         self._begun_steps.append(spec)
+        self._context.changed_hosts.clear()
 
-    def _end_step(self, spec: StepSpec, succeeded: Sequence[str]) -> None:
+    def _end_step(self, spec: StepSpec, succeeded: Sequence[str], changed_hosts: set[str]) -> None:
         """Record that the step is done on the hosts that ``succeeded``, and clear its result for the next step."""
         result_message = self._context.step_result
         # The journal records the roster (the cluster's members) whenever it changes.
-        roster_if_changed = self._take_roster_update()
-        self._send("step-done", spec.step, succeeded, message=result_message, data=roster_if_changed)
+        data = self._take_roster_update()
+        other_hosts = changed_hosts if spec.has("acts-elsewhere") else changed_hosts.difference(spec.hosts)
+        if other_hosts:
+            data[CHANGED] = sorted(other_hosts)
+        self._send("step-done", spec.step, succeeded, message=result_message, data=data)
         self._context.step_result = ""
 
     def _record_results(self, step: str, succeeded: Sequence[str], failures: Failures) -> None:

@@ -23,7 +23,7 @@ LENGTH = 16
 IGNORED: dict[type[BaseModel], set[str]] = {
     # Explanations, and values that change with the pods or the time.
     AnyPlan: {"pods", "warnings", "untouched"},
-    Plan: {"databases", "dns_nodes", "restored_nodes"},
+    Plan: {"databases", "dns_nodes", "restored_nodes", "spared"},
     Sizing: {"chosen", "passed_over", "options"},
     node_marks.Marks: {"annotations"},
     FromModel: {"expires", "compared", "images"},

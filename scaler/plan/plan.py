@@ -6,7 +6,7 @@ from datetime import date
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
-from pydantic import Field
+from pydantic import Field, field_serializer
 
 from scaler.host.unit_paths import is_unit_file
 from scaler.model.base import AliasedValue, Value
@@ -24,6 +24,7 @@ from scaler.model.worker_model import WorkerModel
 from scaler.plan.candidates import Candidates, Effect
 from scaler.plan.catalog.changes import ChangeEntry, find_change
 from scaler.plan.catalog.steps import Tag, has_tag
+from scaler.plan.catalog.untouched import Spared
 from scaler.plan.endpoint import EndpointMove
 from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.pods import Leaving
@@ -195,6 +196,7 @@ class AnyPlan(AliasedValue):
     warnings: tuple[str, ...] = ()
     # Work for the operator that the result reports, also if nothing is run.
     later: dict[str, str] = Field(default={}, exclude=True)
+    # What stays as it is whichever steps the plan has; ``not_changed`` is the text that is printed and stored.
     untouched: str = ""
     on_failure: Literal["isolate", "undo", "undo-all", "stop"] = "isolate"
     removes_from: str = Field(default="", validation_alias="leaves", serialization_alias="leaves")
@@ -218,6 +220,15 @@ class AnyPlan(AliasedValue):
     def kind(self) -> ChangeEntry:
         """Return the entry of the plan's change in the catalog."""
         return find_change(self.change, of_pools=self.of_pools)
+
+    @property
+    def not_changed(self) -> str:
+        """Return the text for "Not changed"."""
+        return self.untouched
+
+    @field_serializer("untouched")
+    def _store_whole_text(self, _: str) -> str:
+        return self.not_changed
 
     def has_step(self, *tags: Tag) -> bool:
         """Return whether the plan has a step with one of ``tags``."""
@@ -347,6 +358,16 @@ class Plan(AnyPlan):
     candidates: Candidates = Field(default={}, exclude_if=lambda hosts: not hosts)
     # The hosts that need a change and do not get it, with the reason.
     skipped: dict[str, str] = Field(default={}, exclude=True)
+    spared: Spared = Field(default=Spared(), exclude=True)
+
+    @property
+    def not_changed(self) -> str:
+        """Return the text for "Not changed": the spared hosts that no step changes, then ``untouched``."""
+        changed = [*(host.name for host in self.hosts), *self.dns_nodes]
+        if self.entries:
+            changed += [*self.entries.names_on, *self.entries.routes_on]
+        unchanged_hosts = self.spared.describe(changed, self.has_step)
+        return "; ".join(filter(None, [unchanged_hosts, self.untouched]))
 
     @property
     def result(self) -> str:

@@ -65,6 +65,7 @@ class RunContext:
     untested: dict[str, str] = field(default_factory=dict)
     held: dict[str, str] = field(default_factory=dict)
     step_result: str = ""
+    changed_hosts: set[str] = field(default_factory=set)
     undo_result: str = ""
     warnings: list[str] = field(default_factory=list)
     earlier_facts: list[Fact] = field(default_factory=list)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from scaler import steps
+from scaler.cli.output import step_lines
 from scaler.cli.output.console import paragraph
 from scaler.cli.output.hints import add_cluster_option
 from scaler.cli.output.report import Output
@@ -149,8 +150,8 @@ class ProgressPrinter:
     def _print_step_done(self, event: Event) -> None:
         """Print a finished step with its hosts and its duration."""
         seconds = (event.at - self._step_started_at).total_seconds() if self._step_started_at else 0.0
-        result = event.message or self._title_of(event.step)
-        self._report.err.print(f"✓ {result}: {self._format_hosts(event.hosts)} ({seconds:.1f} s)")
+        line = step_lines.done(self._title_of(event.step), event, verbose=self._report.verbose)
+        self._report.err.print(f"✓ {line} ({seconds:.1f} s)")
 
     def _flush_host_results(self) -> None:
         """Print the hosts that have failed or were rolled back since the last call."""
@@ -172,7 +173,9 @@ class ProgressPrinter:
 
     def _step_with_hosts(self, event: Event) -> str:
         """Return a text like "Drain nodes (n1, n2)"."""
-        return f"{self._title_of(event.step)} ({self._format_hosts(event.hosts)})"
+        title = self._title_of(event.step)
+        hosts = step_lines.own_hosts(event.step, event.hosts)
+        return f"{title} ({self._format_hosts(hosts)})" if hosts else title
 
     def _format_hosts(self, hosts: Iterable[str]) -> str:
         """Return the names of ``hosts`` as text; a long list is shortened, except with --verbose."""

@@ -6,6 +6,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from scaler import steps
+from scaler.cli.output import step_lines
 from scaler.cli.output.console import lines, out, paragraph
 from scaler.engine.history import finish_or_abandon_hint
 from scaler.engine.journal import Reader, runs_dir
@@ -14,10 +15,11 @@ from scaler.model.redaction import SECRETS
 from scaler.model.summaries import by_host, host_list, shown
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.app.runs.abandon import Abandonment
     from scaler.app.runs.rollback import PreparedRollback
+    from scaler.engine.events import Event
     from scaler.engine.history import History
     from scaler.engine.prune import Pruning
     from scaler.engine.run import Outcome
@@ -78,12 +80,21 @@ def show_list(cluster: str, listed: Sequence[Run], known: History) -> None:
 
 
 def _related_runs(run: Run, known: History) -> str:
-    """Return the earlier run that this one names, and the later runs that took over what this one left."""
+    """Return what became of a run: its own rollback, the earlier run that it names, and later runs that took over."""
     named = {"resumes": run.resumes, "rolls back": run.plan and run.plan.rolls_back, "abandons": run.abandons}
     related = [f"{verb} {name}" for verb, name in named.items() if name]
     successors = known.successors(run).items() if run.status != "done" else ()
     related += sorted({f"{_how_taken_over(run, known.runs[name], host)} by {name}" for host, name in successors})
-    return ", ".join(filter(None, [*related, run.problem]))
+    return ", ".join(filter(None, [_own_rollback(run), *related, run.problem]))
+
+
+def _own_rollback(run: Run) -> str:
+    """Return that ``run`` has rolled its hosts back after a failure, with their names unless it was all of them."""
+    if not run.undone or run.is_rollback:
+        return ""
+    if run.undone.issuperset(run.hosts):
+        return "rolled back"
+    return f"{shown(host_list(sorted(run.undone)))} rolled back"
 
 
 def _how_taken_over(run: Run, later: Run, host: str) -> str:
@@ -103,12 +114,9 @@ def show(run: Run, known: History) -> None:
     if then:
         console.print(then)
     for number, spec in enumerate(run.plan.steps if run.plan else (), 1):
-        console.print(f"{number:3}. {steps.title_of(spec.step)}: {', '.join(spec.hosts)}")
+        console.print(f"{number:3}. {step_lines.planned(steps.title_of(spec.step), spec.step, spec.hosts)}")
     for event in run.events:
-        words = [event.kind, event.step, " ".join(event.hosts), event.message]
-        if event.kind == "step-fact":
-            words.append(" ".join(f"{key}={value}" for key, value in event.data.items()))
-        console.print(f"{event.at:%H:%M:%S}  {'  '.join(filter(None, words))}", style="dim")
+        console.print(_event_line(event), style="dim")
     for name, reason in run.failed.items():
         paragraph(console, f"✗ {name}: {reason}", "red")
     for name, reason in run.not_undone.items():
@@ -116,6 +124,32 @@ def show(run: Run, known: History) -> None:
     move = known.next_step(run)
     if move:
         paragraph(console, f"next:  {move}")
+
+
+def _event_line(event: Event) -> str:
+    """Return an event with its time, its step, the hosts that it is about, and its message or facts."""
+    is_about_step = event.kind in {"step-intent", "step-progress", "step-fact", "step-done"}
+    hosts = step_lines.own_hosts(event.step, event.hosts) if is_about_step else event.hosts
+    words = [event.kind, event.step, " ".join(hosts), event.message]
+    if event.kind == "step-fact":
+        words.append(" ".join(_key_values(event.data)))
+    elif event.changed_hosts:
+        words.append(f"changed: {' '.join(event.changed_hosts)}")
+    return f"{event.at:%H:%M:%S}  {'  '.join(filter(None, words))}"
+
+
+def _key_values(value: object, key: str = "") -> Iterator[str]:
+    """Yield a JSON ``value`` as words like ``operation.pool=web``; empty values are left out."""
+    if isinstance(value, dict):
+        for name, item in value.items():
+            yield from _key_values(item, f"{key}.{name}" if key else name)
+    elif isinstance(value, list):
+        if any(isinstance(item, dict | list) for item in value):
+            yield from _key_values(dict(enumerate(value, 1)), key)
+        elif value:
+            yield f"{key}={','.join(map(str, value))}"
+    elif value not in {None, ""}:
+        yield f"{key}={value}"
 
 
 def show_pruning(cluster: str, pruning: Pruning) -> None:

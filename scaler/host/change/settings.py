@@ -29,7 +29,7 @@ from scaler.host.read.records import (
     written_entries,
 )
 from scaler.host.read.units import is_active
-from scaler.host.unit_paths import is_unit_file
+from scaler.host.unit_paths import is_unit_file, reloaded_units
 
 SYSCTLS = "/proc/sys"
 _KUBELET = "kubelet.service"
@@ -37,8 +37,6 @@ _IMAGES = "scaler-images.service"
 _SYSCTL_NAME = re.compile(r"(?m)^-?(\w[\w./-]*) *=")
 _UNIT_FILE = re.compile(r"/etc/systemd/system/([^/]+\.service)$")
 _PACKAGED_UNITS = ("/usr/local/lib/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system")
-# These apply a new configuration without closing their connections.
-_RELOADED_NODE_UNITS = ("kube-lb.service", "pod-bird.service")
 
 
 class _KeptGroup:
@@ -185,10 +183,7 @@ class _KeptGroup:
         may_have_stopped = self.record["state_files"] or "containerd.service" in units
         if may_have_stopped and _KUBELET not in units and not is_active(_KUBELET):
             units = [*units, _KUBELET]
-        reloadable = units if self.record["group"] == "loadbalancer" else _RELOADED_NODE_UNITS
-        # Only a restart applies a changed unit file.
-        changed_names = {os.path.basename(path) for path in self.record["files"]}
-        return {"units": units, "reload": [unit for unit in units if unit in reloadable and unit not in changed_names]}
+        return {"units": units, "reload": reloaded_units(self.record["group"], units, self.record["files"])}
 
 
 def _is_packaged(unit: str) -> bool:

@@ -7,6 +7,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
 from scaler.app.change_view import NO_ROLLBACK, ChangeView, PlannedEdit, format_count, section
+from scaler.host.unit_paths import reloaded_units
 from scaler.maintenance.settings import recipe
 from scaler.maintenance.settings.steps.files import settings_in
 
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
 
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.settings_change import HostChange, ServiceGroup
     from scaler.plan.plan import Plan, StepSpec
 
 
@@ -65,7 +67,10 @@ class SettingsView(ChangeView):
         lines = []
         node_steps: list[StepSpec] = []
         for step, specs in groupby(self.plan.steps, lambda spec: spec.step):
-            if step in {recipe.UNHEALTHY_STEP, recipe.DNS_STEP}:
+            if step == recipe.DNS_STEP:
+                lines.append(self.plan.kind.words_for(step))
+                continue
+            if step == recipe.UNHEALTHY_STEP:
                 lines += [f"{self.format_hosts(spec.hosts)}: {self.plan.kind.words_for(step)}" for spec in specs]
                 continue
             if step not in recipe.CONTROL_PLANE_STEPS.values():
@@ -88,9 +93,8 @@ class SettingsView(ChangeView):
                 hosts_by_text["replace its pods in turn"].append("CoreDNS")
             if change.stale_state_files and "node" in change.restarts:
                 hosts_by_text[f"delete {', '.join(change.stale_state_files)}"].append(name)
-            for group, units in change.restarts.items():
-                verb = "reload" if group == "loadbalancer" and group not in change.unhealthy else "restart"
-                text = f"{verb} {_service_names(units)}" if units else "write files that need no restart"
+            for group in change.restarts:
+                text = _describe_restarts(change, group)
                 if group in change.unfinished:
                     text += ", to finish an interrupted run"
                 hosts_by_text[text].append(name)
@@ -155,6 +159,17 @@ class SettingsRecoveryView(ChangeView):
 def still_unhealthy(plan: Plan, outcome: Outcome) -> dict[str, str]:
     """Return the hosts that were down before the run, and that it has not brought up to date, with the reasons."""
     return {name: outcome.later[name] for name in plan.hosts_of("configures-unhealthy") if name in outcome.later}
+
+
+def _describe_restarts(change: HostChange, group: ServiceGroup) -> str:
+    """Return how the services of ``group`` get their new settings, like "restart kubelet; reload kube-lb"."""
+    units = change.restarts[group]
+    paths = [file.path for file in change.files if file.group == group]
+    reloaded = [] if group in change.unhealthy else reloaded_units(group, units, paths)
+    restarted = [unit for unit in units if unit not in reloaded]
+    units_by_verb = {"restart": restarted, "reload": reloaded}
+    actions = [f"{verb} {_service_names(names)}" for verb, names in units_by_verb.items() if names]
+    return "; ".join(actions) or "write files that need no restart"
 
 
 def _service_names(units: Iterable[str]) -> str:

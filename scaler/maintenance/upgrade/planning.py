@@ -40,6 +40,7 @@ from scaler.model.upgrade import (
 )
 from scaler.plan import standby_nodes
 from scaler.plan.catalog.steps import Tag, has_tag
+from scaler.plan.catalog.untouched import spare
 from scaler.plan.drain import obstacles
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes.remove_node import pod_start_steps
@@ -318,7 +319,6 @@ class _Planner:
         first += recipe.dns_steps(upgrade, [host.name for host in cluster.masters if host.name not in self.refused])
         planned = {*upgrade.hosts, *(name for spec in first for name in spec.hosts)}
         states = recipe.UpgradeStates(drained, begun)
-        other_workers = [host.name for host in cluster.working() if host.name not in self.nodes]
         add_ons = "the CNI and other add-ons" if upgrade.dns else "the CNI, CoreDNS and other add-ons"
         plan = Plan(
             change=recipe.CHANGE,
@@ -332,7 +332,8 @@ class _Planner:
             ),
             present=tuple(name for name in self.found if name not in planned and name not in self.refused),
             warnings=tuple(dict.fromkeys((*warnings, *restarts.drain_warnings(), *forecast.warnings))),
-            untouched=add_ons + (f"; workers {host_list(other_workers)}" if other_workers else ""),
+            spared=spare(cluster, "workers"),
+            untouched=f"the versions of {add_ons}",
             on_failure="undo",
             adds_to="",
             drain=drain,

@@ -59,7 +59,7 @@ class UpgradeView(ChangeView):
         lines = []
         for step, group in groupby(specs[:count], lambda spec: spec.step):
             words = self.plan.kind.words_for(step)
-            if has_tag(step, "guards-etcd", "writes-versions"):
+            if has_tag(step, "acts-elsewhere"):
                 lines.append(words)
                 continue
             batches = [spec.hosts for spec in group]

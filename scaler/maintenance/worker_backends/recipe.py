@@ -19,7 +19,7 @@ def plan(cluster: Cluster, differences: dict[str, str], unread: dict[str, str]) 
         hosts=tuple(host for host in cluster.managed_balancers if host.name in differences),
         steps=together(list(differences), "worker_backends_updated"),
         warnings=tuple(differences.values()),
-        untouched="the nodes, and all other lines of the load balancers",
+        untouched="the Nodes, and all other lines of the load balancers",
         on_failure="stop",
         adds_to="",
         skipped=unread,

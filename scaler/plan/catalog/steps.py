@@ -43,7 +43,6 @@ Tag = Literal[
     "fences-lost-hosts",
     "swaps-data",
     "updates-fence",
-    "writes-versions",
     # Effects on other hosts. Each has a line under "Changes on existing hosts" in the plan.
     "sets-backends",
     "deletes-worker-backends",
@@ -78,6 +77,7 @@ Tag = Literal[
     "awaits-first-api",
     "awaits-evicted-pods",
     # How the step runs.
+    "acts-elsewhere",  # It changes other hosts, the cluster or this machine, so its line does not name its own hosts.
     "depends-on-pods",  # Whether a plan has the step depends on where pods run, so it does not count in the digest.
     "needs-only-api",  # A failure is no fault of the host.
     "runs-hooks",
@@ -106,7 +106,7 @@ class StepEntry(NamedTuple):
 # The phases that change one host at a time.
 SERIAL_PHASES = {"Join etcd", "Leave etcd", "Certificates", "Defragment"}
 STEPS = {
-    "pki_made": StepEntry("steps.cluster.pki:CREATE_PKI", "Create", "CAs and keys"),
+    "pki_made": StepEntry("steps.cluster.pki:CREATE_PKI", "Create", "CAs and keys", {"acts-elsewhere"}),
     "etcd_installed": StepEntry("steps.cluster.first_hosts:INSTALL_ETCD", "Create", "etcd"),
     "master_installed": StepEntry("steps.cluster.first_hosts:INSTALL_MASTER", "Create", "the control plane"),
     "pool_created": StepEntry("cloud.steps.pools:CREATE_POOL", "Create", "the pool"),
@@ -114,8 +114,10 @@ STEPS = {
     "api_answers": StepEntry(
         "steps.cluster.first_hosts:WAIT_FOR_API", "Set up", "wait for the API", {"awaits-first-api"}
     ),
-    "cluster_objects": StepEntry("steps.cluster.objects:CREATE_CLUSTER_OBJECTS", "Set up", "create RBAC and DNS"),
-    "network_applied": StepEntry("steps.cluster.objects:INSTALL_NETWORK", "Set up", "CNI"),
+    "cluster_objects": StepEntry(
+        "steps.cluster.objects:CREATE_CLUSTER_OBJECTS", "Set up", "create RBAC and DNS", {"acts-elsewhere"}
+    ),
+    "network_applied": StepEntry("steps.cluster.objects:INSTALL_NETWORK", "Set up", "CNI", {"acts-elsewhere"}),
     "pool_grown": StepEntry("cloud.steps.grow_pool:GROW_POOL", "Add nodes", "request them, wait until they are Ready"),
     "pool_trimmed": StepEntry(
         "cloud.steps.grow_pool:TRIM_POOL", "Add nodes", "remove those that are not needed", {"trims-pool"}
@@ -131,7 +133,9 @@ STEPS = {
     ),
     "preflight_passed": StepEntry("steps.power.standby:RUN_PREFLIGHT", "Boot", "run preflight"),
     "hosts_prepared": StepEntry("steps.workers.prepare_hosts:PREPARE_HOSTS", "Prepare", "prepare the host"),
-    "fence_updated": StepEntry("steps.etcd.fence:UPDATE_FENCE", "Prepare", "update the fence", {"updates-fence"}),
+    "fence_updated": StepEntry(
+        "steps.etcd.fence:UPDATE_FENCE", "Prepare", "update the fence", {"updates-fence", "acts-elsewhere"}
+    ),
     "pools_idle": StepEntry(
         "cloud.steps.replacement:WAIT_FOR_POOLS", "Prepare", "wait until the cloud has ended its change"
     ),
@@ -155,8 +159,12 @@ STEPS = {
     "pool_rebalancing_suspended": StepEntry(
         "cloud.steps.suspend_rebalancing:SUSPEND_REBALANCING", "Prepare", "suspend zone rebalancing until the run ends"
     ),
-    "etcd_steady": StepEntry("steps.etcd.health:WAIT_FOR_ETCD", "Prepare", "check etcd", {"guards-etcd"}),
-    "etcd_snapshot": StepEntry("steps.etcd.snapshot:SNAPSHOT_ETCD", "Prepare", "snapshot", {"guards-etcd"}),
+    "etcd_steady": StepEntry(
+        "steps.etcd.health:WAIT_FOR_ETCD", "Prepare", "check etcd", {"guards-etcd", "acts-elsewhere"}
+    ),
+    "etcd_snapshot": StepEntry(
+        "steps.etcd.snapshot:SNAPSHOT_ETCD", "Prepare", "snapshot", {"guards-etcd", "acts-elsewhere"}
+    ),
     "master_staged": StepEntry(
         "steps.control_plane.stage_master:STAGE_MASTER", "Prepare", "install files", {"installs-member"}
     ),
@@ -164,7 +172,7 @@ STEPS = {
         "steps.load_balancers.update:VALIDATE_LOAD_BALANCERS",
         "Prepare",
         "validate load balancers",
-        {"validates-backends"},
+        {"validates-backends", "acts-elsewhere"},
     ),
     "local_balancer_stopped": StepEntry(
         "steps.rejoin.local_balancer:STOP_LOCAL_BALANCER", "Prepare", "stop the local load balancer"
@@ -188,7 +196,7 @@ STEPS = {
         "steps.load_balancers.update:UPDATE_LOAD_BALANCERS",
         "Serve",
         "update load balancers",
-        {"sets-backends"},
+        {"sets-backends", "acts-elsewhere"},
         completes_join={"masters"},
     ),
     "nodes_registered": StepEntry(
@@ -241,34 +249,36 @@ STEPS = {
         "steps.cluster.dns:SPREAD_DNS",
         "DNS",
         "spread CoreDNS over nodes",
-        {"evicts-dns", "depends-on-pods"},
+        {"evicts-dns", "depends-on-pods", "acts-elsewhere"},
         rights={"evict-dns"},
     ),
-    "dns_checked": StepEntry("steps.cluster.dns:CHECK_DNS", "DNS", "check where it runs", {"depends-on-pods"}),
+    "dns_checked": StepEntry(
+        "steps.cluster.dns:CHECK_DNS", "DNS", "check where it runs", {"depends-on-pods", "acts-elsewhere"}
+    ),
     "etcd_clients_updated": StepEntry(
         "steps.etcd.clients:UPDATE_ETCD_CLIENTS",
         "Reconfigure",
         "update the CNI's list of etcd members",
-        {"restarts-cni"},
+        {"restarts-cni", "acts-elsewhere"},
     ),
     "etcd_lists_rolled": StepEntry(
         "steps.control_plane.restart_api_servers:RESTART_API_SERVERS",
         "Reconfigure",
         "update --etcd-servers",
-        {"restarts-api-servers"},
+        {"restarts-api-servers", "acts-elsewhere"},
     ),
     "endpoint_moved": StepEntry(
         "steps.control_plane.move_endpoint:MOVE_ENDPOINT",
         "Reconfigure",
         "move scaler's API endpoint",
-        {"moves-endpoint"},
+        {"moves-endpoint", "acts-elsewhere"},
     ),
     "vip_moved": StepEntry("steps.load_balancers.vip:MOVE_VIP", "Reconfigure", "", {"moves-vip"}),
     "balancers_without": StepEntry(
         "steps.load_balancers.update:REMOVE_FROM_LOAD_BALANCERS",
         "Reconfigure",
         "update load balancers",
-        {"sets-backends"},
+        {"sets-backends", "acts-elsewhere"},
     ),
     "pool_autoscaling_set": StepEntry("cloud.steps.pools:SET_AUTOSCALING", "Reconfigure", "set autoscaling"),
     "pool_nodes_kept": StepEntry("cloud.steps.keep_nodes:KEEP_NODES", "Reconfigure", "uncordon"),
@@ -276,7 +286,7 @@ STEPS = {
         "cloud.steps.replacement:RESTORE_LIMITS", "Reconfigure", "restore autoscaling and limits", {"restores-limits"}
     ),
     "local_certs_renewed": StepEntry(
-        "maintenance.certs.steps.renew:RENEW_LOCAL_FILES", "Renew", "This machine: replace files"
+        "maintenance.certs.steps.renew:RENEW_LOCAL_FILES", "Renew", "This machine: replace files", {"acts-elsewhere"}
     ),
     "control_plane_recovered": StepEntry(
         "maintenance.certs.steps.control_plane:RECOVER_CONTROL_PLANE",
@@ -285,7 +295,10 @@ STEPS = {
         {"replaces-expired"},
     ),
     "lease_taken": StepEntry(
-        "maintenance.certs.steps.control_plane:TAKE_LEASE", "Finish", "Wait for the API, and take the Lease"
+        "maintenance.certs.steps.control_plane:TAKE_LEASE",
+        "Finish",
+        "Wait for the API, and take the Lease",
+        {"acts-elsewhere"},
     ),
     "control_plane_certs_renewed": StepEntry(
         "maintenance.certs.steps.control_plane:RENEW_CONTROL_PLANE",
@@ -322,7 +335,10 @@ STEPS = {
         {"adds-balancer", "sets-peers"},
     ),
     "endpoint_answers": StepEntry(
-        "maintenance.endpoint.steps.verify:WAIT_FOR_ENDPOINT", "Test", "use the new endpoint from this machine"
+        "maintenance.endpoint.steps.verify:WAIT_FOR_ENDPOINT",
+        "Test",
+        "use the new endpoint from this machine",
+        {"acts-elsewhere"},
     ),
     "kubeconfigs_moved": StepEntry(
         "maintenance.endpoint.steps.kubeconfigs:MOVE_KUBECONFIGS",
@@ -331,13 +347,16 @@ STEPS = {
         {"moves-kubeconfigs", "undo-restarts-kubelet"},
     ),
     "endpoint_confirmed": StepEntry(
-        "maintenance.endpoint.steps.verify:CONFIRM_ENDPOINT", "Finish", "confirm the endpoint"
+        "maintenance.endpoint.steps.verify:CONFIRM_ENDPOINT", "Finish", "confirm the endpoint", {"acts-elsewhere"}
     ),
     "endpoint_objects_moved": StepEntry(
-        "maintenance.endpoint.steps.objects:MOVE_OBJECTS", "Finish", "update objects in the cluster"
+        "maintenance.endpoint.steps.objects:MOVE_OBJECTS", "Finish", "update objects in the cluster", {"acts-elsewhere"}
     ),
     "endpoint_written": StepEntry(
-        "maintenance.endpoint.steps.local_files:WRITE_ENDPOINT", "Finish", "write this machine's files"
+        "maintenance.endpoint.steps.local_files:WRITE_ENDPOINT",
+        "Finish",
+        "write this machine's files",
+        {"acts-elsewhere"},
     ),
     "endpoint_finished": StepEntry("maintenance.endpoint.steps.finish:FINISH_MOVE", "Finish", "list what is left"),
     "nodes_cordoned": StepEntry("steps.drain.cordon:CORDON_NODES", "Cordon", "stop scheduling pods"),
@@ -375,7 +394,10 @@ STEPS = {
         rights={"deny-removed-nodes"},
     ),
     "worker_backends_deleted": StepEntry(
-        "steps.service.backends:DELETE_BACKENDS", "Remove", "delete its backends", {"deletes-worker-backends"}
+        "steps.service.backends:DELETE_BACKENDS",
+        "Remove",
+        "delete its backends",
+        {"deletes-worker-backends", "acts-elsewhere"},
     ),
     "worker_backends_updated": StepEntry(
         "maintenance.worker_backends.steps:UPDATE_WORKER_BACKENDS",
@@ -397,7 +419,10 @@ STEPS = {
         {"resets-balancer", "skips-lost-hosts"},
     ),
     "peers_removed": StepEntry(
-        "steps.load_balancers.members:REMOVE_PEERS", "Remove", "update Keepalived's peers", {"sets-peers"}
+        "steps.load_balancers.members:REMOVE_PEERS",
+        "Remove",
+        "update Keepalived's peers",
+        {"sets-peers", "acts-elsewhere"},
     ),
     "vip_let_go": StepEntry("steps.load_balancers.vip:RELEASE_VIP", "Remove", ""),
     "pool_instances_removed": StepEntry(
@@ -443,7 +468,7 @@ STEPS = {
         "maintenance.upgrade.steps.files:WRITE_ETCD_VERSION",
         "Upgrade",
         "write etcd's version to the inventory",
-        {"writes-versions"},
+        {"acts-elsewhere"},
     ),
     "apiserver_upgraded": StepEntry(
         "maintenance.upgrade.steps.control_plane:UPGRADE_API_SERVER",
@@ -460,10 +485,13 @@ STEPS = {
         "maintenance.upgrade.steps.files:WRITE_VERSIONS",
         "Upgrade",
         "write the new versions to the inventory",
-        {"writes-versions"},
+        {"acts-elsewhere"},
     ),
     "dns_upgraded": StepEntry(
-        "maintenance.upgrade.steps.dns:UPGRADE_DNS", "Upgrade", "upgrade CoreDNS", {"writes-versions", "restarts-dns"}
+        "maintenance.upgrade.steps.dns:UPGRADE_DNS",
+        "Upgrade",
+        "upgrade CoreDNS",
+        {"restarts-dns", "acts-elsewhere"},
     ),
     "upgrade_recovered": StepEntry(
         "maintenance.upgrade.steps.control_plane:RECOVER_UPGRADE", "Recover", "bring the API back"
@@ -500,7 +528,10 @@ STEPS = {
         "configure the controller manager or the scheduler",
     ),
     "dns_configured": StepEntry(
-        "maintenance.settings.steps.dns:CONFIGURE_DNS", "Configure", "configure CoreDNS", {"restarts-dns"}
+        "maintenance.settings.steps.dns:CONFIGURE_DNS",
+        "Configure",
+        "configure CoreDNS",
+        {"restarts-dns", "acts-elsewhere"},
     ),
     "settings_recovered": StepEntry(
         "maintenance.settings.steps.control_plane:RECOVER_SETTINGS", "Recover", "bring the API back"
@@ -519,11 +550,13 @@ STEPS = {
     ),
     "settings_recorded": StepEntry("maintenance.settings.steps.nodes:FINISH_SETTINGS", "Configure nodes", ""),
     "hosts_fenced": StepEntry("maintenance.reboot.steps.hosts:FENCE_HOSTS", "Fence", "cut the power", {"fences"}),
-    "etcd_compacted": StepEntry("maintenance.defrag.steps:COMPACT_ETCD", "Prepare", "compact"),
+    "etcd_compacted": StepEntry("maintenance.defrag.steps:COMPACT_ETCD", "Prepare", "compact", {"acts-elsewhere"}),
     "member_defragmented": StepEntry(
         "maintenance.defrag.steps:DEFRAGMENT_MEMBER", "Defragment", "rewrite the database, catch up", {"blocks-member"}
     ),
-    "alarm_disarmed": StepEntry("maintenance.defrag.steps:DISARM_ALARM", "Finish", "disarm the alarm NOSPACE"),
+    "alarm_disarmed": StepEntry(
+        "maintenance.defrag.steps:DISARM_ALARM", "Finish", "disarm the alarm NOSPACE", {"acts-elsewhere"}
+    ),
     "control_plane_installed": StepEntry(
         "maintenance.restore.steps.services:INSTALL_CONTROL_PLANE", "Prepare", "install files"
     ),
@@ -547,18 +580,20 @@ STEPS = {
     "members_started": StepEntry("maintenance.restore.steps.services:START_MEMBERS", "Start", "etcd"),
     "api_servers_started": StepEntry("maintenance.restore.steps.api_servers:START_API_SERVERS", "Start", "API servers"),
     "nodes_repaired": StepEntry(
-        "maintenance.restore.steps.nodes:REPAIR_NODES", "Start", "repair Nodes", {"repairs-nodes"}
+        "maintenance.restore.steps.nodes:REPAIR_NODES", "Start", "repair Nodes", {"repairs-nodes", "acts-elsewhere"}
     ),
     "pod_addresses_renewed": StepEntry(
         "maintenance.restore.steps.addresses:RENEW_POD_ADDRESSES",
         "Start",
         "check pod addresses",
-        {"renews-pod-addresses"},
+        {"renews-pod-addresses", "acts-elsewhere"},
     ),
     "masters_started": StepEntry("maintenance.restore.steps.services:START_MASTERS", "Start", "controllers"),
-    "lease_taken_over": StepEntry("maintenance.restore.steps.records:TAKE_OVER_LEASE", "Start", "take the Lease"),
+    "lease_taken_over": StepEntry(
+        "maintenance.restore.steps.records:TAKE_OVER_LEASE", "Start", "take the Lease", {"acts-elsewhere"}
+    ),
     "old_journals_deleted": StepEntry(
-        "maintenance.restore.steps.records:DELETE_OLD_JOURNALS", "Start", "delete outdated journals"
+        "maintenance.restore.steps.records:DELETE_OLD_JOURNALS", "Start", "delete outdated journals", {"acts-elsewhere"}
     ),
     "vip_rebuilt": StepEntry("maintenance.restore.steps.fence:REBUILD_VIP", "Start", "load balancer and VIP"),
     "rebuilt_hosts_written": StepEntry(
@@ -571,15 +606,23 @@ STEPS = {
         "maintenance.restore.steps.endpoint:MOVE_RESTORED_OBJECTS",
         "Reconfigure",
         "replace former endpoints",
-        {"moves-restored-objects"},
+        {"moves-restored-objects", "acts-elsewhere"},
     ),
     "nodes_reconnected": StepEntry(
-        "maintenance.restore.steps.kubelets:RECONNECT_NODES", "Reconfigure", "reconnect repaired nodes"
+        "maintenance.restore.steps.kubelets:RECONNECT_NODES",
+        "Reconfigure",
+        "reconnect repaired nodes",
+        {"acts-elsewhere"},
     ),
     "restore_verified": StepEntry(
-        "maintenance.restore.steps.finish:VERIFY_RESTORE", "Verify", "read a Secret, smoke test", {"evicts-dns"}
+        "maintenance.restore.steps.finish:VERIFY_RESTORE",
+        "Verify",
+        "read a Secret, smoke test",
+        {"evicts-dns", "acts-elsewhere"},
     ),
-    "restore_finished": StepEntry("maintenance.restore.steps.finish:FINISH_RESTORE", "Verify", "list what differs"),
+    "restore_finished": StepEntry(
+        "maintenance.restore.steps.finish:FINISH_RESTORE", "Verify", "list what differs", {"acts-elsewhere"}
+    ),
     "pool_sized": StepEntry("cloud.steps.resize_pool:RESIZE_POOL", "Scale", "resize the pool"),
     "pool_nodes_ready": StepEntry(
         "cloud.steps.wait_for_nodes:WAIT_FOR_NODES", "Scale", "wait until the nodes are Ready"
@@ -618,7 +661,10 @@ STEPS = {
         "cloud.steps.drains:AFTER_REMOVE", "Hooks", "after-remove", {"leaves-no-trace", "runs-hooks"}
     ),
     "sets_equal": StepEntry(
-        "steps.control_plane.membership:VERIFY_MEMBERSHIP", "Finish", "verify control-plane membership"
+        "steps.control_plane.membership:VERIFY_MEMBERSHIP",
+        "Finish",
+        "verify control-plane membership",
+        {"acts-elsewhere"},
     ),
     "inventory_written": StepEntry(
         "steps.cluster.inventory:WRITE_INVENTORY",
@@ -634,7 +680,10 @@ STEPS = {
         {"ends-membership", "removes-from-inventory"},
     ),
     "rest_left": StepEntry(
-        "steps.cluster.defer_rest:DEFER_REST", "Finish", "end unfinished; run the command again once the API answers"
+        "steps.cluster.defer_rest:DEFER_REST",
+        "Finish",
+        "end unfinished; run the command again once the API answers",
+        {"acts-elsewhere"},
     ),
 }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.plan.catalog.untouched import spare
 from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import add_master, hooks, member_by_member, together
 
@@ -46,7 +47,8 @@ def plan(
         steps=hooks.around(cluster, _runbook(names, [name for name in names if name not in voters]), "before-add"),
         present=tuple(host.name for host in hosts if host.name in known),
         warnings=(*warnings, *risks),
-        untouched="workers, the files of load balancers; the existing members of etcd are never restarted",
+        spared=spare(cluster, "workers"),
+        untouched="the files of load balancers; the existing members of etcd are never restarted",
         on_failure="undo",
         allow_even=allow_even,
         adds_to="etcd",

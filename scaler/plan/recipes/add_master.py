@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.errors import GuardError, PreflightError
 from scaler.model.rejoin import BEFORE_ANNOTATION
 from scaler.plan import quorum
+from scaler.plan.catalog.untouched import spare
 from scaler.plan.endpoint import single_point_warnings
 from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import add_node, hooks, member_by_member, service, together
@@ -212,7 +213,6 @@ def plan(  # noqa: PLR0913 - most arguments are keyword-only
     # In an adopted cluster, new hosts are modelled on an existing master and an existing node.
     reference_master = build.source
     reference_node = build.node_source
-    untouched_hosts_text = build.untouched or _describe_untouched(cluster, targets)
     return Plan(
         change="add-master",
         cluster=cluster.name,
@@ -221,7 +221,8 @@ def plan(  # noqa: PLR0913 - most arguments are keyword-only
         steps=hooks.around(cluster, steps, "before-add"),
         present=tuple(already_masters),
         warnings=(*warnings, *risks),
-        untouched=untouched_hosts_text,
+        spared=spare(cluster, "workers"),
+        untouched=build.untouched or "the existing members of etcd are never restarted",
         on_failure="undo",
         allow_even=allow_even,
         adds_to="masters",
@@ -267,14 +268,6 @@ def _find_targets(
         with_local_balancer=with_local_balancer,
         becoming_balancers=becoming_balancers,
     )
-
-
-def _describe_untouched(cluster: Cluster, targets: _Targets) -> str:
-    """Return the plan's text about the hosts that it does not change."""
-    workers = "other workers" if targets.former_workers else "workers"
-    if cluster.settings.balancer_on_each_node:
-        workers += ", except their local load balancers"
-    return f"{workers}; the existing members of etcd are never restarted"
 
 
 def _endpoint_warnings(cluster: Cluster, endpoint_addresses: Collection[str], new_masters: Sequence[Host]) -> list[str]:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError
 from scaler.plan import pod_cidrs
+from scaler.plan.catalog.untouched import spare
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.plan import InheritedSettings, Plan, StepSpec
 from scaler.plan.recipes import hooks, service, together
@@ -201,27 +202,14 @@ def plan(
         steps=hooks.around(cluster, steps, first_action="before-add"),
         present=tuple(present),
         warnings=(*warnings, *build.warnings, *_label_and_taint_warnings(cluster, state, unlisted_hosts)),
-        untouched=_describe_untouched(cluster, state, build, rejoins),
+        spared=spare(cluster, "nodes", "load balancers", "etcd"),
+        untouched=build.entries.untouched if build.entries else "",
         inherited_variables=existing.inherited_variables,
         from_model=reference_node,
         # The static routes and /etc/hosts entries for the new nodes.
         entries=build.entries,
         rejoins=dict(rejoins),
     )
-
-
-def _describe_untouched(cluster: Cluster, state: ClusterState, build: NodeBuild, rejoins: Mapping[str, Rejoin]) -> str:
-    """Return the plan's text about the hosts that it does not change."""
-    # Existing hosts may get routes or /etc/hosts entries for the new nodes. Those hosts do change, so a narrower
-    # text applies: only their other files and services are untouched. That text is empty if no host gets entries.
-    entries_for_new_nodes = build.entries
-    untouched_hosts_text = entries_for_new_nodes.untouched if entries_for_new_nodes else ""
-    if untouched_hosts_text:
-        return untouched_hosts_text
-    untouched_nodes = [node for node in state.nodes if node.name not in rejoins]
-    adjective = "other" if rejoins else "existing"
-    balancers = "the API's backends" if cluster.settings.managed_backends else "the load balancers"
-    return f"the {adjective} nodes ({len(untouched_nodes)}), {balancers} and etcd"
 
 
 def must_have_free_cidrs(cluster: Cluster, state: ClusterState, joining: Sequence[str]) -> None:

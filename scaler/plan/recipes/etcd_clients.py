@@ -36,8 +36,7 @@ def add_to(
     lost_nodes = [name for name in plan.dead if name in nodes]
     restart_counts = _count_restarts(steps, etcd_list.pods - len(lost_nodes), nodes)
     warnings = _restart_warnings(etcd_list, difference, restart_counts)
-    untouched = f"{plan.untouched}; but the CNI's pods restart"
-    return plan.model_copy(update={"steps": steps, "untouched": untouched, "warnings": (*plan.warnings, *warnings)})
+    return plan.model_copy(update={"steps": steps, "warnings": (*plan.warnings, *warnings)})
 
 
 def _with_manual_update(plan: Plan, etcd_list: EtcdList, staying: Sequence[str], joining: Sequence[str]) -> Plan:

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
 
-_UNTOUCHED = "API servers, etcd, nodes and their kubeconfigs"
+_UNTOUCHED = "API servers, etcd, kubelets and their kubeconfigs"
 
 
 def with_balancers(cluster: Cluster, hosts: Sequence[Host]) -> Cluster:

@@ -103,7 +103,7 @@ def plan(
         steps=tuple(StepSpec(step=step, hosts=names) for step in steps),
         present=names,
         warnings=(*warnings, *later),
-        untouched="etcd, and the load balancers and API servers whose lists are complete",
+        untouched="etcd's members, and the lists that are complete",
         on_failure="stop",
         adds_to="",
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.plan.catalog.untouched import spare
 from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import hooks, remove_master, together
 
@@ -42,7 +43,8 @@ def plan(cluster: Cluster, removal: Removal, *, allow_even: bool) -> Plan:
         steps=hooks.around(cluster, _runbook(removal, names), "before-remove"),
         present=removal.absent,
         warnings=(*removal.warnings, *risks),
-        untouched="workers, the files of load balancers; the members of etcd that stay are never restarted",
+        spared=spare(cluster, "workers"),
+        untouched="the files of load balancers; the members of etcd that stay are never restarted",
         on_failure="stop",
         removes_from="etcd",
         allow_even=allow_even,

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError
 from scaler.plan import quorum
+from scaler.plan.catalog.untouched import Spared, spare
 from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import hooks, member_by_member, only_if, service, together
 from scaler.plan.recipes.remove_node import pod_start_steps, reset_steps
@@ -110,7 +111,8 @@ def plan(cluster: Cluster, removal: Removal, *, drain: Drain, allow_even: bool) 
         steps=hooks.around(cluster, steps(cluster, removal), "before-remove"),
         present=removal.absent,
         warnings=(*removal.warnings, *risks),
-        untouched=_untouched(cluster, removal),
+        spared=spare(cluster, "workers") if removal.api else Spared(),
+        untouched=_untouched(removal),
         on_failure="stop" if removal.dead else "undo",
         removes_from="masters",
         dead=tuple(host.name for host in removal.hosts) if removal.dead else (),
@@ -124,12 +126,10 @@ def plan(cluster: Cluster, removal: Removal, *, drain: Drain, allow_even: bool) 
     )
 
 
-def _untouched(cluster: Cluster, removal: Removal) -> str:
+def _untouched(removal: Removal) -> str:
     if not removal.api:
         return "all but etcd's list of members, since the API does not answer"
-    if removal.entries:
-        return "on other hosts, every line that names no master"
-    return "workers, except their local load balancers" if cluster.settings.balancer_on_each_node else "workers"
+    return "on other hosts, every line that names no master" if removal.entries else ""
 
 
 def steps(cluster: Cluster, removal: Removal) -> tuple[StepSpec, ...]:

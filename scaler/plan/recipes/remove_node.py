@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.plan.catalog.untouched import spare
 from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import hooks, service, together
 
@@ -62,7 +63,6 @@ def plan(  # noqa: PLR0913 - all but two are named
     kept_on = {*requested.dead, *(host.name for host in cluster.loadbalancers)}
     idle = [host.name for host in requested.hosts if host.off_on_standby and host.name not in kept_on]
     steps += together(idle, "hosts_powered_off")
-    balancers = "the API's backends" if cluster.settings.managed_backends else "load balancers"
     return Plan(
         change="remove-node",
         cluster=cluster.name,
@@ -70,7 +70,8 @@ def plan(  # noqa: PLR0913 - all but two are named
         steps=hooks.around(cluster, steps, "before-remove"),
         present=requested.absent,
         warnings=tuple(warnings),
-        untouched=(entries.untouched if entries else "") or f"masters, etcd, {balancers}, and all other nodes",
+        spared=spare(cluster, "nodes", "load balancers", "etcd"),
+        untouched=entries.untouched if entries else "",
         on_failure="isolate",
         removes_from="workers",
         dead=requested.dead,

@@ -30,6 +30,7 @@ def plan(cluster: Cluster, removal: Plan, addition: Plan | None) -> Plan:
         steps=(*removal.steps, *added) if remove_first else (*added, *removal.steps),
         present=removal.present,
         warnings=tuple(dict.fromkeys(warnings)),
+        spared=removal.spared,
         untouched=addition.untouched if addition else removal.untouched,
         # A new master that fails is rolled back. A master that was removed stays removed.
         on_failure="undo",

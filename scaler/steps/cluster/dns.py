@@ -43,12 +43,16 @@ class SpreadDns(FixedDescription, NoUndo):
                 all_nodes = nodes(context.kube)
                 placement = _spread(context, placement, all_nodes)
                 # These have just unpacked the image of CoreDNS.
-                flush_nodes(context, [host for host in hosts if host.name in placement.nodes])
+                receivers = [host for host in hosts if host.name in placement.nodes]
+                flush_nodes(context, receivers)
+                context.changed_hosts.update(host.name for host in receivers)
                 if problem := placement.on_one_node(all_nodes):
                     when = "once the nodes are verified, " if context.untested else ""
                     context.warn(f"{problem.message}; {when}run: {problem.next}")
         except ScalerError as e:
             context.warn(f"DNS may run on one node: {e.message}; {e.hint or 'see: scaler status'}")
+        if context.plan.dns_nodes and not context.changed_hosts:
+            context.step_result = "No DNS pod moved"
         return {}
 
 
@@ -118,6 +122,7 @@ def _replace(context: StepContext, placement: DnsPlacement, pod: DnsPod) -> DnsP
 
     context.say(f"evicting {pod.name} from {pod.node}")
     context.kube.evict(dns_placement.NAMESPACE, pod.name, pod.uid)
+    context.changed_hosts.add(pod.node)
     if wait_while(context.clock, incomplete, timeout=START_SECONDS, every=0.25):
         raise StepError(
             f"the replacement of pod {pod.name} is not Ready after {limit_text(START_SECONDS)}",

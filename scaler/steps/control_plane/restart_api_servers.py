@@ -58,6 +58,8 @@ class ApiServersRestarted(FixedDescription):
         for master in staying_masters:
             urls_with_own_first = client_urls(staying_members, first=master)
             _set_etcd_servers(context, master, urls_with_own_first)
+        if not context.changed_hosts:
+            context.step_result = "No API server restarted"
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -90,6 +92,7 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
         restart.finish(
             action=lambda: installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=True)
         )
+        context.changed_hosts.add(master.name)
         return
 
     # take_out left the master in service because it is the only backend, so a restart would be an outage.

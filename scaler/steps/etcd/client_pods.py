@@ -122,6 +122,7 @@ class ClientPods:
             context.say(f"{pod.node}: restarting pod {pod.name}")
             delete = partial(self._kube.delete, resources.PODS, [pod.name], namespace=namespace)
             retry(context.clock, delete, when=lambda e: isinstance(e, UnreachableError), seconds=OTHERS_SECONDS)
+            context.changed_hosts.add(pod.node)
 
         def must_wait() -> bool:
             nonlocal waiting

@@ -41,6 +41,7 @@ class UpdateFence(FixedDescription):
         errors = on_each(control_plane, lambda host: block(context.ssh, host, still_fenced))
         for name, error in errors.items():
             if not error:
+                context.changed_hosts.add(name)
                 continue
             # Only workers may join while a host of the control plane is unreachable.
             if new_members or not isinstance(error, UnreachableError):

@@ -144,6 +144,7 @@ def _configure(context: StepContext, hosts: Sequence[Host], masters: Sequence[Ho
             stop(context, host, f"{context.cluster.settings.loadbalancer}.service")
     balancers = [_balancer(context, host) for host in hosts]
     _raise_for(driver_of(context).set_backends(driver_clients(context), balancers, masters))
+    context.changed_hosts.update(host.name for host in hosts)
     ready = on_each(masters if hosts else (), partial(is_ready, context))
     for balancer in balancers:
         must_serve(context, balancer, masters, [each for each in masters if ready[each.name] is not True])

@@ -95,7 +95,7 @@ class ResetBalancers(FixedDescription, NoUndo):
 class RemovePeers(FixedDescription, NoUndo):
     """Ensure that Keepalived on the remaining load balancers has only those as peers."""
 
-    title = "Remove the host from Keepalived's peers"
+    title = "Update Keepalived's peers"
     description = ("Configure and reload Keepalived on the other load balancers; the VIP does not move.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -147,6 +147,7 @@ def _update_and_verify(context: StepContext, balancer: Balancer, masters: Sequen
     with suppress_error_if_down(context, balancer, reloads=True):
         must_set_backends(driver, driver_clients(context), balancer, masters)
         must_serve(context, balancer, masters)
+        context.changed_hosts.add(balancer.name)
     wait_for_api_endpoint(context)
 
 
@@ -183,6 +184,7 @@ def _set_in_batches(
         unreachable = {name: UnreachableError(why) for name, why in failures.items() if is_lost(why)}
         leave_out(context, unreachable)
         reloaded = {balancer.name: balancer for balancer in batch if balancer.name not in failures}
+        context.changed_hosts.update(reloaded)
         failures |= _not_serving(context, reloaded, masters)
         errors = [f"{name}: {why}" for name, why in failures.items() if name not in unreachable]
         reached += [balancer for balancer in batch if balancer.name not in unreachable]
@@ -213,7 +215,7 @@ UPDATE_LOAD_BALANCERS = UpdateLoadBalancers()
 class RemoveFromLoadBalancers:
     """Ensure that each load balancer's backends are exactly the masters that stay, and the API answers through it."""
 
-    title = "Remove the host from load balancers"
+    title = "Remove backends from load balancers"
     commits = ""
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:

@@ -84,7 +84,10 @@ def _run_operation(context: StepContext, host: Host, operation: str, request: Ma
         result = host_script.run_change(context.ssh, host, operation, {"vip": context.cluster.settings.vip, **request})
     except ScalerError as e:
         return e.message
-    return "" if result.status == 0 else host_script.cause(result)
+    if result.status != 0:
+        return host_script.cause(result)
+    context.changed_hosts.add(host.name)
+    return ""
 
 
 class MoveVip:

@@ -181,7 +181,10 @@ def editing(context: StepContext, balancers: Sequence[Host] = ()) -> Iterator[li
     # One after another, so that a change that breaks a load balancer reaches no second one.
     for balancer in balancers:
         with _skipping_if_lost(context, balancer):
-            edits.write(context.ssh, [edit for edit in section_edits if edit.section.balancer == balancer])
+            own_edits = [edit for edit in section_edits if edit.section.balancer == balancer]
+            edits.write(context.ssh, own_edits)
+            if any(edit.changed or edit.added for edit in own_edits):
+                context.changed_hosts.add(balancer.name)
     started_at = context.clock.monotonic()
     for edit in section_edits:
         if edit.started and edit.section.program.socket:

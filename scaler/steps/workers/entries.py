@@ -28,9 +28,6 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-_CLOUD_INIT = "Where cloud-init rewrites /etc/hosts at boot, change its template too."
-
-
 def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
     """Delete the entries of ``hosts`` everywhere; return the hosts on which that failed."""
     plan = context.plan
@@ -82,6 +79,7 @@ def _write_entries(
             etc_hosts.write(context.ssh, hosts_by_name[name], blocks_by_host[name], context.warn)
         if name in routes_on:
             _write_routes(context, hosts_by_name[name], routes)
+        context.changed_hosts.add(name)
 
     changed_hosts = hosts_by_name.keys() & {*blocks_by_host, *routes_on}
     errors = run_each(changed_hosts, write)
@@ -182,7 +180,6 @@ class AddEntries:
         lines = ["Add the new node, the existing nodes and the reference node's entries to /etc/hosts on the host."]
         if entries.names_on:
             lines.append(f"Add the new node to /etc/hosts on {', '.join(entries.names_on)}.")
-        lines.append(_CLOUD_INIT)
         if entries.routes_on:
             lines.append(
                 f"Add a route to the node's pod CIDR on {', '.join(entries.routes_on)}; save it in {entries.file}."
@@ -237,7 +234,6 @@ class RemoveEntries(NoUndo):
         lines = [f"Delete scaler's lines for it from /etc/hosts on {', '.join(('the host', *entries.names_on))}."]
         if entries.names_on:
             lines.append("On the masters, delete kubeasz's line for it too. Lines written by hand stay.")
-        lines.append(_CLOUD_INIT)
         if entries.routes_on:
             lines.append(f"Delete the route to its pods, also in {entries.file}, on {', '.join(entries.routes_on)}.")
         return lines

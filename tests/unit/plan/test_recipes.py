@@ -102,7 +102,7 @@ def test_a_cluster_whose_network_gives_no_ranges_is_not_counted() -> None:
 def test_a_plan_is_the_same_each_time_and_survives_json() -> None:
     plans = [add_node.plan(cluster(), state(*OLD), [N2, N1], warnings=["w"]) for _ in range(2)]
     assert plans[0] == plans[1]
-    assert Plan.model_validate(plans[0].to_json()) == plans[0]
+    assert Plan.model_validate(plans[0].to_json()).to_json() == plans[0].to_json()
 
 
 def test_hosts_may_come_one_by_one() -> None:

@@ -99,7 +99,7 @@ def _show_unchanged_and_later_changes(plan: AnyPlan) -> None:
     """Print the things that the run leaves unchanged, and the changes that later runs of the command may make."""
     # Some commands need several runs; the candidates are the hosts that the later runs may change.
     later_changes = plan.candidates if isinstance(plan, Plan) else {}
-    description_of_unchanged = plan.untouched
+    description_of_unchanged = plan.not_changed
     if description_of_unchanged:
         label = "Not changed by this run" if later_changes else "Not changed"
         _print([f"{label}: {description_of_unchanged}"])

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import steps
 from scaler.app.change_view import format_count
+from scaler.cli.output import step_lines
 from scaler.plan.catalog.steps import SERIAL_PHASES
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
@@ -33,7 +34,7 @@ def all_steps(plan: AnyPlan, cluster: Cluster | CloudCluster) -> Iterator[str]:
     described = set()
     for number, spec in enumerate(plan.steps, 1):
         step = steps.find(spec.step)
-        yield f"{number:3}. {step.title}: {', '.join(spec.hosts)}"
+        yield f"{number:3}. {step_lines.planned(step.title, spec.step, spec.hosts)}"
         # The second master has the same steps as the first one, so they are only described once.
         if spec.step not in described:
             for line in step.describe(plan, cluster.settings):
@@ -96,7 +97,7 @@ def _phase_lines(view: ChangeView) -> Iterator[str]:
     earlier_labels: set[str] = set()
     for phase, names in _hosts_by_phase(view.plan).items():
         label = phase.name
-        if set(names) != all_hosts:
+        if names and set(names) != all_hosts:
             label += f" ({view.format_hosts(names)})"
         if phase.name in SERIAL_PHASES and len(set(names)) > 1:
             label += ", one at a time"
@@ -113,7 +114,7 @@ def _hosts_by_phase(plan: AnyPlan) -> dict[_Phase, list[str]]:
     for phase, specs in _phases_to_print(plan):
         phase_hosts = hosts_by_phase.setdefault(phase, [])
         for spec in specs:
-            phase_hosts.extend(spec.hosts)
+            phase_hosts.extend(step_lines.own_hosts(spec.step, spec.hosts))
     return hosts_by_phase
 
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import jinja2
 
 from scaler import __version__, steps
-from scaler.cli.output import hints
+from scaler.cli.output import hints, step_lines
 from scaler.cli.output.run_report import membership, timeline
 from scaler.errors import InputError
 from scaler.gateways.local.files import write_atomically
@@ -130,6 +130,16 @@ def _duration(seconds: float) -> str:
     return " ".join(f"{number} {unit}" for number, unit in parts if number) or "0 s"
 
 
+def _span_title(span: timeline.Span) -> str:
+    """Return the line of a step in a lane, which names the step's own hosts already."""
+    title = steps.title_of(span.step)
+    if span.undo:
+        return f"Undo: {title}"
+    if span.done:
+        return (span.done.message or title) + step_lines.other_hosts(span.done)
+    return title
+
+
 def _visible(value: object) -> str:
     return _INVISIBLE.sub(lambda found: found[0].encode("unicode_escape").decode(), SECRETS.hide(str(value)))
 
@@ -145,6 +155,7 @@ def _environment() -> jinja2.Environment:
     )
     env.filters["duration"] = _duration
     env.filters["hosts"] = lambda names: shown(host_list(names))
+    env.filters["span_title"] = _span_title
     env.filters["step_title"] = steps.title_of
     env.filters["utc"] = lambda time: f"{time.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     return env

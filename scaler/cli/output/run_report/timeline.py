@@ -19,13 +19,17 @@ _FIRST: tuple[HostState, ...] = ("left", "incomplete", "failed", "rolled-back", 
 
 @dataclass
 class Span:
-    """One step on one host, or its ``undo``, in seconds since the run began; ``open`` if the journal has no outcome."""
+    """One step on one host, or its ``undo``, in seconds since the run began; ``open`` if the journal has no outcome.
+
+    ``done`` is the event with which the step succeeded.
+    """
 
     step: str
     begin: float
     end: float
     undo: bool = False
     state: SpanState = "open"
+    done: Event | None = None
 
 
 class Lane(NamedTuple):
@@ -104,5 +108,8 @@ def _add_outcome(spans: Sequence[Span], event: Event, now: float) -> None:
     if event.kind == "host-failed":
         for span in [span for span in spans if span.step == event.step][-1:]:
             span.state = "failed"
+    elif event.kind == "step-done":
+        for span in [span for span in spans if span.step == event.step and not span.undo][-1:]:
+            span.done = event
     elif event.kind in {"undo-intent", "host-undone", "host-left"} and spans and spans[-1].undo:
         spans[-1].end, spans[-1].state = now, "failed" if event.kind == "host-left" else "undone"

@@ -99,6 +99,7 @@ def _set_backends(context: StepContext, masters: Sequence[Host]) -> None:
     leave_out_stopped_balancers(context)
     running = reachable_balancers(context, restore_of(context).rebuilt)
     failures = driver_of(context).set_backends(driver_clients(context), running, masters) if running else {}
+    context.changed_hosts.update(balancer.name for balancer in running if balancer.name not in failures)
     context.balancers_down.update({name: UnreachableError(why) for name, why in failures.items() if is_lost(why)})
     if refusals := [f"{name}: {why}" for name, why in failures.items() if not is_lost(why)]:
         raise StepError("\n".join(refusals), hint="repair or stop that load balancer")
@@ -116,6 +117,7 @@ def _keep_vip(context: StepContext, hosts: Sequence[Host]) -> None:
         elif new != old:
             change = host_files.TextChange(KEEPALIVED_CONFIGURATION, old, new)
             host_files.replace(context.ssh, host, change, reload=host_files.RELOAD_KEEPALIVED)
+            context.changed_hosts.add(host.name)
 
 
 class RebuildVip(FixedDescription, NoUndo):

@@ -53,6 +53,7 @@ def join_command(context: StepContext, name: str) -> str:
 def report_repair(context: StepContext, name: str, what: str) -> None:
     """Add what was done for the node called ``name`` to the run's result."""
     context.measures.setdefault("node_repairs", {}).setdefault(name, []).append(what)
+    context.changed_hosts.add(name)
 
 
 def leave_cordoned(context: StepContext, failures: Failures) -> None:

@@ -23,6 +23,7 @@ from scaler.model.base import Detail
 from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
 from scaler.model.worker_model import WorkerModel
+from scaler.plan.catalog.steps import has_tag
 from scaler.plan.plan import Drain, FromModel, NodeEntries, Plan, StepSpec
 from scaler.plan.pods import Fate, Leaving
 from scaler.plan.pool_plan import NodeMachine
@@ -113,7 +114,8 @@ def test_verbose_has_every_step_and_its_description(planned: Show) -> None:
     output = planned("add-master m2 m3 --verbose", "m2", "m3")
     plan = json.loads(invoke_cli("add-master", "m2", "m3", "--plan", "--verbose", "-o", "json").stdout)["data"]["plan"]
     for number, spec in enumerate(plan["steps"], 1):
-        assert f"{number}. {steps.find(spec['step']).title}: {', '.join(spec['hosts'])}\n" in output
+        hosts = "" if has_tag(spec["step"], "acts-elsewhere") else f": {', '.join(spec['hosts'])}"
+        assert f"{number}. {steps.find(spec['step']).title}{hosts}\n" in output
     assert "learner" in output
     assert line_with(output, "Result:")
     assert line_with(output, "Rollback:")
@@ -199,6 +201,8 @@ def test_a_worker_of_an_adopted_cluster_has_the_expiry_of_its_certificates(shown
     assert steps.find("nodes_opened").title in line_with(output, "Rollback:")
     cordoned = FromModel.model_construct(model=model, expires=date(2027, 12, 25), cordoned=True)
     assert ", uncordon" in output
+    # A warning names the template where a host has one.
+    assert "cloud-init" not in shown(plan.model_copy(update={"from_model": None}), cluster(), verbose=True)
     assert ", uncordon" not in shown(plan.model_copy(update={"from_model": cordoned}), cluster())
 
 

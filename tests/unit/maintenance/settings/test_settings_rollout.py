@@ -8,14 +8,18 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.cli.output import plan_view
 from scaler.cli.output.progress import ProgressPrinter
 from scaler.install import settings_record
+from scaler.model.settings_change import FileChange, HostChange, SettingsChange
+from scaler.plan.plan import Plan
 from scaler.steps.cluster.objects import CREATE_CLUSTER_OBJECTS
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.kube import all_well
 from tests.fakes.whole_cluster import WholeCluster
 from tests.life.life import living
 from tests.messages import naming
+from tests.unit import examples
 from tests.unit.cli.applying import apply, change_settings, failure, printed_plan
 from tests.unit.cli.commands import invoke_cli, opened, run_json, unfinished
 
@@ -425,3 +429,22 @@ def test_the_advised_upgrade_runs_with_the_new_version_in_the_inventory() -> Non
         for command in ("upgrade --to 1.27.4", "apply --check"):
             result = life.run(command)
             assert result.code == 0, result
+
+
+@pytest.mark.parametrize(
+    ("path", "text"),
+    [
+        ("/etc/kube-lb/haproxy.cfg", "w1: restart kubelet; reload kube-lb"),
+        ("/etc/systemd/system/kube-lb.service", "w1: restart kube-lb, kubelet"),
+    ],
+)
+def test_the_plan_has_a_reload_where_the_host_reloads(path: str, text: str) -> None:
+    change = HostChange(
+        files=(FileChange(path=path, group="node", action="change"),),
+        restarts={"node": ("kube-lb.service", "kubelet.service")},
+    )
+    plan = Plan(
+        change="apply", cluster="prod", hosts=(), steps=(), settings_change=SettingsChange(hosts={"w1": change})
+    )
+    edits = plan_view.planned_edits(plan, (), examples.cluster())
+    assert [f"{', '.join(names)}: {what}" for names, what in edits] == [text]
