@@ -15,7 +15,7 @@ from scaler.cli.main import app
 from scaler.errors import StepError
 from scaler.gateways.clock import SystemClock
 from scaler.install import settings_record
-from scaler.jobs import schedule
+from scaler.jobs.schedule import systemd
 from tests.fakes.coredns import FakeCoreDns
 from tests.fakes.whole_cluster import WholeCluster
 from tests.unit.cli.commands import opened, run_json
@@ -67,7 +67,7 @@ def main(reports: Path) -> None:
         cluster = DemoCluster(directory)
         opened(cluster, patched, directory)
         patched.setattr(SystemClock, "now", cluster.clock.now)
-        patched.setattr(schedule, "elapses", _elapses_without_systemd)
+        patched.setattr(systemd, "elapses", _elapses_without_systemd)
 
         _heading("Add two workers")
         _step("add-node", "w4", "w5", "--yes")
@@ -94,7 +94,7 @@ def main(reports: Path) -> None:
 
 
 def _elapses_without_systemd(expressions: Iterable[str], after: datetime, count: int = 1) -> dict[str, list[datetime]]:
-    return {expression: schedule.compute_times(expression, after, count) for expression in expressions}
+    return {expression: systemd.compute_times(expression, after, count) for expression in expressions}
 
 
 def _heading(text: str) -> None:

@@ -101,10 +101,10 @@ def list_jobs(*, directory: Directory = None, flags: ClusterFlags) -> None:
         from scaler.cli.output import jobs_view
         from scaler.gateways.clock import SystemClock
         from scaler.jobs import service
-        from scaler.jobs.timers import compare
+        from scaler.jobs.timers import calendars, compare
 
         known, now = service.read(flags.cluster), SystemClock().now()
-        due = service.next_times_of(known, known.enabled, now, 1)
+        due = calendars.next_times_of(known, known.enabled, now, 1)
         timers = compare.states(known, now, directory)
         rows = [
             {**jobs_view.row(known, named, due.get(named.name, ())), "timer": timers.get(named.name)}
@@ -252,10 +252,11 @@ def next_times(
         from scaler.cli.output import jobs_view, week_view
         from scaler.gateways.clock import SystemClock
         from scaler.jobs import readiness, service, week
+        from scaler.jobs.timers import calendars
 
         known, now = service.read(flags.cluster), SystemClock().now()
         chosen = [known.find(name)] if name else known.enabled
-        due = service.next_times_of(known, chosen, now, count)
+        due = calendars.next_times_of(known, chosen, now, count)
         data = jobs_view.times_data(due)
         coming = None if name else week.of(known.jobs, now)
         if coming:
@@ -364,16 +365,15 @@ def _install_units(
 ) -> None:
     from scaler.cli.output import jobs_view
     from scaler.gateways.clock import SystemClock
-    from scaler.jobs import service
+    from scaler.jobs.timers import calendars, probe
     from scaler.jobs.timers import install as job_install
-    from scaler.jobs.timers import probe
 
     now = SystemClock().now()
     place, manager = _unit_directory(directory, user=account.own_manager)
     if manager:
         job_install.check_credentials(known, account)
     todo = job_install.changes(known, account, place, now, moved_from)
-    due = service.next_times_of(known, known.enabled, now, _NEXT_TIMES)
+    due = calendars.next_times_of(known, known.enabled, now, _NEXT_TIMES)
     if not skip_checks:
         report.say(f"checking the jobs as user {account.user}")
         _must_pass(report, probe.of_new_units(known, todo, manager, now))

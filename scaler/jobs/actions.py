@@ -44,6 +44,11 @@ class BaseAction(WrittenValue):
     do: str
 
     @property
+    def named_hosts(self) -> tuple[str, ...]:
+        """The hosts that its key ``hosts`` names; none if it has no such key."""
+        return getattr(self, "hosts", ())
+
+    @property
     def changes(self) -> bool:
         """Whether it may add, remove, configure or reboot nodes."""
         return False
@@ -73,14 +78,14 @@ class _ChangingAction(BaseAction):
         return True
 
 
-class _DrainingAction(_ChangingAction):
+class DrainingAction(_ChangingAction):
     """An action that may drain nodes, with the options of a drain."""
 
     timeout: Seconds | None = None
     force: bool = False
+    allow_pending: bool = False
     delete_emptydir_data: bool = False
     allow_emptydir_loss: bool = False
-    allow_pending: bool = False
     surge_for_budgets: bool = False
     ignore_budgets: bool = False
     no_outage: bool = False
@@ -92,7 +97,7 @@ class _DrainingAction(_ChangingAction):
         return self
 
 
-class Scale(_DrainingAction):
+class Scale(DrainingAction):
     """Scale all workers of a self-managed cluster, or any pool: to a number, by a number, or into a range.
 
     ``partial`` is only for self-managed clusters. ``min``, ``max``, ``autoscaler``, ``rollback`` and ``verify`` are
@@ -182,14 +187,14 @@ class AddNode(_ChangingAction):
     allow_untested: bool = False
 
 
-class RemoveNode(_DrainingAction):
+class RemoveNode(DrainingAction):
     """Remove named workers."""
 
     do: Literal["remove-node"]
     hosts: tuple[NodeName, ...] = Field(min_length=1)
 
 
-class Reboot(_DrainingAction):
+class Reboot(DrainingAction):
     """Reboot named hosts, the workers of a pool, or all hosts."""
 
     do: Literal["reboot"]
@@ -211,7 +216,7 @@ class Reboot(_DrainingAction):
         return self
 
 
-class Repair(_DrainingAction):
+class Repair(DrainingAction):
     """Reboot or replace workers that are NotReady."""
 
     do: Literal["repair"]
@@ -228,7 +233,7 @@ class Repair(_DrainingAction):
         return self
 
 
-class Apply(_DrainingAction):
+class Apply(DrainingAction):
     """Make the settings and the workers match the inventory; with ``check``, only fail if the cluster differs."""
 
     do: Literal["apply"]

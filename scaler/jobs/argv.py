@@ -10,6 +10,7 @@ from scaler.jobs.actions import (
     Apply,
     Certs,
     Defrag,
+    DrainingAction,
     Reboot,
     RemoveNode,
     Repair,
@@ -22,7 +23,7 @@ from scaler.jobs.actions import (
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from scaler.jobs.actions import Action
+    from scaler.jobs.actions import Action, BaseAction
 
 
 def command(action: Action, cluster: str) -> tuple[str, ...]:
@@ -61,6 +62,11 @@ def abandon(run: str, cluster: str) -> tuple[str, ...]:
     return ("runs", "abandon", run, "--cluster", cluster, "--yes", "--output", "json")
 
 
+def report(run: str, cluster: str, path: str) -> tuple[str, ...]:
+    """Return the arguments that write the HTML report of ``run`` to ``path``."""
+    return ("runs", "show", run, "--local", "--html", path, "--cluster", cluster, "--output", "json")
+
+
 def for_people(argv: Sequence[str]) -> str:
     """Return arguments from this module as a command line, without their ``--output json``."""
     option = argv.index("--output")
@@ -82,7 +88,7 @@ def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for ea
         case RemoveNode():
             return ("remove-node", *action.hosts, *_drain_options(action))
         case Reboot() | Repair() | Apply():
-            return (action.do, *getattr(action, "hosts", ()), *_named_options(action))
+            return (action.do, *action.named_hosts, *_named_options(action))
         case VerifyNodes():
             return ("verify", *action.hosts)
         case SaveSnapshot():
@@ -94,9 +100,9 @@ def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for ea
             return (action.do,)
 
 
-def _named_options(action: Action) -> Iterator[str]:
-    """Yield an option for each key that is set; it has the key's name."""
-    for key, value in action.model_dump(exclude={"do", "hosts"}, exclude_defaults=True).items():
+def _named_options(action: BaseAction, keys: set[str] | None = None) -> Iterator[str]:
+    """Yield an option with the key's name for each key that is set; by default for all keys of the action."""
+    for key, value in action.model_dump(include=keys, exclude={"do", "hosts"}, exclude_defaults=True).items():
         yield f"--{key.replace('_', '-')}" + ("" if value is True else f"={value}")
 
 
@@ -110,24 +116,14 @@ def _size_options(action: Scale) -> Iterator[str]:
             yield from (f"--{key.replace('_', '-')}", str(value))
 
 
-def _scale_options(action: Scale) -> tuple[str, ...]:
-    words: tuple[str, ...] = ("--partial",) if action.partial else ("--partial-shrink",)
-    words += ("--autoscaler", action.autoscaler) if action.autoscaler else ()
-    words += ("--verify",) if action.verify else ()
-    return (*words, *(("--rollback",) if action.rollback else ()))
+def _scale_options(action: Scale) -> Iterator[str]:
+    yield "--partial" if action.partial else "--partial-shrink"
+    if action.autoscaler:
+        yield from ("--autoscaler", action.autoscaler)
+    yield from _named_options(action, {"verify", "rollback"})
 
 
-_DRAIN_FLAGS = (
-    "force",
-    "allow_pending",
-    "delete_emptydir_data",
-    "allow_emptydir_loss",
-    "surge_for_budgets",
-    "ignore_budgets",
-    "no_outage",
-)
-
-
-def _drain_options(action: Scale | RemoveNode) -> tuple[str, ...]:
-    words: tuple[str, ...] = ("--timeout", f"{action.timeout}s") if action.timeout is not None else ()
-    return (*words, *(f"--{key.replace('_', '-')}" for key in _DRAIN_FLAGS if getattr(action, key)))
+def _drain_options(action: DrainingAction) -> Iterator[str]:
+    if action.timeout is not None:
+        yield from ("--timeout", f"{action.timeout}s")
+    yield from _named_options(action, set(DrainingAction.model_fields) - {"timeout"})

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from contextlib import suppress
 from datetime import UTC, datetime
+from itertools import chain
 from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo
 
@@ -13,8 +14,9 @@ from oncalendar import BaseIterator, OnCalendarError
 from scaler.app.workers.scale import find_pool
 from scaler.errors import InputError
 from scaler.gateways.local import units
-from scaler.jobs import config_file, due, schedule, secrets
+from scaler.jobs import config_file, due, secrets
 from scaler.jobs.actions import AddNode, Reboot, RemoveNode, Scale, VerifyNodes
+from scaler.jobs.schedule import formats, systemd
 from scaler.jobs.targets import Mail
 from scaler.model.clouds import BINARY
 from scaler.model.inventory import Cluster
@@ -37,7 +39,8 @@ def check(cluster: Cluster | CloudCluster, now: datetime) -> tuple[list[InputErr
         jobs = config_file.read(cluster.directory, cluster.name, getattr(cluster.settings, "kind", BINARY))
     except InputError as e:
         return [e], []
-    mistakes, warnings = list[InputError](), list[str]()
+    mistakes: list[InputError] = []
+    warnings: list[str] = []
     for named in (each for each in jobs.named() if each.job.enabled):
         where = f"{path}: jobs.{named.name}"
         reasons = [*_schedule_problems(named, now), *_limit_problems(named.job)]
@@ -49,8 +52,8 @@ def check(cluster: Cluster | CloudCluster, now: datetime) -> tuple[list[InputErr
         warnings += [f"{where}: {what}" for what in _empty_values(named.job)]
         if (command := named.job.guards.no_alert) and not shutil.which(command[0]):
             warnings.append(f"{where} cannot run on this machine: no_alert needs the program {command[0]}")
-    of_all = [*_crossing_limits(jobs), *_target_problems(jobs)]
-    return mistakes, [*warnings, *(f"{path}: {problem}" for problem in of_all)]
+    of_file = [*_crossing_limits(jobs), *_target_problems(jobs)]
+    return mistakes, [*warnings, *(f"{path}: {problem}" for problem in of_file)]
 
 
 def _crossing_limits(jobs: Jobs) -> Iterator[str]:
@@ -66,8 +69,8 @@ def _crossing_limits(jobs: Jobs) -> Iterator[str]:
 
 
 def _target_problems(jobs: Jobs) -> Iterator[str]:
-    targets = dict.fromkeys(target for named in jobs.named() if named.job.enabled for target in named.notify)
-    for target in targets:
+    targets = chain.from_iterable(named.notify for named in jobs.named() if named.job.enabled)
+    for target in dict.fromkeys(targets):
         problem = f"{target.display_name} cannot be notified from this machine"
         if isinstance(target, Mail) and not shutil.which(target.sendmail):
             yield f"{problem}: there is no program {target.sendmail}"
@@ -84,9 +87,9 @@ def _schedule_problems(named: NamedJob, now: datetime) -> Iterator[str]:
     job = named.job
     start = now.astimezone(ZoneInfo(named.time_zone)).replace(tzinfo=UTC)
     try:
-        expressions = schedule.calendar(job.schedule)
+        expressions = formats.for_systemd(job.schedule)
         if (units.systemd_version() or 0) >= units.OLDEST_SYSTEMD and not all(map(due.is_known_syntax, expressions)):
-            expressions = tuple(map(schedule.normalize, expressions))
+            expressions = tuple(map(systemd.normalize, expressions))
     except InputError as e:
         yield e.message
         return
@@ -105,7 +108,7 @@ def _limit_problems(job: Job) -> Iterator[str]:
         yield "timeout is 0s, which the command refuses"
     if guards.no_alert and not guards.alert_timeout:
         yield "alert_timeout is 0s, so no_alert always times out"
-    hosts = getattr(action, "hosts", ())
+    hosts = action.named_hosts
     if isinstance(action, AddNode | RemoveNode) and len(set(hosts)) < len(hosts):
         yield "hosts has a name twice"
     count = abs(action.change) if isinstance(action, Scale) else len(set(hosts))
@@ -137,22 +140,37 @@ def _inventory_problems(job: Job, cluster: Cluster) -> Iterator[str]:
         yield f"min_ready is {guards.min_ready}, and at most {nodes} nodes can count as Ready"
 
 
+def unknown_hosts(
+    action: Action, cluster: Cluster | CloudCluster | None, node_names: Collection[str] = ()
+) -> list[str]:
+    """Return the hosts of ``action`` that are neither in the inventory nor among ``node_names``."""
+    names = [name for name in action.named_hosts if name not in node_names]
+    if isinstance(cluster, Cluster):
+        return [name for name in names if cluster.host_named(name) is None]
+    return names
+
+
 def _host_problems(action: Action, cluster: Cluster, nodes: Collection[str]) -> Iterator[str]:
-    for name in getattr(action, "hosts", ()):
-        if (host := cluster.host_named(name)) is None:
-            yield f"{name} is not in {cluster.hosts_file}"
-        elif isinstance(action, AddNode | RemoveNode) and host in cluster.masters:
+    for name in unknown_hosts(action, cluster):
+        yield f"{name} is not in {cluster.hosts_file}"
+    for name in action.named_hosts:
+        host = cluster.host_named(name)
+        if isinstance(action, AddNode | RemoveNode) and host in cluster.masters:
             yield f"{name} is a master, and {action.do} is for workers"
-        elif isinstance(action, RemoveNode | VerifyNodes) and host.name not in nodes:
+        elif isinstance(action, RemoveNode | VerifyNodes) and host and host.name not in nodes:
             yield f"{name} is not a node"
 
 
 def _size_problems(action: Scale, cluster: Cluster, hosts: int) -> Iterator[str]:
     allowed, pools = action.allowed_sizes, cluster.settings.pools
     names = [action.pool] if action.pool else list(pools)
-    members = [(pools[name], len(cluster.working(name)) + len(cluster.waiting(name))) for name in names]
-    least = sum(min(pool.min, count) for pool, count in members)
-    most = hosts - sum(max(0, count - pool.max) for pool, count in members if pool.max is not None)
+    least, most = 0, hosts
+    for name in names:
+        pool = pools[name]
+        count = len(cluster.working(name)) + len(cluster.waiting(name))
+        least += min(pool.min, count)
+        if pool.max is not None:
+            most -= max(0, count - pool.max)
     impossible = allowed.within(SizeRange(least, most)).is_empty if allowed else abs(action.change) > most - least
     if impossible:
         size = allowed or action.size

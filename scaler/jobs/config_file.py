@@ -172,13 +172,20 @@ def _place(tree: Any, error: ErrorDetails) -> tuple[str, int]:  # noqa: ANN401 -
         )
         if not inside:
             if error["type"] == "missing" and number == len(loc) - 1:
-                path = f"{path}.{part}" if path else str(part)
+                path = _with_part(path, part)
             continue
         place = node.lc.data[part] if part in (node.lc.data or {}) else None
         line = place[0] + 1 if place else line
-        path += f"[{part}]" if isinstance(part, int) else f".{part}" if path else str(part)
+        path = _with_part(path, part)
         node = node[part]
     return path, line
+
+
+def _with_part(path: str, part: int | str) -> str:
+    """Return a path like ``jobs.up.notify`` with one more key, or with the index of a list."""
+    if isinstance(part, int):
+        return f"{path}[{part}]"
+    return f"{path}.{part}" if path else part
 
 
 def _suggestion(errors: list[ErrorDetails]) -> str:

@@ -43,7 +43,7 @@ def _as_list(given: object) -> object:
 Dates = Annotated[tuple[Annotated[str, BeforeValidator(_period)], ...], BeforeValidator(_as_list)]
 
 
-def include(periods: Iterable[str], day: date) -> bool:
+def is_in_periods(day: date, periods: Iterable[str]) -> bool:
     """Return whether ``day`` is in one of ``periods``."""
     for first, last in map(_ends, periods):
         # These texts sort like the dates.

@@ -14,9 +14,10 @@ from zoneinfo import ZoneInfo
 from oncalendar import BaseIterator, OnCalendarError
 
 from scaler.errors import InputError
-from scaler.jobs import dates, schedule
+from scaler.jobs import dates
 from scaler.jobs.actions import Scale
 from scaler.jobs.guards import outside_window
+from scaler.jobs.schedule import formats, systemd, time_zones
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -44,11 +45,12 @@ def is_known_syntax(expression: str) -> bool:
 @cache
 def _expressions(text: str) -> tuple[str, ...]:
     """Return a schedule in the syntax of the library; nothing if its times cannot be computed."""
-    for convert in (str, schedule.normalize):
-        with suppress(InputError):
-            expressions = tuple(map(convert, schedule.calendar(text)))
-            if all(map(is_known_syntax, expressions)):
-                return expressions
+    with suppress(InputError):
+        expressions = formats.for_systemd(text)
+        if not all(map(is_known_syntax, expressions)):
+            expressions = tuple(map(systemd.normalize, expressions))
+        if all(map(is_known_syntax, expressions)):
+            return expressions
     return ()
 
 
@@ -75,8 +77,8 @@ def _first_after(named: NamedJob, after: datetime) -> datetime | None:
             # The clock skips this time.
             if named.job.missed == "skip":
                 continue
-            _, end_of_gap = next(schedule.skipped(named.time_zone, moment - _DAY))
-            moment = end_of_gap.replace(tzinfo=zone).astimezone(UTC)
+            gap = next(time_zones.gaps(named.time_zone, moment - _DAY))
+            moment = gap.end.replace(tzinfo=zone).astimezone(UTC)
         if moment > after:
             return moment
 
@@ -103,7 +105,7 @@ def time_of_timer(named: NamedJob, schedules: Iterable[tuple[str, str]], now: da
     due = last_time(named, now + _CLOCK_SKEW)
     for text, zone in schedules:
         earlier = named.model_copy(update={"time_zone": zone, "job": named.job.model_copy(update={"schedule": text})})
-        recent = _first_after(earlier, now - schedule.LATE - timedelta(seconds=named.job.random_delay))
+        recent = _first_after(earlier, now - systemd.TIMER_DELAY - timedelta(seconds=named.job.random_delay))
         if recent and recent <= now + _CLOCK_SKEW:
             due = max(due, recent)
     return min(due, now)
@@ -112,7 +114,7 @@ def time_of_timer(named: NamedJob, schedules: Iterable[tuple[str, str]], now: da
 def why_skipped_date(named: NamedJob, moment: datetime) -> str:
     """Return why the job does not run on the date of ``moment``; empty if it does."""
     day = _wall_clock(named, moment).date()
-    return f"{day} is one of its skip_dates" if dates.include(named.job.skip_dates, day) else ""
+    return f"{day} is one of its skip_dates" if dates.is_in_periods(day, named.job.skip_dates) else ""
 
 
 def _next_opening(named: NamedJob, after: datetime) -> datetime:
@@ -141,9 +143,10 @@ def times(named: NamedJob, after: datetime) -> Iterator[datetime]:
 
 def why_superseded(named: NamedJob, others: Iterable[NamedJob], due: datetime, now: datetime) -> str:
     """Return which job has replaced the size that ``named`` had for the time ``due``; empty if none has by ``now``."""
-    action, later = named.job.action, {}
+    action = named.job.action
     if not isinstance(action, Scale):
         return ""
+    later: dict[datetime, str] = {}
     for other in others:
         replaces = isinstance(other.job.action, Scale) and other.job.action.supersedes(action)
         if replaces and other.job.enabled and other.name != named.name:

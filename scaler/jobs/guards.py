@@ -3,25 +3,22 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple
 from zoneinfo import ZoneInfo
 
 from scaler.errors import GuardError
 from scaler.gateways.local.process import ProcessError, run
 from scaler.gateways.timeouts import Exact
-from scaler.jobs.history import CertificateExpiry, Health
 from scaler.jobs.model import DAYS
-from scaler.model.cloud_status import CloudStatus
-from scaler.model.status import Status
 from scaler.plan.catalog.steps import has_tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from datetime import datetime
 
+    from scaler.jobs.history import Health
     from scaler.jobs.model import Guards, Window
-
-_DAY = 86400.0
 
 
 def outside_window(window: Window | None, now: datetime, zone: str) -> str:
@@ -31,18 +28,19 @@ def outside_window(window: Window | None, now: datetime, zone: str) -> str:
     """
     if window is None:
         return ""
-    here = now.astimezone(ZoneInfo(zone))
-    at, end = here.time().replace(tzinfo=None, fold=0), window.not_after
-    over_midnight = end is not None and end <= window.not_before
-    after_midnight = over_midnight and end is not None and at < end
-    day = here.date() - timedelta(days=1) if after_midnight else here.date()
+    local = now.astimezone(ZoneInfo(zone))
+    time = local.time().replace(tzinfo=None, fold=0)
+    opens, closes = window.not_before, window.not_after
+    is_over_midnight = closes is not None and closes <= opens
+    is_before_closing = closes is None or time < closes
+    opened_yesterday = is_over_midnight and is_before_closing
+    day = local.date() - timedelta(days=1) if opened_yesterday else local.date()
     if DAYS[day.weekday()] not in window.days:
         return f"{DAYS[day.weekday()]} is not one of its days ({', '.join(window.days)})"
-    opened = after_midnight or at >= window.not_before
-    if opened and (end is None or over_midnight or at < end):
+    if opened_yesterday or (time >= opens and (is_over_midnight or is_before_closing)):
         return ""
-    until = f" and before {end:%H:%M}" if end else ""
-    return f"it is {here:%H:%M} in {zone}; it may begin at {window.not_before:%H:%M} or later{until}"
+    until = f" and before {closes:%H:%M}" if closes else ""
+    return f"it is {local:%H:%M} in {zone}; it may begin at {opens:%H:%M} or later{until}"
 
 
 def must_have_no_alert(guards: Guards) -> None:
@@ -91,7 +89,8 @@ def planned_hosts(data: Mapping[str, Any]) -> set[str]:
 
 
 def _acted_on(plan: Mapping[str, Any]) -> set[str]:
-    return {host for step in plan.get("steps") or () for host in step["hosts"]}
+    """Return the hosts that get a step in the JSON of a ``plan``."""
+    return set(chain.from_iterable(step["hosts"] for step in plan.get("steps") or ()))
 
 
 def planned_change(data: Mapping[str, Any], changed: Iterable[str] = ()) -> NodeChange:
@@ -126,45 +125,6 @@ def _change_of_run(plan: Mapping[str, Any]) -> NodeChange:
         return NodeChange(added=len(hosts))
     leaving = frozenset(hosts).difference(plan.get("joins") or ())
     return NodeChange(added=len(hosts) - len(leaving), removed=len(leaving), leaving=leaving)
-
-
-def health(data: Mapping[str, Any]) -> Health | None:
-    """Return the health in the ``data`` of ``scaler status``, for metrics and guards; None if there is no data."""
-    if not data:
-        return None
-    fields = {key: value for key, value in data.items() if key != "problems"}
-    problems = tuple(each["message"] for each in data.get("problems") or () if not each.get("warning"))
-    if "region" in fields:
-        return _of_cloud(CloudStatus.model_validate(fields), problems)
-    status = Status.model_validate(fields)
-    members = [member.healthy for member in status.etcd.voting_members]
-    known = [healthy for healthy in members if healthy is not None]
-    # One unhealthy member is enough to know that etcd is unhealthy.
-    etcd = all(known) and bool(status.etcd.leader) if known and (len(known) == len(members) or False in known) else None
-    return Health(
-        api=status.api,
-        nodes=None if status.nodes is None else len(status.nodes),
-        ready=None if status.nodes is None else sum(node.ready for node in status.nodes),
-        ready_nodes=None if status.nodes is None else frozenset(node.name for node in status.nodes if node.ready),
-        voters=len(members) or None,
-        healthy_voters=sum(known) if known else None,
-        etcd_well=etcd,
-        certificates=_expiries(status, status.at),
-        problems=problems,
-        outdated_nodes=len(status.settings.outdated) if status.settings else None,
-    )
-
-
-def _of_cloud(status: CloudStatus, problems: tuple[str, ...]) -> Health:
-    ready = status.ready if status.pools is None or status.nodes is None else sum(pool.ready for pool in status.pools)
-    return Health(api=status.api, nodes=status.nodes, ready=ready, ready_nodes=status.ready_nodes, problems=problems)
-
-
-def _expiries(status: Status, now: datetime) -> tuple[CertificateExpiry, ...]:
-    return tuple(
-        CertificateExpiry(host=each.host, what=each.what, days=round(each.left(now).total_seconds() / _DAY, 2))
-        for each in status.certificates
-    )
 
 
 def exceeds_max_change(guards: Guards, planned: NodeChange) -> str:

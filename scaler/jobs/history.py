@@ -144,7 +144,9 @@ class JobRecord(AliasedValue):
 
     def with_result(self, error: ScalerError | None, now: datetime) -> JobRecord:
         """Return the record of the run that has ended ``now``."""
-        result = next((name for kind, name in _RESULTS if isinstance(error, kind)), "failed") if error else "done"
+        result: Result = "done"
+        if error:
+            result = next((name for kind, name in _RESULTS if isinstance(error, kind)), "failed")
         totals = Totals(
             runs=self.totals.runs,
             changes=self.totals.changes + len(self.added) + len(self.removed),
@@ -205,21 +207,26 @@ def records(cluster: str, job: str) -> list[JobRecord]:
     A run whose process has ended without a result is returned as interrupted.
     """
     found = list(_newest_first(cluster, job))[::-1]
-    return [*map(_as_interrupted, found[:-1]), *map(_by_its_lock, found[-1:])]
+    if not found:
+        return []
+    # Only the newest one can still be running.
+    *older, newest = found
+    return [*map(_as_interrupted, older), _with_present_result(newest)]
 
 
 def last(cluster: str, job: str) -> JobRecord | None:
     """Return the job's newest record."""
-    return next(map(_by_its_lock, _newest_first(cluster, job)), None)
+    return next(map(_with_present_result, _newest_first(cluster, job)), None)
 
 
 def has_unreported_end(cluster: str, job: str) -> bool:
     """Return whether the job's last run was killed, and its record does not say so yet."""
     saved = next(_newest_first(cluster, job), None)
-    return saved is not None and _by_its_lock(saved).result != saved.result
+    return saved is not None and _with_present_result(saved).result != saved.result
 
 
-def _by_its_lock(record: JobRecord) -> JobRecord:
+def _with_present_result(record: JobRecord) -> JobRecord:
+    """Return ``record``, as interrupted if it says "running" and no process holds the job's lock."""
     held = record.result == "running" and lock.is_held(directory(record.cluster, record.job) / "lock", record.pid)
     return record if held else _as_interrupted(record)
 

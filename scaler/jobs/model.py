@@ -12,7 +12,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, mod
 from scaler.jobs.actions import Action, Apply, Scale
 from scaler.jobs.cluster_kind import why_unsupported
 from scaler.jobs.dates import Dates
-from scaler.jobs.schedule import zones
+from scaler.jobs.schedule.time_zones import zones
 from scaler.jobs.targets import Target
 from scaler.model.base import Value, WrittenValue
 from scaler.model.durations import Seconds

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import shlex
 from contextlib import suppress
-from functools import cache, partial
-from itertools import islice
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -13,7 +12,7 @@ from scaler import errors
 from scaler.app.inventories import directory_of
 from scaler.app.session import any_opened, read_any
 from scaler.errors import BusyError, InputError, ScalerError
-from scaler.jobs import config_file, due, last_valid, notify, schedule
+from scaler.jobs import config_file, due, last_valid, notify
 from scaler.jobs import history as job_history
 from scaler.jobs.last_valid import Reporting
 from scaler.jobs.model import JOB_NAME
@@ -22,15 +21,14 @@ from scaler.jobs.running import runner, tries
 from scaler.model.clouds import BINARY, CloudCluster
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-    from datetime import datetime
+    from collections.abc import Callable
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.local.scaler_process import Commands
     from scaler.jobs.history import JobRecord
     from scaler.jobs.model import Jobs, NamedJob
     from scaler.jobs.results import Send
-    from scaler.jobs.running.calls import JobRun
+    from scaler.jobs.running.job_run import JobRun
     from scaler.model.inventory import Cluster
 
 
@@ -42,7 +40,7 @@ class ClusterJobs(NamedTuple):
     jobs: Jobs
     given: str = ""
     installer_directory: Path | None = None
-    # Where a renewal replaces files.
+    # The directories in which a renewal of certificates replaces files.
     credential_directories: tuple[Path, ...] = ()
     inventory: Cluster | CloudCluster | None = None
 
@@ -73,70 +71,22 @@ class ClusterJobs(NamedTuple):
 def read(cluster: str) -> ClusterJobs:
     """Read the jobs of ``cluster``. Raise InputError with all errors of the file."""
     directory = directory_of(cluster)
-    found = read_any(cluster)
-    kind = found.settings.kind if isinstance(found, CloudCluster) else BINARY
-    edited = None if isinstance(found, CloudCluster) else found.settings.installer_inventory
-    jobs = config_file.read(directory, found.name, kind)
-    own = (
-        () if isinstance(found, CloudCluster) else (found.settings.admin_kubeconfig, found.settings.pki_dir / "ca.crt")
+    inventory = read_any(cluster)
+    if isinstance(inventory, CloudCluster):
+        jobs = config_file.read(directory, inventory.name, inventory.settings.kind)
+        return ClusterJobs(inventory.name, directory, jobs, given=cluster, inventory=inventory)
+    settings = inventory.settings
+    credentials = (settings.admin_kubeconfig, settings.pki_dir / "ca.crt")
+    credential_directories = [path.resolve().parent for path in credentials if path.parent.is_dir()]
+    return ClusterJobs(
+        inventory.name,
+        directory,
+        config_file.read(directory, inventory.name, BINARY),
+        given=cluster,
+        installer_directory=settings.installer_inventory.resolve().parent if settings.installer_inventory else None,
+        credential_directories=tuple(dict.fromkeys(credential_directories)),
+        inventory=inventory,
     )
-    places = tuple(dict.fromkeys(path.resolve().parent for path in own if path.parent.is_dir()))
-    return ClusterJobs(found.name, directory, jobs, cluster, edited.resolve().parent if edited else None, places, found)
-
-
-def expressions(known: ClusterJobs, named: NamedJob) -> tuple[str, ...]:
-    """Return the job's schedule as systemd calendar expressions. Raise InputError if systemd does not accept it."""
-    try:
-        calendars = schedule.calendar(named.job.schedule)
-        schedule.check(named.job.schedule, calendars)
-    except InputError as e:
-        raise InputError(f"{known.path}: jobs.{named.name}: {e.message}", hint=e.hint) from e
-    return schedule.in_zone(calendars, named.time_zone)
-
-
-def timer(known: ClusterJobs, named: NamedJob, now: datetime) -> tuple[str, ...]:
-    """Return the calendar expressions of the job's timer: its schedule, and replacements for skipped times."""
-    expressions(known, named)
-    return timers_of([named], now, schedule.YEARS)[named.name]
-
-
-def timers_of(jobs: Sequence[NamedJob], now: datetime, years: int = 1) -> dict[str, tuple[str, ...]]:
-    """Return the calendar expressions of each job's timer, with the clock changes of the next ``years``."""
-    plain = {named.name: schedule.calendar(named.job.schedule) for named in jobs}
-    in_utc = schedule.in_zone((each for calendar in plain.values() for each in calendar), "UTC")
-    all_after = cache(lambda after: schedule.elapses(in_utc, after))
-
-    def following(expression: str, after: datetime) -> datetime | None:
-        return next(iter(all_after(after)[expression]), None)
-
-    timers = {named.name: schedule.in_zone(plain[named.name], named.time_zone) for named in jobs}
-    for named in (each for each in jobs if each.job.missed != "skip"):
-        timers[named.name] += schedule.caught_up(plain[named.name], named.time_zone, now, following, years)
-    return timers
-
-
-def next_times(known: ClusterJobs, named: NamedJob, now: datetime, count: int) -> list[datetime]:
-    """Return the job's next times."""
-    return next_times_of(known, [named], now, count)[named.name]
-
-
-def next_times_of(known: ClusterJobs, jobs: Sequence[NamedJob], now: datetime, count: int) -> dict[str, list[datetime]]:
-    """Return the next times at which each job runs, without a process for each."""
-    try:
-        timers = timers_of(jobs, now)
-        elapses = schedule.elapses((each for timer in timers.values() for each in timer), now, count)
-    except InputError:
-        # For an error that names the job.
-        for named in jobs:
-            expressions(known, named)
-        raise
-    times = {}
-    for named in jobs:
-        if (named.job.window or named.job.skip_dates) and due.is_computable(named):
-            times[named.name] = list(islice(due.times(named, now), count))
-        else:
-            times[named.name] = sorted({time for each in timers[named.name] for time in elapses[each]})[:count]
-    return times
 
 
 def start(

@@ -7,8 +7,9 @@ from itertools import islice, permutations, takewhile
 from typing import TYPE_CHECKING, NamedTuple
 from zoneinfo import ZoneInfo
 
-from scaler.jobs import due, schedule
+from scaler.jobs import due
 from scaler.jobs.actions import Repair, Scale
+from scaler.jobs.schedule import systemd
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
@@ -111,7 +112,7 @@ def _together(starts: Sequence[_Start]) -> Iterator[list[_Start]]:
     """Yield the starts in groups: each follows the first one of its group within minutes, or its random delay."""
     group: list[_Start] = []
     for start in starts:
-        if group and start.at - group[0].at >= schedule.LATE + timedelta(seconds=group[0].named.job.random_delay):
+        if group and start.at - group[0].at >= systemd.TIMER_DELAY + timedelta(seconds=group[0].named.job.random_delay):
             yield group
             group = []
         group.append(start)

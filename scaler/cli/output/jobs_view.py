@@ -10,10 +10,11 @@ from scaler.app.inventory.groups import cluster_before
 from scaler.cli.output import apply_view, hints, plan_view
 from scaler.cli.output.console import lines as table_lines
 from scaler.cli.output.console import out, paragraph
-from scaler.jobs import argv, history, service
+from scaler.jobs import argv, history
 from scaler.jobs.actions import Apply
 from scaler.jobs.model import DAYS
 from scaler.jobs.readiness.result import CONNECTION, NOT_CHECKED
+from scaler.jobs.timers import calendars
 from scaler.model.durations import as_text
 from scaler.model.inventory import Cluster
 from scaler.plan.plan import CombinedPlan
@@ -58,11 +59,11 @@ def command(known: ClusterJobs, named: NamedJob) -> str:
 
 def details(known: ClusterJobs, named: NamedJob, now: datetime) -> dict[str, Any]:
     """Return all details of one job, including the calendar expressions of its timer."""
-    due = service.next_times(known, named, now, _TIMES)
+    due = calendars.next_times(known, named, now, _TIMES)
     return {
         **row(known, named, due),
         "file": str(known.path),
-        "calendars": list(service.timer(known, named, now)),
+        "calendars": list(calendars.of_job(known, named, now)),
         "times": [time.isoformat() for time in due],
         "settings": named.job.model_dump(mode="json", exclude={"notify"}),
         "told": [target.display_name for target in named.notify],

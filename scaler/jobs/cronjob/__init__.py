@@ -14,9 +14,9 @@ from scaler import __version__
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
-from scaler.jobs import schedule
 from scaler.jobs.actions import Apply, Reboot
 from scaler.jobs.cronjob import files, pod, rbac
+from scaler.jobs.schedule import formats, systemd, time_zones
 from scaler.jobs.targets import Mail
 from scaler.model.endpoints import join_host_port
 from scaler.model.inventory import Cluster
@@ -178,11 +178,11 @@ def _cronjob(
 ) -> JsonObject:
     job, has_zones = named.job, not version or reached(version, _TIME_ZONES)
     try:
-        due = schedule.for_kubernetes(job.schedule)
+        due = formats.for_kubernetes(job.schedule)
     except InputError as e:
         hint = e.hint or "change its schedule, or install the jobs as systemd timers"
         raise InputError(f"{known.path}: jobs.{named.name}: {e.message}", hint=hint) from e
-    if not has_zones and named.time_zone not in schedule.UTC_NAMES:
+    if not has_zones and named.time_zone not in time_zones.UTC_NAMES:
         raise InputError(
             f"{known.path}: jobs.{named.name}: its time zone is {named.time_zone}, and CronJobs have one from "
             f"Kubernetes {_TIME_ZONES} on; the cluster has {version}",
@@ -194,7 +194,7 @@ def _cronjob(
         **({"timeZone": named.time_zone} if has_zones else {}),
         "suspend": not job.enabled,
         "concurrencyPolicy": "Forbid",
-        **({"startingDeadlineSeconds": int(schedule.LATE.total_seconds())} if job.missed == "skip" else {}),
+        **({"startingDeadlineSeconds": int(systemd.TIMER_DELAY.total_seconds())} if job.missed == "skip" else {}),
         "successfulJobsHistoryLimit": 3,
         "failedJobsHistoryLimit": 5,
         "jobTemplate": {

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import shlex
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from scaler.engine import history
 from scaler.gateways.parallel import catch_error
 from scaler.jobs.actions import RemoveNode, Scale
+from scaler.jobs.check import unknown_hosts
 from scaler.jobs.readiness.result import JobCheck
 from scaler.jobs.running import unfinished
-from scaler.model.inventory import Cluster
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
+    from scaler.errors import ScalerError
     from scaler.jobs.model import NamedJob
     from scaler.jobs.service import ClusterJobs
     from scaler.model.pools import Pool
@@ -27,9 +28,7 @@ def check_hosts(known: ClusterJobs, jobs: Sequence[NamedJob], nodes: Sequence[No
     names = {node.name for node in nodes}
     for named in jobs:
         action = named.job.action
-        for host in getattr(action, "hosts", ()):
-            if host in names or (isinstance(known.inventory, Cluster) and known.inventory.host_named(host)):
-                continue
+        for host in unknown_hosts(action, known.inventory, names):
             message = f"job {named.name} names {host}, and the cluster has no such host"
             problem = JobCheck("hosts", "refused", message, "correct its hosts in jobs.yaml")
             # An earlier run of the job may have removed it.
@@ -39,16 +38,30 @@ def check_hosts(known: ClusterJobs, jobs: Sequence[NamedJob], nodes: Sequence[No
 def check_unfinished_runs(known: ClusterJobs, jobs: Sequence[NamedJob], pools: Sequence[Pool]) -> Iterator[JobCheck]:
     """Yield each job whose hosts or cloud pool a person's run blocks; the runs of jobs are closed by jobs."""
     journals = history.History(history.runs(known.cluster))
-    control_plane = known.inventory.control_plane if isinstance(known.inventory, Cluster) else ()
-    cluster = shlex.quote(str(known.directory))
+    # A run that is still going on ends by itself.
+    not_by_hand = {run.name for run in journals.unfinished() if run.job or run.running}
     for named in jobs:
         action = named.job.action
-        if not (action.changes and named.job.guards.no_unfinished):
+        if not action.changes:
             continue
-        blockers = unfinished.blockers(journals, named.name, control_plane)
-        by_hand = [blocker for blocker in blockers if not (blocker.run.job or blocker.run.running)]
-        changed = list(getattr(action, "hosts", ()))
+        changed = list(action.named_hosts)
         if isinstance(action, Scale):
             changed += [pool.id for pool in pools if action.pool in {pool.id, pool.name}]
-        if refusal := catch_error(partial(unfinished.must_not_overlap, by_hand, changed, {}, cluster)):
+        if refusal := find_blocking_run(known, named, journals, changed, plan={}, ignored=not_by_hand):
             yield JobCheck("no_unfinished", "refused", f"job {named.name} is blocked: {refusal.message}", refusal.hint)
+
+
+def find_blocking_run(
+    known: ClusterJobs,
+    named: NamedJob,
+    journals: history.History,
+    hosts: Iterable[str],
+    *,
+    plan: Mapping[str, Any],
+    ignored: Collection[str],
+) -> ScalerError | None:
+    """Return the job's refusal if an unfinished run, but no ``ignored`` one, blocks ``hosts`` or a pool of ``plan``."""
+    blockers = unfinished.blockers(journals, named, known.inventory)
+    blockers = [blocker for blocker in blockers if blocker.run.name not in ignored]
+    cluster = shlex.quote(str(known.directory))
+    return catch_error(partial(unfinished.must_not_overlap, blockers, hosts, plan, cluster))

@@ -1,4 +1,4 @@
-"""Take the pools through the schedule, and find the first time at which each job would be refused."""
+"""Simulate the schedule on the pools, and find the first time at which each job would be refused."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class _JobGuardError(GuardError):
 def check(pools: FuturePools, jobs: Sequence[NamedJob], now: datetime) -> dict[str, JobCheck]:
     """Return a result for each of ``jobs`` that changes a size. A refused job leaves the pools as they are."""
     jobs = [named for named in jobs if isinstance(named.job.action, Scale | AddNode | RemoveNode)]
-    found, until = _walk(pools, jobs, now)
+    found, until = _simulate(pools, jobs, now)
     results = {}
     for named in jobs:
         passed = JobCheck("sizes", "ok", f"the size of job {named.name} is allowed at each time until {until:%Y-%m-%d}")
@@ -45,24 +45,28 @@ def check(pools: FuturePools, jobs: Sequence[NamedJob], now: datetime) -> dict[s
     return results
 
 
-def _walk(pools: FuturePools, jobs: Sequence[NamedJob], now: datetime) -> tuple[dict[str, list[JobCheck]], datetime]:
+def _simulate(
+    pools: FuturePools, jobs: Sequence[NamedJob], now: datetime
+) -> tuple[dict[str, list[JobCheck]], datetime]:
     """Return the problems of each job that runs, and the end: a week after each job has run twice."""
     first_times = [time for named in jobs for time in islice(due.times(named, now), 2)]
     end = max([now + _WEEK, *first_times]) + _WEEK
-    known: dict[tuple[int, FuturePools], FuturePools] = {}
+    # The result of each simulated run, by the job's index and the pools before it.
+    pools_after: dict[tuple[int, FuturePools], FuturePools] = {}
     found: dict[str, list[JobCheck]] = {}
+    # The next time of each job that may change something, by its index.
     starts = {index: next(due.times(named, now), end) for index, named in enumerate(jobs)}
     for _ in range(_MOST_RUNS):
         time, index = min(((time, index) for index, time in starts.items()), default=(end, 0))
-        if time >= end or len(known) >= _MOST_STATES:
+        if time >= end or len(pools_after) >= _MOST_STATES:
             break
         del starts[index]
-        if (index, pools) not in known:
-            known[index, pools], problems = _run(pools, jobs[index], time)
+        if (index, pools) not in pools_after:
+            pools_after[index, pools], problems = _simulate_run(pools, jobs[index], time)
             found.setdefault(jobs[index].name, []).extend(problems)
         # A job that changes nothing is left out until another one has changed the pools.
-        if known[index, pools] != pools:
-            pools = known[index, pools]
+        if pools_after[index, pools] != pools:
+            pools = pools_after[index, pools]
             for idle in set(range(len(jobs))).difference(starts):
                 # Jobs with the same time run in the order of the file.
                 after = time - _SECOND if idle > index else time
@@ -70,7 +74,7 @@ def _walk(pools: FuturePools, jobs: Sequence[NamedJob], now: datetime) -> tuple[
     return found, min(time, end)
 
 
-def _run(pools: FuturePools, named: NamedJob, time: datetime) -> tuple[FuturePools, list[JobCheck]]:
+def _simulate_run(pools: FuturePools, named: NamedJob, time: datetime) -> tuple[FuturePools, list[JobCheck]]:
     """Return the pools after the job, and its problems."""
     failure = f"job {named.name} would fail on {time.astimezone(ZoneInfo(named.time_zone)):%a %Y-%m-%d %H:%M %Z}"
     try:

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import shlex
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.engine import history
 from scaler.errors import GuardError
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import scaled
-from scaler.jobs import apply_guards, argv, due, guards, readiness
+from scaler.jobs import apply_guards, argv, due, guards, health, readiness
 from scaler.jobs.actions import Apply
+from scaler.jobs.readiness import obstacles
 from scaler.jobs.readiness.result import JobCheck, refusals
-from scaler.jobs.running import calls, takeover, unfinished
+from scaler.jobs.running import calls, takeover
 from scaler.jobs.timers import probe
-from scaler.model.inventory import Cluster
 from scaler.model.summaries import host_list, shown
 from scaler.plan.plan import CombinedPlan
 
@@ -39,10 +38,11 @@ class Preview(NamedTuple):
 
 def of(known: ClusterJobs, named: NamedJob, now: datetime, commands: Commands) -> Preview:
     """Check all conditions of the job, and plan its action, also if one of them stops it."""
-    job, checks = named.job, list(_time_checks(named, now))
+    job = named.job
+    checks = list(_time_checks(named, now))
     if job.guards.no_alert:
         alert = catch_error(lambda: guards.must_have_no_alert(job.guards))
-        checks.append(_guard("no_alert", alert, "no alert fires"))
+        checks.append(_guard_check("no_alert", alert, "no alert fires"))
     planned: Mapping[str, Any] = {}
     if job.action.makes_run:
         result = commands.run(argv.plan(job.action, str(known.directory)), seconds=job.limit)
@@ -52,7 +52,7 @@ def of(known: ClusterJobs, named: NamedJob, now: datetime, commands: Commands) -
     if job.action.changes:
         if short := planned.get("short"):
             checks.append(JobCheck("action", "warning", f"a run now would miss its size by {short}, and fail"))
-        checks += _unfinished_runs(known, named, planned)
+        checks += _unfinished_run_checks(known, named, planned)
         size_checks = _apply_checks if isinstance(job.action, Apply) else _size_checks
         checks += size_checks(known, named, planned, commands)
     # An unfinished run that blocks the plan is reported once.
@@ -66,7 +66,8 @@ def of(known: ClusterJobs, named: NamedJob, now: datetime, commands: Commands) -
     return Preview(checks, planned, GuardError(message, hint=refusal.hint))
 
 
-def _guard(key: str, refusal: ScalerError | str | None, otherwise: str) -> JobCheck:
+def _guard_check(key: str, refusal: ScalerError | str | None, otherwise: str) -> JobCheck:
+    """Return the result of the guard ``key``; ``otherwise`` is its message if there is no ``refusal``."""
     if not refusal:
         return JobCheck(key, "ok", otherwise)
     if isinstance(refusal, str):
@@ -86,7 +87,7 @@ def _time_checks(named: NamedJob, now: datetime) -> Iterator[JobCheck]:
         yield JobCheck("skip_dates", "skipped", f"a run now would be skipped: {holiday}")
 
 
-def _unfinished_runs(known: ClusterJobs, named: NamedJob, planned: Mapping[str, Any]) -> Iterator[JobCheck]:
+def _unfinished_run_checks(known: ClusterJobs, named: NamedJob, planned: Mapping[str, Any]) -> Iterator[JobCheck]:
     # The command that planned has downloaded the journals of other machines.
     journals = history.History(history.runs(known.cluster))
     replaced = {run.name for run in takeover.replaced_runs(named, known.jobs.named(), journals)}
@@ -94,21 +95,19 @@ def _unfinished_runs(known: ClusterJobs, named: NamedJob, planned: Mapping[str, 
         if run.job == named.name and isinstance(named.job.action, Apply):
             yield JobCheck("no_unfinished", "warning", f"the plan below continues run {run.name} ({run.change})")
         elif run.name in replaced or run.job == named.name:
-            first = _first_steps(journals, run) if run.name in replaced else "resumed"
+            first = _describe_closing(journals, run) if run.name in replaced else "resumed"
             message = f"run {run.name} ({run.change}) would first be {first}; the plan below does not include that"
             yield JobCheck("no_unfinished", "warning", message)
     if not named.job.guards.no_unfinished:
         return
-    control_plane = known.inventory.control_plane if isinstance(known.inventory, Cluster) else ()
-    blockers = unfinished.blockers(journals, named.name, control_plane)
-    others = [blocker for blocker in blockers if blocker.run.name not in replaced]
-    hosts = {*guards.planned_hosts(planned), *getattr(named.job.action, "hosts", ())}
-    plan, cluster = planned["plan"] if hosts else {}, shlex.quote(str(known.directory))
-    blocked = catch_error(lambda: unfinished.must_not_overlap(others, hosts, plan, cluster))
-    yield _guard("no_unfinished", blocked, "no unfinished run blocks it")
+    hosts = {*guards.planned_hosts(planned), *named.job.action.named_hosts}
+    plan = planned["plan"] if hosts else {}
+    blocked = obstacles.find_blocking_run(known, named, journals, hosts, plan=plan, ignored=replaced)
+    yield _guard_check("no_unfinished", blocked, "no unfinished run blocks it")
 
 
-def _first_steps(journals: history.History, run: Run) -> str:
+def _describe_closing(journals: history.History, run: Run) -> str:
+    """Return how a job would close ``run``, like "rolled back on w1 and finished on w2"."""
     if not run.kind.rollback_by:
         return "given up"
     undoable = journals.undoable_hosts(run)
@@ -122,11 +121,11 @@ def _size_checks(
     limits, change = named.job.guards, guards.planned_change(planned)
     if limits.max_change is not None:
         within = f"it changes {change.nodes} of at most {limits.max_change} nodes"
-        yield _guard("max_change", guards.exceeds_max_change(limits, change), within)
+        yield _guard_check("max_change", guards.exceeds_max_change(limits, change), within)
     if limits.min_ready is not None:
         status = commands.run(argv.status(str(known.directory)), seconds=scaled(calls.STATUS_SECONDS))
         enough = f"at least {limits.min_ready} nodes of the whole cluster stay Ready"
-        yield _guard("min_ready", guards.below_min_ready(limits, change, guards.health(status.data)), enough)
+        yield _guard_check("min_ready", guards.below_min_ready(limits, change, health.of_status(status.data)), enough)
 
 
 def _apply_checks(
@@ -134,10 +133,10 @@ def _apply_checks(
 ) -> Iterator[JobCheck]:
     limits = named.job.guards
     rounds = apply_guards.rounds_of(CombinedPlan.model_validate(planned["plan"]))
-    yield _guard("action", apply_guards.control_plane_error(rounds), "control-plane membership does not change")
+    yield _guard_check("action", apply_guards.control_plane_error(rounds), "control-plane membership does not change")
     if limits.max_change is not None:
         within = f"it changes {len(apply_guards.changed_hosts(rounds))} of at most {limits.max_change} hosts"
-        yield _guard("max_change", apply_guards.exceeds_max_change(limits, rounds), within)
+        yield _guard_check("max_change", apply_guards.exceeds_max_change(limits, rounds), within)
     if limits.min_ready is not None:
         status = commands.run(argv.status(str(known.directory)), seconds=scaled(calls.STATUS_SECONDS))
         nodes = status.data.get("nodes")
@@ -145,4 +144,4 @@ def _apply_checks(
             why = guards.below_min_ready(limits, guards.NodeChange(), health=None)
         else:
             why = apply_guards.below_min_ready(limits, rounds, [node["name"] for node in nodes if node["ready"]])
-        yield _guard("min_ready", why, f"no drain or removal leaves fewer than {limits.min_ready} nodes Ready")
+        yield _guard_check("min_ready", why, f"no drain or removal leaves fewer than {limits.min_ready} nodes Ready")

@@ -30,10 +30,12 @@ class RelativeSize:
         self._action = action
         self._job = record.job
         self._read_journals = read_journals
+        # The job's runs since its last success, newest first. After one that was interrupted, this run continues it.
         unsuccessful = takewhile(lambda each: each.result != "done" and each.action == record.action, previous[::-1])
         since = min((each.began for each in unsuccessful if each.result in {"interrupted", "aborted"}), default=None)
         runs = self._own_runs()
         self._running = [run.name for run in runs if run.running]
+        # The runs whose sizes do not count for this run of the job.
         self._earlier = {run.name for run in runs if run.is_copy or not (since and run.began and run.began >= since)}
 
     def must_be_idle(self, journals_error: ScalerError | None) -> None:

@@ -24,7 +24,7 @@ def why_foreign(job: Job, plan: AnyPlan) -> str:
     action = job.action
     if not action.makes_run or action.do not in plan.kind.job_actions:
         return f"it is a run of {plan.change}"
-    named = getattr(action, "hosts", ())
+    named = action.named_hosts
     if named and (others := [host.name for host in plan.hosts if host.name not in named]):
         return f"it changes {', '.join(others)}"
     planned = {name: getattr(plan.drain, name, False) for name in RISKY_DRAIN_OPTIONS}

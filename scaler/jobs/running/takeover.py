@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.engine.run_summary import Run
     from scaler.gateways.local.scaler_process import CommandResult
     from scaler.jobs.model import NamedJob
-    from scaler.jobs.running.calls import JobRun
+    from scaler.jobs.running.job_run import JobRun
 
 
 def first_run(known: History, run: Run) -> Run:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from scaler.jobs.history import JobRecord
     from scaler.jobs.results import Reporter
-    from scaler.jobs.running.calls import JobRun
+    from scaler.jobs.running.job_run import JobRun
 
 # No try begins this close to the job's limit, or to its next time.
 _MARGIN = timedelta(minutes=5)
@@ -32,10 +32,12 @@ def run_and_report(
     first: JobRun, previous: Sequence[JobRecord], read_again: Callable[[JobRun], None], reporter: Reporter
 ) -> JobRecord:
     """Run the job from its ``first`` try on, and return its last record; ``read_again`` updates each later try."""
-    run, empty_record = first, first.record
+    run = first
+    # The record with which each later try begins.
+    empty_record = first.record
     while True:
-        runner.work(run, previous)
-        reports.keep(run)
+        runner.run_job(run, previous)
+        reports.write(run)
         if not _has_another_try(run, first.record.began):
             return reporter.report(run.record)
         with run.interrupts.listening():

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.engine import history
 from scaler.errors import GuardError
+from scaler.model.inventory import Cluster
 from scaler.model.summaries import host_list, shown
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
 
     from scaler.engine.run_summary import Run
+    from scaler.jobs.model import NamedJob
+    from scaler.model.clouds import CloudCluster
 
 
 class Blocker(NamedTuple):
@@ -28,20 +31,24 @@ class Blocker(NamedTuple):
     undoable: bool
 
 
-def blockers(known: history.History, job: str, control_plane: Collection[str]) -> list[Blocker]:
-    """Return what each unfinished run blocks that ``job`` did not start; one that blocks nothing is left out."""
-    found = []
-    for run in (each for each in known.unfinished() if each.job != job):
-        own, plan = known.busy_hosts(run), run.plan
-        blocked = own | _pools(plan.to_json() if plan else {})
-        groups = {plan.adds_to, plan.removes_from} if isinstance(plan, Plan) else set()
-        if groups & {"masters", "etcd"} or not own.isdisjoint(control_plane):
-            blocked.update(control_plane)
-        if own or not run.hosts:
-            found.append(
-                Blocker(run, own, blocked, bool(run.kind.rollback_by and not run.problem and known.undoable_hosts(run)))
-            )
-    return found
+def blockers(known: history.History, named: NamedJob, inventory: Cluster | CloudCluster | None) -> list[Blocker]:
+    """Return the unfinished runs of others that block anything; none if the job's guard ``no_unfinished`` is off."""
+    if not named.job.guards.no_unfinished:
+        return []
+    control_plane = inventory.control_plane if isinstance(inventory, Cluster) else ()
+    found = [_as_blocker(known, run, control_plane) for run in known.unfinished() if run.job != named.name]
+    return [blocker for blocker in found if blocker.own or not blocker.run.hosts]
+
+
+def _as_blocker(known: history.History, run: Run, control_plane: Collection[str]) -> Blocker:
+    own = known.busy_hosts(run)
+    plan = run.plan
+    blocked = own | _pools(plan.to_json() if plan else {})
+    groups = {plan.adds_to, plan.removes_from} if isinstance(plan, Plan) else set()
+    if groups & {"masters", "etcd"} or not own.isdisjoint(control_plane):
+        blocked.update(control_plane)
+    undoable = bool(run.kind.rollback_by and not run.problem and known.undoable_hosts(run))
+    return Blocker(run, own, blocked, undoable)
 
 
 def must_not_overlap(others: Iterable[Blocker], hosts: Iterable[str], plan: Mapping[str, Any], cluster: str) -> None:

@@ -8,9 +8,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 from scaler.gateways.local import units
-from scaler.jobs import service
 from scaler.jobs.targets import Mail
-from scaler.jobs.timers import install, installed
+from scaler.jobs.timers import calendars, install, installed
 from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
@@ -41,13 +40,13 @@ def states(known: ClusterJobs, now: datetime, directory: Path | None = None) -> 
         timers |= {unit.job: unit for unit in own if unit.path.suffix == ".timer"}
         services |= {unit.job: unit for unit in own if unit.path.suffix == ".service"}
     enabled = [named for named in known.jobs.named() if named.job.enabled]
-    calendars = service.timers_of([named for named in enabled if named.name in timers], now)
+    wanted = calendars.of_jobs([named for named in enabled if named.name in timers], now)
     found: dict[str, TimerState] = dict.fromkeys(timers, "unneeded")
     for named in enabled:
         timer, unit = timers.get(named.name), services.get(named.name)
         if not (timer and unit):
             found[named.name] = "missing"
-        elif not (_timer_matches(timer, named, calendars[named.name]) and _service_matches(unit, known, named)):
+        elif not (_timer_matches(timer, named, wanted[named.name]) and _service_matches(unit, known, named)):
             found[named.name] = "outdated"
         elif not directory and not (timer.path.parent / "timers.target.wants" / timer.path.name).exists():
             found[named.name] = "disabled"
@@ -63,11 +62,11 @@ def warnings(timers: Mapping[str, TimerState]) -> Iterator[str]:
             yield f"{text.format(jobs=shown(host_list(jobs)))}: scaler job install"
 
 
-def _timer_matches(timer: JobUnit, named: NamedJob, calendars: Sequence[str]) -> bool:
+def _timer_matches(timer: JobUnit, named: NamedJob, expressions: Sequence[str]) -> bool:
     written = set(timer.values("OnCalendar"))
     return (
-        written.issuperset(calendars)
-        and all(map(_SINGLE_TIME.match, written.difference(calendars)))
+        written.issuperset(expressions)
+        and all(map(_SINGLE_TIME.match, written.difference(expressions)))
         and timer.values("RandomizedDelaySec") == [f"{named.job.random_delay}s"]
         and (timer.values("Persistent") == ["yes"]) == (named.job.missed == "catch-up")
     )

@@ -16,11 +16,11 @@ from scaler.gateways.local import scaler_process, units
 from scaler.gateways.local.git import WorkTree
 from scaler.gateways.local.scaler_process import GRACE_SECONDS
 from scaler.gateways.timeouts import scaled
-from scaler.jobs import last_valid, schedule
-from scaler.jobs import service as jobs
+from scaler.jobs import last_valid
 from scaler.jobs.actions import Certs, SaveSnapshot
+from scaler.jobs.schedule import formats, time_zones
 from scaler.jobs.targets import Mail
-from scaler.jobs.timers import installed, search_path
+from scaler.jobs.timers import calendars, installed, search_path
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -51,12 +51,10 @@ def changes(
 ) -> list[UnitChange]:
     """Return the changes after which ``directory`` has the units of all enabled jobs, and none of the others."""
     own = installed.own_files(known.cluster, known.directory, directory, moved_from)
-    wanted = {
-        directory / name: text
-        for named in known.jobs.named()
-        if named.job.enabled
-        for name, text in _units(known, named, account, now).items()
-    }
+    wanted: dict[Path, str] = {}
+    for named in known.enabled:
+        for name, text in _units(known, named, account, now).items():
+            wanted[directory / name] = text
     found = [_change(known, path, text) for path, text in wanted.items()]
     outdated = [path for path in own if path not in wanted]
     return [*found, *removals(outdated)]
@@ -109,7 +107,7 @@ def _units(known: ClusterJobs, named: NamedJob, account: ServiceUser, now: datet
     timer = render(
         "job/job.timer.j2",
         **values,
-        calendars=jobs.timer(known, named, now),
+        calendars=calendars.of_job(known, named, now),
         random_delay=job.random_delay,
         persistent=job.missed == "catch-up",
     )
@@ -237,14 +235,14 @@ def crontab(known: ClusterJobs, account: ServiceUser) -> str:
         if not job.enabled:
             continue
         try:
-            due = schedule.for_cron(job.schedule)
+            due = formats.for_cron(job.schedule)
         except InputError as e:
             raise InputError(
                 f"{known.path}: jobs.{named.name}: {e.message}",
                 hint=e.hint or "change its schedule, or install the jobs as systemd timers",
             ) from e
         local_zone = units.own_zone()
-        if named.time_zone != local_zone and not {named.time_zone, local_zone} <= schedule.UTC_NAMES:
+        if named.time_zone != local_zone and not {named.time_zone, local_zone} <= time_zones.UTC_NAMES:
             raise InputError(
                 f"{known.path}: jobs.{named.name}: its time zone is {named.time_zone}, but cron here uses {local_zone}",
                 hint=f"set time_zone: {local_zone}, or install the jobs as systemd timers",

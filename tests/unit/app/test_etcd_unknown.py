@@ -11,7 +11,7 @@ from scaler.app.control_plane import remove as remove_master
 from scaler.errors import GuardError, InputError, IntegrityError, ScalerError, UnreachableError
 from scaler.gateways.etcd import EtcdError
 from scaler.gateways.ssh import HostKeyError
-from scaler.jobs import guards
+from scaler.jobs import health as job_health
 from scaler.lint import service
 from scaler.plan.health import problems
 from scaler.plan.membership import MembershipTable, RowKind, backends, etcd_list, voting_members
@@ -207,7 +207,7 @@ def test_what_jobs_know_of_etcd_is_not_guessed(
     seen = use_case.collect(plane.session())
     members = tuple(m.model_copy(update={"healthy": h}) for m, h in zip(seen.etcd.members, states, strict=True))
     data = seen.model_copy(update={"etcd": seen.etcd.model_copy(update={"members": members})}).model_dump(mode="json")
-    known = guards.health(data)
+    known = job_health.of_status(data)
     assert known is not None
     assert (known.voters, known.healthy_voters, known.etcd_well) == (3, healthy, available)
 

@@ -23,9 +23,9 @@ from scaler.cli.main import app
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig, resources
 from scaler.gateways.local.process import run
-from scaler.jobs import schedule
 from scaler.jobs.actions import Action
 from scaler.jobs.cronjob import rbac
+from scaler.jobs.schedule import formats
 from tests.fakes.leaving import inhabit
 from tests.fakes.playbooks import Placed
 from tests.messages import naming
@@ -222,13 +222,13 @@ def test_a_user_called_cronjob_keeps_its_timers(inventory: Path, monkeypatch: py
     [("Sat,Sun 20:30", "30 20 * * 0,6"), ("*-*-* 00/6:15", "15 0,6,12,18 * * *"), ("0 0 * * 7", "0 0 * * 0")],
 )
 def test_a_schedule_is_translated(written: str, wanted: str) -> None:
-    assert schedule.for_kubernetes(written) == wanted
+    assert formats.for_kubernetes(written) == wanted
 
 
 @pytest.mark.parametrize("written", ["0 0 */2 * 1", "Mon *-*-1..7 00:00", "*:*:30", "0 0 L * *"])
 def test_a_schedule_that_kubernetes_would_run_at_other_times_is_refused(written: str) -> None:
     with pytest.raises(InputError):
-        schedule.for_kubernetes(written)
+        formats.for_kubernetes(written)
 
 
 def field(first: int, last: int) -> st.SearchStrategy[str]:
@@ -239,7 +239,7 @@ def field(first: int, last: int) -> st.SearchStrategy[str]:
 @settings(max_examples=30)
 @given(st.tuples(field(0, 59), field(0, 23), field(1, 28), field(1, 12), field(1, 7)).map(" ".join))
 def test_a_translated_schedule_has_the_same_times(written: str) -> None:
-    times = (CronSim(each, datetime(2028, 2, 1, tzinfo=UTC)) for each in (written, schedule.for_kubernetes(written)))
+    times = (CronSim(each, datetime(2028, 2, 1, tzinfo=UTC)) for each in (written, formats.for_kubernetes(written)))
     first, second = (list(islice(each, 20)) for each in times)
     assert first == second
 

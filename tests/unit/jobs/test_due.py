@@ -14,9 +14,11 @@ from hypothesis import strategies as st
 from pydantic import TypeAdapter, ValidationError
 
 from scaler.errors import InputError
-from scaler.jobs import config_file, dates, due, schedule, service
+from scaler.jobs import config_file, dates, due, service
 from scaler.jobs.actions import Scale
 from scaler.jobs.model import Jobs, NamedJob
+from scaler.jobs.schedule import formats
+from scaler.jobs.timers import calendars
 from tests.messages import naming
 
 pytestmark = pytest.mark.system
@@ -35,7 +37,7 @@ def job(when: str, name: str = "one", **more: Any) -> NamedJob:
 @pytest.mark.parametrize("after", ["2026-03-27T12:00Z", "2026-10-23T12:00Z"])
 def test_the_times_are_those_of_the_timer_in_systemd(when: str, missed: str, after: str) -> None:
     named, start = job(when, time_zone="Europe/Berlin", missed=missed), datetime.fromisoformat(after)
-    of_systemd = service.next_times(service.ClusterJobs("prod", Path(), Jobs()), named, start, 4)
+    of_systemd = calendars.next_times(service.ClusterJobs("prod", Path(), Jobs()), named, start, 4)
     assert list(islice(due.times(named, start), 4)) == of_systemd
     for time in of_systemd:
         assert due.last_time(named, time) == due.last_time(named, time + timedelta(hours=20)) == time
@@ -46,13 +48,13 @@ def test_the_times_are_those_of_the_timer_in_systemd(when: str, missed: str, aft
     [("@hourly", "03-03 10"), ("@Daily", "03-04 00"), ("@weekly", "03-08 00"), ("@monthly", "04-01 00")],
 )
 def test_a_shorthand_means_what_it_means_to_cron(word: str, first: str) -> None:
-    for text in (word, schedule.for_cron(word), schedule.for_kubernetes(word)):
+    for text in (word, formats.for_cron(word), formats.for_kubernetes(word)):
         assert f"{next(due.times(job(text), BOOT)):%m-%d %H}" == first
 
 
 def test_the_errors_of_shorthands_say_what_to_write(tmp_path: Path) -> None:
     with pytest.raises(InputError) as unknown:
-        schedule.calendar("@reboot")
+        formats.for_systemd("@reboot")
     (tmp_path / "jobs.yaml").write_text("jobs:\n  one:\n    schedule: @daily\n")
     with pytest.raises(InputError) as bare:
         config_file.read(tmp_path, "prod")
@@ -116,7 +118,7 @@ def test_a_wrong_date_is_refused(text: str) -> None:
 def test_a_period_includes_both_ends_also_over_new_year(first: date, days: int, offset: int) -> None:
     last, day = first + timedelta(days=days), first + timedelta(days=offset)
     for text in (f"{first}..{last}", f"{first:%m-%d} .. {last:%m-%d}"):
-        assert dates.include(DATES.validate_python(text), day) == (first <= day <= last)
+        assert dates.is_in_periods(day, DATES.validate_python(text)) == (first <= day <= last)
 
 
 @given(st.from_regex(r"(\d{4}-)?[01]\d-[0-3]\d[., ]{0,2}.{0,10}", fullmatch=True))

@@ -6,6 +6,7 @@ from typing import Any, cast
 import pytest
 
 from scaler.jobs import guards as job_guards
+from scaler.jobs import health
 from scaler.jobs.guards import NodeChange
 from scaler.jobs.history import CertificateExpiry, Health
 from scaler.jobs.model import Guards
@@ -74,7 +75,7 @@ def status(**etcd: Any) -> dict[str, Any]:
 
 
 def test_health_is_read_from_the_status() -> None:
-    seen = cast("Health", job_guards.health(status()))
+    seen = cast("Health", health.of_status(status()))
     assert (seen.nodes, seen.ready, seen.voters, seen.healthy_voters, seen.etcd_well) == (2, 1, 3, 3, True)
     assert seen.certificates == (CertificateExpiry(host="m1", what="ca.crt", days=12.5),)
     assert seen.problems == ("bad",)
@@ -82,7 +83,7 @@ def test_health_is_read_from_the_status() -> None:
 
 @pytest.mark.parametrize("etcd", [{"sick": 1}, {"leader": ""}])
 def test_etcd_is_healthy_only_with_all_members_and_a_leader(etcd: dict[str, Any]) -> None:
-    assert cast("Health", job_guards.health(status(**etcd))).etcd_well is False
+    assert cast("Health", health.of_status(status(**etcd))).etcd_well is False
 
 
 def test_a_managed_cluster_has_nodes_and_no_etcd() -> None:
@@ -105,11 +106,11 @@ def test_a_managed_cluster_has_nodes_and_no_etcd() -> None:
         "pools": [pool],
         "nodes": 3,
     }
-    seen = cast("Health", job_guards.health({**data, "problems": []}))
+    seen = cast("Health", health.of_status({**data, "problems": []}))
     assert (seen.nodes, seen.ready, seen.voters, seen.etcd_well) == (3, 2, None, None)
-    without_api = cast("Health", job_guards.health({**data, "api": False, "nodes": None}))
+    without_api = cast("Health", health.of_status({**data, "api": False, "nodes": None}))
     assert (without_api.nodes, without_api.ready) == (None, None)
 
 
 def test_health_is_unknown_without_a_status() -> None:
-    assert job_guards.health({}) is None
+    assert health.of_status({}) is None

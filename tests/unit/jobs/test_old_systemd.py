@@ -15,7 +15,7 @@ from scaler.errors import InputError
 from scaler.gateways.local import units
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
-from scaler.jobs.timers import install
+from scaler.jobs.timers import calendars, install
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -68,7 +68,7 @@ def test_systemd_239_has_the_same_times(tmp_path: Path, downgrade: Callable[[int
     def times() -> list[list[datetime]]:
         # Before the clock skips an hour, and before it repeats one.
         starts = (datetime(2026, 3, 27, 12, tzinfo=UTC), datetime(2026, 10, 23, 12, tzinfo=UTC))
-        return [service.next_times(jobs, jobs.find("status"), now, 6) for now in starts]
+        return [calendars.next_times(jobs, jobs.find("status"), now, 6) for now in starts]
 
     expected = times()
     downgrade(239)

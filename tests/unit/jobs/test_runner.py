@@ -516,3 +516,15 @@ def test_reads_unchanged_journals_once(bench: Bench, workers: int | str) -> None
     with mock.patch.object(run_history, "runs", wraps=run_history.runs) as read_runs:
         record = bench.run(action={"do": "scale", "workers": workers})
     assert (record.result, read_runs.call_count) == ("done", 1)
+
+
+def test_the_run_of_a_killed_command_is_named(bench: Bench) -> None:
+    name = "20260301-020000-aaaa"
+    bench.scaler.answers["scale"] = [unfinished(name, job="down")]
+    assert [command.run for command in bench.run().ran] == [name]
+
+
+def test_a_killed_command_without_a_run_does_not_name_an_earlier_one(bench: Bench) -> None:
+    unfinished("20260301-020000-aaaa", job="down")()
+    bench.scaler.answers["scale"] = [failed(-9, "killed")]
+    assert [command.run for command in bench.run().ran] == ["", ""]

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from scaler.errors import InputError
-from scaler.jobs import schedule as job_schedule
+from scaler.jobs.schedule import formats, systemd, time_zones
 
 pytestmark = pytest.mark.system
 
@@ -22,7 +22,7 @@ def utc(text: str) -> datetime:
 
 
 def next_elapses(expression: str, after: datetime, count: int = 1) -> list[datetime]:
-    return job_schedule.elapses([expression], after, count)[expression]
+    return systemd.elapses([expression], after, count)[expression]
 
 
 def following(expression: str, after: datetime) -> datetime | None:
@@ -30,9 +30,9 @@ def following(expression: str, after: datetime) -> datetime | None:
 
 
 def times(schedule: str, zone: str, after: datetime, count: int, *, catch_up: bool = False) -> list[datetime]:
-    plain = job_schedule.calendar(schedule)
-    every = [*job_schedule.in_zone(plain, zone)]
-    every += job_schedule.caught_up(plain, zone, after, following) if catch_up else []
+    plain = formats.for_systemd(schedule)
+    every = [*systemd.in_zone(plain, zone)]
+    every += time_zones.catch_up_times(plain, zone, after, following) if catch_up else []
     return sorted({time for each in every for time in next_elapses(each, after, count)})[:count]
 
 
@@ -65,12 +65,12 @@ def test_cron_means_to_systemd_what_it_means_to_cron(fields: tuple[str, ...]) ->
 )
 def test_an_invalid_schedule_is_refused(schedule: str, message: str) -> None:
     with pytest.raises(InputError, match=message):
-        job_schedule.calendar(schedule)
+        formats.for_systemd(schedule)
 
 
 def test_a_schedule_that_systemd_rejects_is_refused() -> None:
     with pytest.raises(InputError, match=r"'every now and then'.* systemd"):
-        job_schedule.check("every now and then", job_schedule.calendar("every now and then"))
+        systemd.check("every now and then", formats.for_systemd("every now and then"))
 
 
 def test_a_past_date_has_no_next_time() -> None:
@@ -97,8 +97,8 @@ def test_a_time_that_exists_twice_is_run_once(schedule: str) -> None:
 
 def test_a_schedule_for_every_few_minutes_needs_no_catching_up() -> None:
     for schedule in ("*/7 * * * *", "15 * * * *", "*:0/10"):
-        plain = job_schedule.calendar(schedule)
-        assert job_schedule.caught_up(plain, BERLIN, NEW_YEAR, following) == ()
+        plain = formats.for_systemd(schedule)
+        assert time_zones.catch_up_times(plain, BERLIN, NEW_YEAR, following) == ()
 
 
 def test_a_schedule_that_is_not_due_in_that_hour_needs_no_catching_up() -> None:
@@ -108,8 +108,8 @@ def test_a_schedule_that_is_not_due_in_that_hour_needs_no_catching_up() -> None:
         ("30 2 * * *", "UTC"),
         ("30 2 * * 1", BERLIN),
     ):
-        plain = job_schedule.calendar(schedule)
-        assert job_schedule.caught_up(plain, zone, NEW_YEAR, following) == (), (schedule, zone)
+        plain = formats.for_systemd(schedule)
+        assert time_zones.catch_up_times(plain, zone, NEW_YEAR, following) == (), (schedule, zone)
 
 
 @pytest.mark.parametrize(
@@ -121,12 +121,12 @@ def test_a_schedule_that_is_not_due_in_that_hour_needs_no_catching_up() -> None:
     ],
 )
 def test_finds_the_period_that_a_clock_skips(zone: str, first: tuple[str, str]) -> None:
-    found = next(job_schedule.skipped(zone, NEW_YEAR))
+    found = next(time_zones.gaps(zone, NEW_YEAR))
     assert found == tuple(datetime.fromisoformat(each) for each in first)
 
 
 def test_a_zone_without_clock_changes_skips_nothing() -> None:
-    assert list(job_schedule.skipped("Asia/Shanghai", NEW_YEAR)) == []
+    assert list(time_zones.gaps("Asia/Shanghai", NEW_YEAR)) == []
 
 
 @pytest.mark.parametrize(
@@ -141,11 +141,11 @@ def test_a_zone_without_clock_changes_skips_nothing() -> None:
     ],
 )
 def test_detects_a_time_that_repeats_after_the_clock_is_set_back(previous: str, now: str, *, again: bool) -> None:
-    assert job_schedule.repeated(utc(previous), utc(now), BERLIN, timedelta(0)) is again
+    assert time_zones.is_repeated_time(utc(previous), utc(now), BERLIN, timedelta(0)) is again
 
 
 def test_the_first_run_is_never_a_repeat() -> None:
-    assert not job_schedule.repeated(None, utc("2026-10-25T01:30"), BERLIN, timedelta(0))
+    assert not time_zones.is_repeated_time(None, utc("2026-10-25T01:30"), BERLIN, timedelta(0))
 
 
 @pytest.mark.parametrize(
@@ -160,11 +160,11 @@ def test_the_first_run_is_never_a_repeat() -> None:
     ],
 )
 def test_cron_runs_a_schedule_of_systemd_at_the_same_times(expression: str) -> None:
-    in_cron = job_schedule.cron(job_schedule.normalize(expression))
+    in_cron = formats.for_cron(expression)
     assert list(islice(CronSim(in_cron, NEW_YEAR), 20)) == next_elapses(f"{expression} UTC", NEW_YEAR, 20)
 
 
 @pytest.mark.parametrize("expression", ["*:*:30", "2027-*-* 00:00", "*-*~1 00:00", "Mon *-*-1..7 00:00"])
 def test_a_schedule_that_cron_cannot_express_is_refused(expression: str) -> None:
     with pytest.raises(InputError, match="cron cannot express"):
-        job_schedule.cron(job_schedule.normalize(expression))
+        formats.for_cron(expression)

@@ -9,7 +9,7 @@ import pytest
 from scaler.app import status as use_case
 from scaler.cli.output.console import text
 from scaler.cli.output.status_view import view
-from scaler.jobs import guards
+from scaler.jobs import health
 from scaler.model.inventory import Connection, Host
 from scaler.plan.endpoint import find_single_point
 from scaler.plan.health import problems
@@ -98,7 +98,7 @@ def test_status_reports_it_and_the_cluster_is_healthy(
     assert text(view(seen, ())) == naming(SET_VIP)
     data = seen.model_dump(mode="json")
     assert data["single_point_of_failure"] == {"host": "m1", "message": naming(name, "m1"), "next": naming(SET_VIP)}
-    assert guards.health(data)
+    assert health.of_status(data)
 
 
 @pytest.mark.parametrize("lost", [True, False])

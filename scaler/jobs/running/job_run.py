@@ -1,0 +1,115 @@
+"""The state of a job while it runs."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from scaler.engine.interrupts import Interrupts
+from scaler.errors import (
+    NotNowError,
+    ScalerError,
+)
+from scaler.jobs import due
+from scaler.jobs import history as job_history
+from scaler.jobs.running.journals import JournalCache
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from datetime import datetime
+    from pathlib import Path
+
+    from scaler.engine import history
+    from scaler.engine.run_summary import Run
+    from scaler.gateways.clock import Clock
+    from scaler.gateways.local.scaler_process import Commands
+    from scaler.jobs.history import CommandRecord, Health, JobRecord
+    from scaler.jobs.model import NamedJob
+    from scaler.jobs.running import relative
+    from scaler.model.inventory import Cluster
+
+
+class ForwardedInterrupts(Interrupts):
+    """Passes signals on to the running command: the first one stops it cleanly, the second one aborts it."""
+
+    def __init__(self, commands: Commands) -> None:
+        super().__init__()
+        self._commands = commands
+
+    def on_signal(self) -> None:
+        """Handle one signal."""
+        self.signal_count += 1
+        self._commands.stop()
+
+
+@dataclass
+class JobRun:
+    """A run of a job that is in progress; ``due_at`` is its time in the schedule, or its start by hand."""
+
+    named: NamedJob
+    cluster: str
+    directory: Path
+    clock: Clock
+    commands: Commands
+    say: Callable[[str], None]
+    interrupts: Interrupts
+    record: JobRecord
+    deadline: float
+    due_at: datetime
+    # All jobs of the file.
+    jobs: Sequence[NamedJob]
+    lock_deadline: float | None = None
+    # The commands so far, in order.
+    ran: list[CommandRecord] = field(default_factory=list)
+    health: Health | None = None
+    health_is_current: bool = False
+    # Its action was stopped at the job's time limit.
+    late: bool = False
+    inventory: Cluster | None = None
+    # Why the runs of other machines could not be read.
+    journals_error: ScalerError | None = None
+    # Why an earlier run is still unfinished; other workers are repaired or scaled all the same.
+    stuck: ScalerError | None = None
+    relative_size: relative.RelativeSize | None = None
+    # The hosts of other jobs' runs that this one has finished.
+    inherited_hosts: set[str] = field(default_factory=set)
+    has_acted: bool = False
+    # Its last command has waited for the cluster in vain.
+    is_locked_out: bool = False
+
+    @cached_property
+    def _journal_cache(self) -> JournalCache:
+        return JournalCache(self.cluster)
+
+    def journals(self) -> history.History:
+        """Return the present runs of the cluster."""
+        return self._journal_cache.read()
+
+    def runs_since(self, began: datetime) -> list[Run]:
+        """Return the runs that this job's commands have started on this machine since ``began``, oldest first."""
+        own = [run for run in self.journals().runs.values() if run.job == self.named.name and not run.is_copy]
+        return [run for run in own if run.began and run.began >= began]
+
+    @property
+    def quoted_directory(self) -> str:
+        """The value of --cluster for a hint, which is also read in notifications."""
+        return shlex.quote(str(self.directory))
+
+    def next_try(self, record: JobRecord) -> JobRun:
+        """Return a new run for the same time, with ``record``; its first command does not wait for the lock."""
+        job, now = self.named.job, self.clock.monotonic()
+        deadline = now + job.limit if job.extra_wait else self.deadline
+        unchanged = (self.named, self.cluster, self.directory, self.clock, self.commands, self.say, self.interrupts)
+        return JobRun(*unchanged, record, deadline, self.due_at, self.jobs, lock_deadline=now, inventory=self.inventory)
+
+    def must_not_be_superseded(self) -> None:
+        """Raise NotNowError if a job with another size for the same pool has become due after this one."""
+        if why := due.why_superseded(self.named, self.jobs, self.due_at, self.clock.now()):
+            raise NotNowError(why)
+
+    def note(self, **fields: object) -> None:
+        """Save the current state in the record, so that it is known even if the process is killed."""
+        self.record = self.record.model_copy(update={**fields, "ran": tuple(self.ran)})
+        job_history.write(self.record)
