@@ -19,7 +19,7 @@ from tests.released.shape import RELEASES
 
 URL = "https://10.0.0.2:2380"
 OPERATION = {"change": "set-size", "target": 4, "started": f"{BEGIN:%Y-%m-%dT%H:%M:%S}Z"}
-NODE = {"name": "web-1", "uid": "", "pool": None, "address": "", "labels": {}}
+NODE: dict[str, Any] = {"name": "web-1", "uid": "", "pool": None, "address": "", "labels": {}}
 EXAMPLES: list[tuple[Fact, dict[str, Any]]] = [
     (facts.Intent(intent="set-size web 4"), {"intent": "set-size web 4"}),
     (facts.AddLearnerIntent(peer_url=URL), {"intent": "member add --learner", "peer_url": URL}),
