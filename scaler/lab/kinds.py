@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import InputError
 from scaler.lab import network
 from scaler.lab.base import RELEASES, Additions, ensure_extended
+from scaler.lab.host_options import values_by_host
 from scaler.lab.layout import HostKind
 
 if TYPE_CHECKING:
@@ -85,15 +86,13 @@ _ADDITIONS = {
 
 def requested(words: Sequence[str], hosts: Sequence[str]) -> dict[str, HostKind]:
     """Return the kind of each of ``hosts`` that ``words`` name: KIND for all of them, or HOST=KIND."""
-    kinds: dict[str, HostKind] = {}
-    for word in sorted(words, key=lambda word: "=" in word):
-        host, _, kind = word.rpartition("=")
-        if kind not in tuple(HostKind):
-            raise InputError(f"--like {word}: not a kind of host", hint="use --like ubuntu or --like n1=rhel")
-        if host and host not in hosts:
-            raise InputError(f"--like {word}: the lab has no host {host}", hint=f"it has {', '.join(hosts)}")
-        kinds |= dict.fromkeys([host] if host else hosts, HostKind(kind))
-    return kinds
+    return values_by_host("--like", words, hosts, _parse_kind)
+
+
+def _parse_kind(text: str) -> HostKind:
+    if text not in tuple(HostKind):
+        raise InputError("not a kind of host", hint="use --like ubuntu or --like n1=rhel")
+    return HostKind(text)
 
 
 def ensure_image(cache: Path, kind: HostKind, progress: Callable[[str], None]) -> Path:

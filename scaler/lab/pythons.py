@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError, LabError
+from scaler.lab.host_options import values_by_host
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -39,18 +40,16 @@ def installed() -> dict[str, Path]:
 
 def requested(words: Sequence[str], hosts: Sequence[str]) -> dict[str, Path]:
     """Return the interpreter for each of ``hosts`` that ``words`` name: RELEASE for all of them, or HOST=RELEASE."""
-    found: dict[str, Path] = {}
-    for word in sorted(words, key=lambda word: "=" in word):
-        host, _, release = word.rpartition("=")
-        if not re.fullmatch(r"3\.\d+", release):
-            raise InputError(f"--python {word}: not a release of Python 3", hint="like --python 3.6 or --python n1=3.9")
-        if host and host not in hosts:
-            raise InputError(f"--python {word}: the lab has no host {host}", hint=f"it has {', '.join(hosts)}")
-        pythons = installed()
-        if release not in pythons:
-            raise LabError(
-                f"Python {release} is not installed on this machine (found: {', '.join(pythons) or 'none'})",
-                hint=f"run `pyenv install {release}` or `micromamba create -n python{release} python={release}`",
-            )
-        found |= dict.fromkeys([host] if host else hosts, pythons[release])
-    return found
+    return values_by_host("--python", words, hosts, _find_interpreter)
+
+
+def _find_interpreter(release: str) -> Path:
+    if not re.fullmatch(r"3\.\d+", release):
+        raise InputError("not a release of Python 3", hint="like --python 3.6 or --python n1=3.9")
+    pythons = installed()
+    if release not in pythons:
+        raise LabError(
+            f"Python {release} is not installed on this machine (found: {', '.join(pythons) or 'none'})",
+            hint=f"run `pyenv install {release}` or `micromamba create -n python{release} python={release}`",
+        )
+    return pythons[release]

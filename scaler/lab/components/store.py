@@ -91,6 +91,14 @@ def _is_there(store: Path, component: LabComponent, version: str, architecture: 
     return is_complete(_leaf(store, component.name, f"v{version}", architecture), component.files(version))
 
 
+def _order_of_sources(name: str, version: str) -> list[str]:
+    """Return the sources to try for a component. A build that is known to exist comes before compiling."""
+    of_conda = ["conda-forge"] if (name, version) in conda.BUILDS else []
+    if (name, version) in debian.BUILDS:
+        return ["its releases", *of_conda, "Debian", "its Go modules"]
+    return ["its releases", *of_conda, "its Go modules", "Debian"]
+
+
 def _fill(
     component: LabComponent, version: str, architecture: str, cache: Path, into: Path, progress: Callable[[str], None]
 ) -> None:
@@ -103,15 +111,10 @@ def _fill(
         "its Go modules": partial(go_modules.build, component, version, cache, into, progress=progress),
         "Debian": partial(debian.take, component, version, cache, into, progress=progress),
     }
-    if (component.name, version) not in conda.BUILDS:
-        del sources["conda-forge"]
-    if (component.name, version) in debian.BUILDS:
-        # Compiling becomes the last resort.
-        sources["its Go modules"] = sources.pop("its Go modules")
     reasons = []
-    for source, take in sources.items():
+    for source in _order_of_sources(component.name, version):
         try:
-            take()
+            sources[source]()
         except IntegrityError:
             raise
         except ScalerError as e:
