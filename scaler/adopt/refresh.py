@@ -19,13 +19,13 @@ from scaler.adopt.compare import differences, of_workers
 from scaler.adopt.hosts import Login
 from scaler.adopt.service import NoApiServerError, copy_host_keys, fetch_keys, read_cluster, with_login
 from scaler.app.inventories import directory_of
-from scaler.app.leaving_hosts import is_silent
 from scaler.engine import lock
 from scaler.errors import InputError, UnreachableError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import connections
 from scaler.gateways.kube.endpoint import reporting_file_errors
 from scaler.gateways.local.files import private_directory
+from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh.known_hosts import copy_other_hosts
 from scaler.install.reference import stored
 from scaler.model.base import input_error

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from scaler.errors import PreflightError, ScalerError, UnreachableError
-from scaler.gateways.kube.errors import TunnelError
-from scaler.gateways.ssh import JumpHostError, is_unanswered, on_each
+from scaler.gateways.silence import is_silent
+from scaler.gateways.ssh import JumpHostError, on_each
 from scaler.model.names import is_address
 from scaler.plan.plan import RecordedIdentity
 from scaler.steps.host_identity import other_owner, read_identity
@@ -144,11 +144,6 @@ def running_host_hint(host: Host, group: str) -> str:
         "until the cluster has noticed, then use --dead. If it is running, repair SSH there, "
         f"or {_new_address_hint(host, group)}; {_UNCHANGED}"
     )
-
-
-def is_silent(error: ScalerError) -> bool:
-    """Return whether nothing answered, as opposed to a refused key, login or sudo, or a broken way there."""
-    return is_unanswered(error) and not isinstance(error, JumpHostError | TunnelError)
 
 
 def _belongs_elsewhere(cluster: Cluster, state: ClusterState, host: Host, identity: HostIdentity) -> str:

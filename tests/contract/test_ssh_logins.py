@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import pytest
 
-from scaler.app.leaving_hosts import is_silent
 from scaler.errors import UnreachableError
 from scaler.gateways.inventory.hosts import Builder
 from scaler.gateways.local.files import private_directory
 from scaler.gateways.local.process import run
 from scaler.gateways.parallel import Threads
+from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import ParamikoSsh, config
 from scaler.gateways.ssh.openssh import prepare
 from tests.messages import naming

@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, ParamSpec, TypeVar
 
-from scaler.app.leaving_hosts import is_silent
 from scaler.errors import ScalerError
+from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import on_each
 from scaler.plan.catalog.changes import REMOVE_COMMANDS
 from scaler.steps.etcd.health import Reason, UnstableError

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from scaler.app.applied import record
 from scaler.app.inventory.groups import names_of
-from scaler.app.leaving_hosts import is_silent
 from scaler.drivers import lb
 from scaler.errors import ScalerError
 from scaler.facts import balancer_host
 from scaler.gateways.inventory import fenced
 from scaler.gateways.parallel import run_each
+from scaler.gateways.silence import is_silent
 from scaler.model import backend_lines, edited_files
 from scaler.preflight.balancers import why_foreign
 

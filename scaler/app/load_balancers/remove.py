@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 from scaler.app.control_plane.balancer_checks import as_preflight_error
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.inventory import running
-from scaler.app.leaving_hosts import is_silent
 from scaler.app.load_balancers.checks import read_hosts
 from scaler.drivers import lb
 from scaler.errors import GuardError, PreflightError, ScalerError
 from scaler.facts import balancer_host
+from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import JumpHostError, on_each
 from scaler.model.endpoints import is_loopback
 from scaler.model.summaries import host_list, shown

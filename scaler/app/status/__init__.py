@@ -11,7 +11,6 @@ from scaler.app import returned_hosts
 from scaler.app.certs import last_seen
 from scaler.app.control_plane import api_clients
 from scaler.app.control_plane.endpoint import resolve_names
-from scaler.app.leaving_hosts import is_silent
 from scaler.app.load_balancers.moves import left_out_hosts
 from scaler.app.status import api as status_api
 from scaler.app.status import etcd as status_etcd
@@ -24,6 +23,7 @@ from scaler.gateways import inventory
 from scaler.gateways.inventory import fenced
 from scaler.gateways.kube import kubeconfig, lease
 from scaler.gateways.parallel import catch_error, run_each, timeout_error
+from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh.errors import distinct_causes, jump_fault
 from scaler.gateways.timeouts import Exact, scaled
 from scaler.model.etcd_list import EtcdList

@@ -12,12 +12,12 @@ from scaler.app import new_hosts
 from scaler.app.control_plane import add as add_control_plane
 from scaler.app.control_plane import remove as remove_control_plane
 from scaler.app.inventory.groups import names_by_group
-from scaler.app.leaving_hosts import is_silent
 from scaler.app.load_balancers import add as add_balancers
 from scaler.app.load_balancers import remove as remove_balancers
 from scaler.app.workers import add as add_workers
 from scaler.app.workers import remove as remove_workers
 from scaler.errors import GuardError, PreflightError, ScalerError, UnreachableError
+from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.apply.differences import BACKENDS, ENDPOINT, SETTINGS, lost_host_command
 from scaler.maintenance.settings import planning as settings

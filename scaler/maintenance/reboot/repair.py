@@ -18,7 +18,8 @@ from scaler.drivers import power
 from scaler.engine import history
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.gateways import kube
-from scaler.gateways.ssh import AccessError, JumpHostError, is_away, on_each
+from scaler.gateways.silence import is_silent
+from scaler.gateways.ssh import on_each
 from scaler.maintenance.reboot import facts, recipe
 from scaler.model import traffic_signal
 from scaler.model.names import NUMBER_OR_SHARE
@@ -298,7 +299,7 @@ def _answers(session: Session, host: Host, node: Node) -> bool:
     try:
         found = facts.read(session.ssh, host)
     except ScalerError as e:
-        if isinstance(e, AccessError | JumpHostError) or not is_away(e):
+        if not is_silent(e):
             raise PreflightError(e.message, hint=e.hint) from e
         if host.power is None:
             hint = f"make sure that it is off, then run: scaler replace-node {host.name} --dead"

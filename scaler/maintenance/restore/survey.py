@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
-from scaler.app.leaving_hosts import is_silent
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.facts import etcd_data
 from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.inventory import fenced
+from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.steps.fence import must_be_silent

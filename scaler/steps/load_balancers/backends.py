@@ -12,7 +12,8 @@ from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import catch_error, run_each
-from scaler.gateways.ssh import JumpHostError, is_unanswered, on_each
+from scaler.gateways.silence import is_silent
+from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import limit_text
 from scaler.steps.base import hosts_except, run_playbook
 from scaler.steps.control_plane.api_servers import is_ready
@@ -104,7 +105,7 @@ def read_backends(context: StepContext, skipped_names: Collection[str] = ()) -> 
 def _may_be_down(context: StepContext, balancer: Balancer, error: ScalerError) -> bool:
     """Return whether the ``error`` of reading ``balancer`` can mean that the load balancer is down."""
     if not isinstance(error, StepError):
-        return is_unanswered(error) and not isinstance(error, JumpHostError)
+        return is_silent(error)
     # The host answers, but its backends cannot be read.
     if balancer.host in context.cluster.loadbalancers:
         # For these hosts, leave_out verifies that no client uses them.
