@@ -173,6 +173,10 @@ class WorkerModel(Value):
         """Whether one of the files is the manifest of a pod."""
         return any(re.search(r"kind\W+Pod\b", text) for text in self.texts.values())
 
+    def paths_on(self, node: NodeValues) -> list[str]:
+        """Return where ``node`` gets the files."""
+        return [node.fill(path) for path in self.files]
+
     def path_of(self, program: str) -> str:
         """Return where the nodes have ``program``; empty if they do not have it."""
         return next((path for path in (*self.programs, *self.packages) if path.endswith(f"/{program}")), "")

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.model import systems, versions
 from scaler.model.preparation import Preparation
+from scaler.model.worker_model import NodeValues
 from scaler.plan import skew
 from scaler.preflight import Check, NewHost, Violation
 
@@ -74,6 +75,16 @@ def _check_model(subject: NewHost) -> Iterator[Violation]:
         yield Violation(
             f"its host name is {facts.hostname}, and this cluster's kubelets register with their host name",
             f"hostnamectl set-hostname {host.name}, or add it as {facts.hostname.lower()}",
+        )
+    # The files of an earlier installation are reported as leftovers.
+    is_new = not (subject.ours or facts.leftovers)
+    replaced = [path for path in model.paths_on(NodeValues(host.name, host.address)) if path in facts.files]
+    if is_new and replaced:
+        yield Violation(
+            f"has files that the worker model replaces: {', '.join(replaced)}; those that differ are kept in "
+            "/var/lib/scaler/worker.kept until the node is removed",
+            "add the settings that you need to the worker model",
+            warning=True,
         )
 
 

@@ -20,6 +20,7 @@ from scaler.model.facts import HostFacts
 from scaler.model.network import MODULES, PROGRAMS, UNITS
 from scaler.model.registries import server_of
 from scaler.model.runtime import proxy_environment
+from scaler.model.worker_model import NodeValues
 from scaler.preflight import cni_plugins, components, disk, kernel, resolv_conf, runtime
 from scaler.preflight.leftovers import OF_WORKERS
 
@@ -84,6 +85,7 @@ def request(
             resolv_conf.required_file(cluster, host, model),
             *cni_plugins.files(cluster),
             *(model.packages if model else ()),
+            *(model.paths_on(NodeValues(host.name, host.address)) if model else ()),
         ],
         "resolv_confs": resolv_conf.files_to_read(cluster, [host], model),
         "modules": MODULES,

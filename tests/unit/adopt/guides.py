@@ -67,6 +67,8 @@ class Guide:
     # More files of each node, and more flags of the kubelet on n2.
     files: dict[str, str] = field(default_factory=dict)
     odd_flags: str = ""
+    # The files of a node that the new host has already.
+    on_new_host: tuple[str, ...] = ()
     # The content of the key that the CNI configuration names; {} is the name of the node.
     cni_key: str = ""
 
@@ -175,6 +177,8 @@ class Hosts(FakeSsh):
     def _new_host(self, host: Host, request: Json) -> Json:
         guide = self.guide
         own = [f"{each}/{64 if ':' in each else 24}" for each in guide.addresses(host.name)]
+        components = {"names": list(self._commands("n1")), "paths": [], "secrets": False}
+        of_nodes = self._files("n1", components)["files"]
         return facts(
             host,
             addresses=guide.addresses(host.name),
@@ -184,7 +188,7 @@ class Hosts(FakeSsh):
                 *[{"name": "docker0", "mtu": 1500, "addresses": ["172.17.0.1/16"]}] * guide.docker,
             ],
             routes=["default", "192.0.2.0/24", *["172.17.0.0/16"] * guide.docker],
-            files=request["files"],
+            files=[path for path in request["files"] if path not in of_nodes or path in guide.on_new_host],
         )
 
     def _handshake(self, endpoint: str, request: Json) -> str:

@@ -356,3 +356,13 @@ def test_the_plan_advises_the_renewal_of_issued_certificates_once(start: Any, tm
     output = CliRunner().invoke(app, ["add-node", "n3", "--cluster=prod", "--plan", "--verbose"]).stdout
     assert "client certificate" in " ".join(output.split())
     assert " ".join(output.split()).count("certs renew") == 1
+
+
+def test_the_plan_names_the_files_of_a_new_host_that_it_replaces(start: Any, tmp_path: Path) -> None:
+    guide = replace(KUBEASZ, files={"/etc/crictl.yaml": "debug: false\n", "/etc/other.conf": "a\n"})
+    start(guide)
+    adopt()
+    assert naming("worker.kept") not in plan_add_node(tmp_path)["plan"]["warnings"]
+    start(replace(guide, on_new_host=("/etc/crictl.yaml",)))
+    (warning,) = (each for each in plan_add_node(tmp_path)["plan"]["warnings"] if "worker.kept" in each)
+    assert (warning, "other.conf" in warning) == (naming("n3", "/etc/crictl.yaml"), False)
