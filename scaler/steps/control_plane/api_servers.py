@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import StepError
+from scaler.errors import ScalerError, StepError
 from scaler.gateways.clock import wait_while
+from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import limit_text
 from scaler.steps.units import log_excerpt
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Host
     from scaler.steps.base import StepContext
@@ -36,6 +39,16 @@ def why_not_ready(context: StepContext, host: Host) -> str:
 def is_ready(context: StepContext, host: Host) -> bool:
     """Query /readyz of ``host``'s API server once; return whether it is ok."""
     return not why_not_ready(context, host)
+
+
+def probe_each(context: StepContext, masters: Iterable[Host]) -> dict[str, str]:
+    """Query /readyz of all ``masters`` in parallel; return ``why_not_ready`` by name."""
+    reasons = {}
+    for name, result in on_each(masters, lambda master: why_not_ready(context, master)).items():
+        if isinstance(result, ScalerError):
+            raise result
+        reasons[name] = result
+    return reasons
 
 
 def must_be_ready(context: StepContext, host: Host, *, timeout: float = READY_SECONDS) -> None:

@@ -24,7 +24,7 @@ from scaler.model.summaries import without_name
 from scaler.plan import may_stop
 from scaler.steps.base import hosts_except
 from scaler.steps.control_plane import clients
-from scaler.steps.control_plane.api_servers import READY_SECONDS, is_ready, must_be_ready, why_not_ready
+from scaler.steps.control_plane.api_servers import READY_SECONDS, is_ready, must_be_ready, probe_each
 from scaler.steps.etcd.health import TIMEOUT_SECONDS, peer_url, retry_until_done
 from scaler.steps.etcd.leader import move_leader_from
 from scaler.steps.load_balancers import backends
@@ -231,18 +231,16 @@ class HostRestart:
 
     def refuse_unready_masters(self) -> may_stop.StopRefusal | None:
         """Refuse if the API server of another master is not ready."""
-        reasons = []
-        for master in hosts_except(self.context.masters, {self.host.name}):
-            why = why_not_ready(self.context, master)
-            if why:
-                reasons.append(f"the API server of {master.name} is not ready: {why}")
+        probes = probe_each(self.context, hosts_except(self.context.masters, {self.host.name}))
+        reasons = [f"the API server of {name} is not ready: {why}" for name, why in probes.items() if why]
         return may_stop.StopRefusal("; ".join(reasons)) if reasons else None
 
     def _find_other_ready_masters(self) -> list[Host]:
         """Return the other masters that stay in the cluster, and whose API server is ready."""
         leaving_names = {host.name for host in self.context.plan.leaving}
         other_masters = hosts_except(self.context.masters, {self.host.name, *leaving_names})
-        return [master for master in other_masters if is_ready(self.context, master)]
+        why_not_ready = probe_each(self.context, other_masters)
+        return [master for master in other_masters if not why_not_ready[master.name]]
 
     def _leads_other_members(self) -> bool:
         """Return whether the guard found the host's member to be the leader of several voting members."""

@@ -6,14 +6,12 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
-from scaler.gateways.kube.errors import TunnelError
-from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.certs.steps import files
 from scaler.maintenance.certs.steps.services import APISERVER, ETCD, Restarts
 from scaler.plan import may_stop
 from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
-from scaler.steps.control_plane.api_servers import is_ready, must_be_ready
+from scaler.steps.control_plane.api_servers import must_be_ready, probe_each
 from scaler.steps.control_plane.restart import HostRestart
 
 if TYPE_CHECKING:
@@ -76,12 +74,7 @@ def _restart_in_turn(context: StepContext, host: Host, *, interrupted: bool) -> 
 
 
 def _ready(context: StepContext) -> set[str]:
-    masters = {master.name: master for master in context.masters}
-    results = run_each(masters, lambda name: is_ready(context, masters[name]))
-    for result in results.values():
-        if isinstance(result, TunnelError):
-            raise result
-    return {name for name, ready in results.items() if ready is True}
+    return {name for name, why_not in probe_each(context, context.masters).items() if not why_not}
 
 
 class RecoverControlPlane(FixedDescription, NoUndo):
