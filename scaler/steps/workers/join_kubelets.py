@@ -101,6 +101,8 @@ class _Join:
         # A heartbeat of the Node before this Unix time may come from an earlier kubelet.
         self._earliest_heartbeat = installer.earliest_heartbeat(context.clock)
         self._ready = False
+        # Why the kubelet of a Ready Node does not serve yet; it is probed again after each update of the state.
+        self.why_not_serving = ""
         self._port_closed_at: float | None = None
         self._ssh_probe: Future[object] | None = None
         self._probed_at = context.clock.monotonic()
@@ -118,13 +120,13 @@ class _Join:
     @property
     def waiting(self) -> bool:
         """Return whether the host has neither joined nor failed."""
-        has_joined = self.has_serving_certificate and self._ready
+        has_joined = self.has_serving_certificate and self._ready and not self.why_not_serving
         return not has_joined and not self.failure
 
     @property
     def why(self) -> str:
         """Return why the host has not joined: the state of its request, and what the kubelet reports."""
-        return "; ".join(part for part in (self.request_problem, self._why_not_ready) if part)
+        return "; ".join(part for part in (self.request_problem, self._why_not_ready, self.why_not_serving) if part)
 
     def update_state(self, node: Node | None) -> None:
         """Record the state of the Node once the kubelet has started, and check that the host is still reachable."""
@@ -144,6 +146,7 @@ class _Join:
     def _record_node_state(self, node: Node | None) -> None:
         """Record whether the Node is Ready, and fail the join if the Node has a wrong address."""
         self._ready = False
+        self.why_not_serving = ""
         if node is not None:
             self._why_not_ready = node.why_not_ready
             # The error is empty if the address is acceptable.
@@ -191,18 +194,13 @@ class _Join:
         """Return whether the kubelet has requested a serving certificate during this join."""
         return bool(self._serving_requests_seen_unsigned)
 
-    def keep_waiting(self, why: str) -> None:
-        """Do not count the node as Ready until its next update."""
-        self._ready = False
-        self._why_not_ready = why
-
     def wait_for_port(self) -> None:
         """Keep waiting for a kubelet whose port is closed, for as long as it may be starting."""
         now = self._context.clock.monotonic()
         if self._port_closed_at is None:
             self._port_closed_at = now
         if now - self._port_closed_at < _LISTEN_SECONDS:
-            self.keep_waiting("its kubelet does not listen yet")
+            self.why_not_serving = "its kubelet does not listen yet"
 
     def _check_reachable(self, now: float) -> None:
         """Check every few seconds that the host is reachable, so that a lost host fails before the deadline."""
@@ -238,7 +236,7 @@ def _confirm_serving_certificates(context: StepContext, joined: Sequence[_Join])
     probe = context.kube.within(_HANDSHAKE_SECONDS).probe_kubelet
     for name, error in run_each(join_by_name, probe, at_once=_INSPECTED_AT_ONCE).items():
         if lacks_serving_certificate(error):
-            join_by_name[name].keep_waiting("its kubelet has not loaded a serving certificate")
+            join_by_name[name].why_not_serving = "its kubelet has not loaded a serving certificate"
         elif is_port_closed(error):
             join_by_name[name].wait_for_port()
 
