@@ -222,14 +222,18 @@ class EtcdClient(WrittenValue):
         """Return the flags that give etcdctl the files."""
         return [] if self.plain_http else [f"--cacert={self.ca}", f"--cert={self.certificate}", f"--key={self.key}"]
 
+    @property
+    def scheme(self) -> str:
+        """Return the scheme of the members' URLs."""
+        return "http" if self.plain_http else "https"
+
     def address(self, host: Host) -> str:
         """Return the address at which the member on ``host`` answers."""
         return "127.0.0.1" if self.loopback else host.address
 
     def url(self, host: Host) -> str:
         """Return the URL at which the member on ``host`` answers."""
-        scheme = "http" if self.plain_http else "https"
-        return f"{scheme}://{join_host_port(self.address(host), 2379)}"
+        return f"{self.scheme}://{join_host_port(self.address(host), 2379)}"
 
 
 class Settings(WrittenValue):

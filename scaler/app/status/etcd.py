@@ -114,7 +114,7 @@ def hosts_by_url(cluster: Cluster, hosts: Iterable[Host]) -> dict[str, Host]:
     if len(cluster.etcd) == 1:
         by_address |= dict.fromkeys(("127.0.0.1", "localhost"), cluster.etcd[0])
     client = cluster.settings.etcd_client
-    scheme = "http" if client and client.plain_http else "https"
+    scheme = client.scheme if client else "https"
     by_url: dict[str, Host] = {}
     for address, host in by_address.items():
         by_url |= {f"{scheme}://{join_host_port(address, port)}": host for port in (2379, 2380)}
