@@ -8,7 +8,6 @@ import io
 import json
 import shutil
 import threading
-from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import lru_cache
 from pathlib import Path
@@ -56,7 +55,6 @@ PORTS = {
 }
 _PKI = {"etcd_pki": "/etc/etcd/pki", "kube_apiserver_pki": "/etc/kubernetes/pki"}
 _ROLES = {"node-role.kubernetes.io/control-plane": "", "node-role.kubernetes.io/master": ""}
-_CURRENT_EVENT = ContextVar[str]("event")
 _VIP_EVENTS = {
     "vip.hold": "hold",
     "vip.release": "let go",
@@ -203,7 +201,7 @@ class FakeControlPlane:
         self.other_flags: dict[str, dict[str, str]] = {}
         self.outages: list[str] = []
         self.events: list[str] = []
-        self.heard: list[Callable[[], None]] = []
+        self.heard: list[Callable[[str], None]] = []
         self.catches_up = True
         self.vip_moves = True
         # The exit status of what lets connections outlive the VIP's move.
@@ -506,17 +504,11 @@ class FakeControlPlane:
             if name:
                 machine.files.setdefault(where, path.read_text(encoding="utf-8"))
 
-    @property
-    def current_event(self) -> str:
-        """The event that ``heard`` is called for; the last of ``events`` may be that of another thread."""
-        return _CURRENT_EVENT.get()
-
     def _did(self, event: str) -> None:
         """Remember what is about to be done; whoever listens may end scaler here."""
         self.events.append(event)
-        _CURRENT_EVENT.set(event)
         for notify in self.heard:
-            notify()
+            notify(event)
 
     def _inspect(self, machine: Machine) -> None:
         """Let the probe see what is there."""

@@ -68,8 +68,8 @@ def run(command: str, code: int = 0) -> dict[str, Any]:
 
 
 def at(plane: FakeControlPlane, event: str, act: Callable[[], None]) -> None:
-    def listen() -> None:
-        if plane.current_event.startswith(event):
+    def listen(heard: str) -> None:
+        if heard.startswith(event):
             plane.heard.clear()
             act()
 

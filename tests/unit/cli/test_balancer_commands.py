@@ -271,7 +271,7 @@ def is_killed(plane: FakeControlPlane, command: str, number: int) -> bool:
 
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(Journal, "on_event", journal)
-        patched.setattr(plane, "heard", [count])
+        patched.setattr(plane, "heard", [lambda _: count()])
         try:
             run(command)
         except KilledError:

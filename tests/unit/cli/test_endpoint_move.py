@@ -141,7 +141,7 @@ def test_an_interrupted_run_is_resumed_or_rolled_back(
 def test_an_edit_during_the_run_is_not_overwritten(start: Callable[..., Site]) -> None:
     site = start()
 
-    def edit() -> None:
+    def edit(_event: str) -> None:
         site.variables.write_text(f"api_endpoint: {M3}\n")
 
     site.heard.append(edit)

@@ -37,8 +37,8 @@ def backends(plane: FakeControlPlane) -> list[list[str]]:
 def kill_at(plane: FakeControlPlane, event: str, *argv: str) -> None:
     """Run a command, and end it just before ``event``."""
 
-    def kill() -> None:
-        if plane.current_event == event:
+    def kill(heard: str) -> None:
+        if heard == event:
             raise KilledError
 
     plane.heard = [kill]
@@ -197,7 +197,7 @@ def test_a_removal_updates_each_load_balancer_once_and_restarts_each_api_server_
 def test_the_vip_moves_only_to_a_master_that_stays(plane_of: Plane, holder: str) -> None:
     plane = plane_of(masters=3, vip=True, on_masters=True)
     plane.holder, holders = holder, set()
-    plane.heard.append(lambda: holders.add(plane.holder))
+    plane.heard.append(lambda _: holders.add(plane.holder))
     assert run_json("remove-master", "m1", "m2", "--yes")["data"]["removed"] == ["m1", "m2"]
     assert holders == {holder, "m3"}
     assert set(events(plane, "send on")) == {"send on m3"}

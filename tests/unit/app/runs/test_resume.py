@@ -50,7 +50,7 @@ def resume(there: FakeControlPlane, killer: Killer | None = None) -> Outcome | N
 
 def run_plan(there: FakeControlPlane, session: FakeSession, plan: Plan, killer: Killer | None) -> Outcome | None:
     there.etcd.changed = [killer.changed] if killer else []
-    there.heard = [killer.done] if killer else []
+    there.heard = [lambda _: killer.done()] if killer else []
     try:
         return session.run(plan, [killer] if killer else [])
     except KilledError:

@@ -174,7 +174,7 @@ def test_a_worker_that_is_lost_during_the_run_blocks_nothing(build: Build) -> No
     cluster = build(reconnect_seconds=0)
     cluster.end_in(7)
     lost = cluster.fakes.ssh.machines["w1"]
-    cluster.heard.append(lambda: setattr(lost, "unreachable", "replace w1" in cluster.events))
+    cluster.heard.append(lambda _: setattr(lost, "unreachable", "replace w1" in cluster.events))
     data = renew()
     assert (list(data["later"]), "w1" in {each["host"] for each in data["renewed"]}) == (["w1"], False)
     cluster.heard.clear()
@@ -357,7 +357,7 @@ def test_killed_at_each_event_the_renewal_is_resumed_to_the_same_end(
     for number in count(1, stride):
         cluster = build(masters=2, workers=1)
         cluster.end_in(days, cas=bool(argv))
-        cluster.heard.append(tick)
+        cluster.heard.append(lambda _: tick())
         left[0] = number
         try:
             renew(*argv)

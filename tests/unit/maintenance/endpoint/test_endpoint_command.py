@@ -320,7 +320,7 @@ def test_killed_at_each_event_the_move_is_resumed_or_rolled_back(
     for number in count(1, stride):
         cluster = build(masters=2, **start)
         before, cluster.reloads, left[0] = state(cluster), not start, number
-        cluster.heard.append(tick)
+        cluster.heard.append(lambda _: tick())
         try:
             move(*argv)
         except KilledError:

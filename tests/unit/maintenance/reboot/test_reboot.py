@@ -78,7 +78,7 @@ def test_each_shape_of_control_plane_keeps_serving(fleet_of: Fleet, shape: dict[
 def test_open_requests_are_answered_while_the_vip_may_return(fleet_of: Fleet) -> None:
     plane = fleet_of(masters=3, workers=0, vip=True, balancers=2).plane
     runs: dict[str, bool] = {}
-    plane.heard.append(lambda: runs.update({plane.current_event: KEEPALIVED in plane.machines["lb1"].units}))
+    plane.heard.append(lambda event: runs.update({event: KEEPALIVED in plane.machines["lb1"].units}))
     assert reboot("lb1")["exit_code"] == 0
     assert [runs.get(event) for event in ("hold lb2", "send on lb1")] == [False, False]
     assert [runs.get(event) for event in ("let go lb2", "send nothing on lb1")] == [True, True]

@@ -77,7 +77,7 @@ def kill_at(moment: int | str, cluster: RestorableCluster, argv: list[str]) -> s
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(cluster.fakes.ssh, "programs", [end_other_threads, *cluster.fakes.ssh.programs])
         patched.setattr(Journal, "on_event", on_event)
-        patched.setattr(cluster, "heard", [lambda: tick(cluster.current_event)])
+        patched.setattr(cluster, "heard", [tick])
         try:
             run(*argv)
         except KilledError:

@@ -153,7 +153,7 @@ def test_data_that_fails_its_test_stops_nothing(build: Build, program: str) -> N
 def test_a_lost_host_that_returns_before_the_stop_ends_the_run(build: Build) -> None:
     cluster = build()
     cluster.power_off("m2", "m3")
-    cluster.heard.append(lambda: cluster.machines["m2"].units.add(ETCD))
+    cluster.heard.append(lambda _: cluster.machines["m2"].units.add(ETCD))
     assert run("restore", "--dead", "m2,m3", code=9)["message"] == naming("m2", "10.0.0.2")
     assert (cluster.machines["m1"].units >= {ETCD, APISERVER}, cluster.old_data("m1")) == (True, [])
 

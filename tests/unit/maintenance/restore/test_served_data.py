@@ -128,7 +128,7 @@ def test_members_that_are_started_after_the_plan_are_not_stopped(build: Build) -
     cluster.stop("m2", "m3")
     cluster.empty("m1")
 
-    def start_once() -> None:
+    def start_once(_event: str) -> None:
         cluster.heard.remove(start_once)
         cluster.start("m2", "m3")
 

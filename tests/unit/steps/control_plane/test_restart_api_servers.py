@@ -84,7 +84,7 @@ def test_a_member_that_leaves_before_the_restart_leaves_the_file_too(tmp_path: P
 
 
 def test_a_master_that_is_not_ready_stays_disabled_and_no_other_restarts(plane: FakeControlPlane) -> None:
-    plane.heard.append(lambda: plane.sick.add(("m1", APISERVER)) if plane.current_event == "start m1 2" else None)
+    plane.heard.append(lambda event: plane.sick.add(("m1", APISERVER)) if event == "start m1 2" else None)
     with pytest.raises(StepError) as caught:
         STEP.apply(plane.context, [NEW])
     assert "m1: its API server is not ready after 60 s" in caught.value.message
