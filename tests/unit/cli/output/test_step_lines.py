@@ -124,11 +124,15 @@ def test_the_printed_hosts_are_those_that_change(
 
     lines = [line for line in result.stderr.splitlines() if line.startswith("✓")]
     all_changed: set[str] = set()
+    drained = {name for event, _ in done if has_tag(event.step, "drains") for name in event.hosts}
     wrong = []
     for line, (event, changed) in zip(lines, done, strict=True):
         named = words_in(line) & cluster.hosts().keys()
         if has_tag(event.step, *TEMPORARY):
             changed.intersection_update(named)
+        if has_tag(event.step, "drains"):
+            # Until their own drain, the other nodes of the run have a taint that keeps evicted pods away.
+            changed.difference_update(drained - named)
         all_changed |= changed
         unchanged = named - changed if has_tag(event.step, "acts-elsewhere") else named - changed - set(event.hosts)
         if unchanged or changed - named:
