@@ -15,7 +15,7 @@ from tests.unit.cli.commands import opened
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.engine import history
+    from scaler.engine.run_summary import Run
 
 
 @pytest.fixture
@@ -28,7 +28,7 @@ def fleet(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeReboots:
     return FakeReboots(plane)
 
 
-def assert_read_whole(run: history.Run, journal: bytes) -> None:
+def assert_read_whole(run: Run, journal: bytes) -> None:
     first, *later = map(json.loads, journal.rstrip(b"\0").splitlines())
     assert contains(run.must_be_understood().model_dump(mode="json"), first.pop("data"))
     assert contains([event.model_dump(mode="json") for event in run.events], [first, *later])
