@@ -50,7 +50,8 @@ def _pool_names(client: object, name: str) -> set[str]:
     """Return what may be the pool of a node: a plan cannot name the machines that a cloud creates, only their pool."""
     if type(client) is Kube and (node := client.find(resources.NODES, name)):
         return set(node["metadata"].get("labels", {}).values())
-    return {name.rpartition("-")[0]}
+    node = client.of("Node").get(name) if isinstance(client, FakeKube) else None
+    return {name.rpartition("-")[0], *(node["metadata"].get("labels", {}).values() if node else ())}
 
 
 def _instance_id(client: object, name: str) -> set[str]:

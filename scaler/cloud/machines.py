@@ -178,6 +178,16 @@ def members(pool: Pool, instances: Iterable[Instance], nodes: Sequence[Node]) ->
     return [node for node in nodes if node.name in on_machines or node.metadata.labels.get(pool.label) == pool.value]
 
 
+def has_label_of(pool: Pool, node: Node) -> bool:
+    """Return whether ``node`` has the label that the cloud gives the nodes of ``pool``."""
+    return node.metadata.labels.get(pool.label) == pool.value
+
+
+def pool_of_node(node: Node, pools: Iterable[Pool]) -> Pool | None:
+    """Return the one of ``pools`` whose label ``node`` has; None if there is none."""
+    return next((pool for pool in pools if has_label_of(pool, node)), None)
+
+
 def runs_on(instance: Instance, node: Node) -> bool:
     """Return whether ``node`` is the Node of ``instance``."""
     return instance.is_node(node.name, node.spec.provider_id, node.metadata.labels)

@@ -77,7 +77,8 @@ def must_allow_size(
 
 def must_allow_removal(pool: Pool, size: int, autoscaler: Autoscaler, limits: Autoscaling | None = None) -> None:
     """Refuse the size that remains after a removal of given machines; the zones may then differ in size."""
-    _must_accept_change(pool, autoscaler, going=True)
+    # There is nothing for an autoscaler to undo if the size stays, as after the removal of an added server.
+    _must_accept_change(pool, "keep" if size == pool.target else autoscaler, going=True)
     _must_be_within_limits(pool, size, autoscaler, limits)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.cloud.machines import has_label_of, pool_of_node
 from scaler.cloud.session import api_version
 from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
@@ -12,6 +13,7 @@ from scaler.gateways.parallel import run_each
 from scaler.model import traffic_signal
 from scaler.model.cloud_status import CloudStatus, PoolSnapshot
 from scaler.model.pods import released_on
+from scaler.model.pools import Operation
 from scaler.model.status import Unknown
 from scaler.plan.drain import cordons
 from scaler.plan.health import Problem, released_pods
@@ -21,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from scaler.cloud.session import CloudSession
-    from scaler.model.pools import Pool
+    from scaler.model.pools import Pool, PoolError
     from scaler.model.state import Node
 
 SECONDS = 30.0
@@ -50,35 +52,49 @@ def problems(status: CloudStatus) -> tuple[Problem, ...]:
 
 
 def _pool_problems(pool: PoolSnapshot, *, nodes_read: bool) -> Iterator[Problem]:
+    """Report each node that is not Ready, and the pool's size, state and errors."""
     busy = pool.state == "changing"
     wait = f"wait, the cloud is changing the pool ({pool.cloud_state})"
-    wanted = pool.target + pool.attached
     for name, reason in pool.not_ready_reasons.items():
         advice = wait if busy else f"if it does not recover: scaler replace-node {name}"
         yield Problem(message=f"pool {pool.name}: node {name} is not Ready: {reason}", next=advice)
-    if nodes_read and pool.ready != wanted:
-        yield Problem(
-            message=f"pool {pool.name}: {pool.ready} of {wanted} nodes are Ready",
-            next=wait if busy else f"see scaler pool show {pool.name}",
-            # The cloud lowers the target before the Nodes are gone.
-            warning=busy or wanted < pool.ready <= wanted + len(pool.leaving),
-        )
-    # The clouds go on reporting a shortage, some of them until the next change.
-    has_ended = nodes_read and pool.ready + len(pool.not_ready) >= wanted and not pool.faulty
-    earlier = " has all its nodes, after an earlier error" if has_ended else ""
+
+    count = f"{pool.ready} of {pool.expected} nodes are Ready" if nodes_read and pool.ready != pool.expected else ""
+    state = f"is {pool.cloud_state or pool.state}" if pool.state in {"failed", "degraded"} else ""
     details = f"see the cloud's console, and the machines: scaler pool show {pool.name}"
-    for error in pool.troubles:
-        yield Problem(message=f"pool {pool.name}{earlier}: {error.sentence}", next=details, warning=has_ended)
-    if pool.state in {"failed", "degraded"} and not (has_ended and pool.troubles):
-        message = f"pool {pool.name} is {pool.cloud_state or pool.state}"
-        yield Problem(message=message, next=details, warning=has_ended and pool.state == "degraded")
+    # The clouds go on reporting a shortage, some of them until the next change.
+    has_recovered = nodes_read and pool.joined >= pool.expected and not pool.faulty
+    if pool.troubles and not has_recovered:
+        # The errors explain the missing nodes and the state, so all of them are one problem.
+        subject = f"pool {pool.name} {state}".rstrip()
+        yield Problem(message=": ".join(filter(None, [subject, count, _reasons(pool.troubles)])), next=details)
+        return
+    if count:
+        # The cloud lowers the target before the Nodes are gone.
+        is_shrinking = pool.expected < pool.ready <= pool.expected + len(pool.leaving)
+        advice = wait if busy else f"see scaler pool show {pool.name}"
+        yield Problem(message=f"pool {pool.name}: {count}", next=advice, warning=busy or is_shrinking)
+    if pool.troubles:
+        message = f"pool {pool.name} has all its nodes, after an earlier error: {_reasons(pool.troubles)}"
+        yield Problem(message=message, next=details, warning=True)
+    elif state:
+        is_harmless = has_recovered and pool.state == "degraded"
+        yield Problem(message=f"pool {pool.name} {state}", next=details, warning=is_harmless)
+
+
+def _reasons(errors: Sequence[PoolError]) -> str:
+    """Return ``errors`` as one text; a cloud may report the same message for the pool, a zone and each machine."""
+    sentences: dict[str, str] = {}
+    for error in errors:
+        sentences.setdefault(error.message, error.sentence)
+    return "; ".join(sentences.values())
 
 
 def _cordons(status: CloudStatus, pool: PoolSnapshot) -> Iterator[Problem]:
     """Report the pool's cordoned nodes; that is a warning unless none is left, and no change explains it."""
     if not pool.cordoned:
         return
-    message = f"pool {pool.name}: {cordons.describe(pool.cordoned, pool.ready + len(pool.not_ready))}"
+    message = f"pool {pool.name}: {cordons.describe(pool.cordoned, pool.joined)}"
     staying = [name for name in pool.cordoned if name not in pool.leaving]
     if not staying or pool.state in {"changing", "deleting"} or cordons.is_changing(status):
         yield Problem(message=message, next="wait until the change ends, then: scaler status", warning=True)
@@ -105,28 +121,47 @@ def collect(session: CloudSession) -> CloudStatus:
     dns = results.pop("DNS")
     answered = {what: None if isinstance(result, ScalerError) else result for what, result in results.items()}
     pools: tuple[Pool, ...] | None = answered["the pools"]  # type: ignore[assignment]
-    all_nodes: list[Node] | None = answered["the nodes"]  # type: ignore[assignment]
-    pool_states = [_with_nodes(pool, all_nodes or []) for pool in pools or ()]
-    in_pools = {node.name for node in all_nodes or () for pool in pools or () if _is_in(node, pool)}
+    read_nodes: list[Node] | None = answered["the nodes"]  # type: ignore[assignment]
+
+    nodes_read, all_nodes = read_nodes is not None, read_nodes or []
+    ready_names = tuple(node.name for node in all_nodes if node.ready)
+    snapshots = [_with_nodes(pool, all_nodes) for pool in pools or ()]
+    if nodes_read:
+        snapshots = _with_shortage_reasons(session, snapshots)
     return CloudStatus(
         cluster=session.name,
         kind=settings.kind,
         region=settings.region,
         at=session.clock.now(),
-        api=all_nodes is not None,
+        api=nodes_read,
         version=str(answered["the API's version"] or ""),
-        pools=None if pools is None else tuple(pool_states),
-        nodes=None if all_nodes is None else len(all_nodes),
-        ready=None if all_nodes is None else sum(node.ready for node in all_nodes),
-        ready_nodes=None if all_nodes is None else tuple(node.name for node in all_nodes if node.ready),
-        foreign_nodes=tuple(node.name for node in all_nodes or () if pools is not None and node.name not in in_pools),
-        released_pods={node.name: released_on(node) for node in all_nodes or () if released_on(node)},
-        dns_on_one_node=dns.on_one_node(all_nodes or ()) if isinstance(dns, dns_placement.DnsPlacement) else None,
+        pools=None if pools is None else tuple(snapshots),
+        nodes=len(all_nodes) if nodes_read else None,
+        ready=len(ready_names) if nodes_read else None,
+        ready_nodes=ready_names if nodes_read else None,
+        foreign_nodes=() if pools is None else _in_no_pool(all_nodes, pools),
+        released_pods={node.name: released_on(node) for node in all_nodes if released_on(node)},
+        dns_on_one_node=dns.on_one_node(all_nodes) if isinstance(dns, dns_placement.DnsPlacement) else None,
         runs=history.summaries(session.name),
         lock=lock.inspect(session.name),
         lease=answered["the lease"],
         unknown=tuple(Unknown(what=what, why=e.message) for what, e in results.items() if isinstance(e, ScalerError)),
     )
+
+
+def _with_shortage_reasons(session: CloudSession, pools: Sequence[PoolSnapshot]) -> list[PoolSnapshot]:
+    """Add the reasons to each idle pool that lacks nodes: TKE and GKE report them only in the progress of a resize."""
+    idle = [pool for pool in pools if pool.state not in {"changing", "deleting"}]
+    unexplained = {pool.id: pool for pool in idle if pool.joined < pool.expected and not pool.troubles}
+
+    def read_errors(pool_id: str) -> tuple[PoolError, ...]:
+        size = unexplained[pool_id].target
+        resize = Operation(change="set-size", pool=pool_id, target=size, started=session.clock.now())
+        return session.cloud.poll(resize).troubles
+
+    results = run_each(unexplained, read_errors, seconds=SECONDS)
+    errors = {pool_id: result for pool_id, result in results.items() if not isinstance(result, ScalerError)}
+    return [pool.model_copy(update={"troubles": errors.get(pool.id, pool.troubles)}) for pool in pools]
 
 
 def error(status: CloudStatus, found: Sequence[Problem]) -> ScalerError | None:
@@ -142,18 +177,16 @@ def error(status: CloudStatus, found: Sequence[Problem]) -> ScalerError | None:
 
 
 def _with_nodes(pool: Pool, all_nodes: Sequence[Node]) -> PoolSnapshot:
-    members = [node for node in all_nodes if _is_in(node, pool)]
-    reasons = {node.name: node.why_not_ready for node in members if not node.ready}
+    members = [node for node in all_nodes if has_label_of(pool, node)]
     return PoolSnapshot(
         **pool.model_dump(exclude={"etag"}),
         faulty=pool.faulty,
         ready=sum(node.ready for node in members),
         cordoned=tuple(node.name for node in members if node.ready and node.spec.unschedulable),
         leaving=tuple(node.name for node in members if traffic_signal.has_taint(node)),
-        not_ready=tuple(f"{name}: {reason}" for name, reason in reasons.items()),
-        not_ready_reasons=reasons,
+        not_ready_reasons={node.name: node.why_not_ready for node in members if not node.ready},
     )
 
 
-def _is_in(node: Node, pool: Pool) -> bool:
-    return node.metadata.labels.get(pool.label) == pool.value
+def _in_no_pool(all_nodes: Sequence[Node], pools: Sequence[Pool]) -> tuple[str, ...]:
+    return tuple(node.name for node in all_nodes if pool_of_node(node, pools) is None)

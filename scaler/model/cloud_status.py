@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from pydantic import Field
+from pydantic import Field, computed_field, model_validator
 
 from scaler.model.base import Value
 from scaler.model.holder import Holder
@@ -16,13 +16,38 @@ class PoolSnapshot(Pool):
     """A pool, how many of its Nodes are Ready, and those that are not, each with the reason."""
 
     ready: int = 0
-    not_ready: tuple[str, ...] = ()
-    # The same, by the node's name.
+    # By the node's name.
     not_ready_reasons: dict[str, str] = Field(default={}, exclude=True)
     # The Ready nodes that are cordoned.
     cordoned: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     # The nodes that a run or an autoscaler is removing.
     leaving: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+
+    @model_validator(mode="before")
+    @classmethod
+    def _from_json(cls, fields: object) -> object:
+        """Accept the output of ``status``, which jobs read: it has ``not_ready`` in place of the reasons."""
+        if not isinstance(fields, dict) or "not_ready" not in fields:
+            return fields
+        others = dict(fields)
+        parts = [line.partition(": ") for line in others.pop("not_ready")]
+        return others | {"not_ready_reasons": {name: reason for name, _, reason in parts}}
+
+    @computed_field  # type: ignore[prop-decorator]
+    @property
+    def not_ready(self) -> tuple[str, ...]:
+        """Return "NODE: REASON" for each node that is not Ready."""
+        return tuple(f"{name}: {reason}" for name, reason in self.not_ready_reasons.items())
+
+    @property
+    def joined(self) -> int:
+        """Return the number of its Nodes, Ready or not."""
+        return self.ready + len(self.not_ready_reasons)
+
+    @property
+    def expected(self) -> int:
+        """Return the number of Nodes that it should have."""
+        return self.target + self.attached
 
 
 class CloudStatus(Value):

@@ -43,11 +43,17 @@ class PoolError(Value):
 
 
 class Autoscaling(Value):
-    """The minimum and maximum size for the autoscaler of a pool; ``on`` is False if it must not change the pool."""
+    """The minimum and maximum size for the autoscaler of a pool; ``on`` is False if it must not change the pool.
+
+    ``location_policy`` and ``autoprovisioned`` are GKE's, which clears them when the autoscaler is turned off. They are
+    set only to restore them; otherwise the pool keeps what it has.
+    """
 
     on: bool
     min: int = Field(ge=0)
     max: int = Field(ge=0)
+    location_policy: str = Field(default="", exclude_if=lambda value: not value)
+    autoprovisioned: bool = Field(default=False, exclude_if=lambda value: not value)
 
     @model_validator(mode="after")
     def _in_order(self) -> Autoscaling:
@@ -62,7 +68,7 @@ class Autoscaling(Value):
 
     def including(self, size: int) -> Autoscaling:
         """Return these limits, widened so that they include ``size``."""
-        return Autoscaling(on=self.on, min=min(self.min, size), max=max(self.max, size))
+        return self.model_copy(update={"min": min(self.min, size), "max": max(self.max, size)})
 
 
 class Pool(AliasedValue):
@@ -119,12 +125,21 @@ class Pool(AliasedValue):
     outdated_target: int | None = Field(default=None, exclude=True)
     # Whether an error is no shortage of machines, so that it still matters when the pool has all its nodes.
     faulty: bool = Field(default=False, exclude=True)
+    # As in ``Autoscaling``.
+    location_policy: str = Field(default="", exclude=True)
+    autoprovisioned: bool = Field(default=False, exclude=True)
     troubles: tuple[PoolError, ...] = ()
 
     @property
     def limits(self) -> Autoscaling | None:
         """Return its min and max size, and whether its autoscaler is on; None if it has neither."""
         return None if self.max is None else Autoscaling(on=self.autoscaled, min=self.min or 0, max=self.max)
+
+    @property
+    def autoscaling_to_restore(self) -> Autoscaling | None:
+        """Return its limits, with the settings that the cloud clears while the autoscaler is off."""
+        settings = {"location_policy": self.location_policy, "autoprovisioned": self.autoprovisioned}
+        return self.limits.model_copy(update=settings) if self.limits else None
 
     def limits_for(self, size: int, final: Autoscaling | None = None) -> Autoscaling | None:
         """Return the limits that the pool needs to reach ``size``; one that accepts no size grows to its min.

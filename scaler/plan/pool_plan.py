@@ -187,6 +187,15 @@ class PoolPlan(AnyPlan):
         """Return whether nodes leave the cluster."""
         return self.wants.provider_picks or self.has_step("drains", "trims-pool", "deletes-pool")
 
+    @property
+    def command(self) -> str:
+        """Return the command for the plan's title: ``scale`` shrinks a pool by the change ``remove-node``."""
+        return "scale" if self.sizing else self.change
+
+    def with_warnings(self, *warnings: str) -> PoolPlan:
+        """Return this plan with further ``warnings``; each appears once."""
+        return self.model_copy(update={"warnings": tuple(dict.fromkeys((*self.warnings, *warnings)))})
+
     def wanting(self, **changes: object) -> PoolPlan:
         """Return this plan with ``changes`` to its ``wants``."""
         return self.model_copy(update={"wants": self.wants.model_copy(update=changes)})

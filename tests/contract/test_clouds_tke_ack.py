@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
+from tests.messages import naming
 from tests.servers.tke import NATIVE
 
 if TYPE_CHECKING:
@@ -103,6 +104,15 @@ def test_an_attached_machine_leaves_only_by_name_and_does_not_lower_the_size(rig
 
 
 @TKE
+def test_an_attached_machine_leaves_an_autoscaled_pool_without_an_option(rig: Rig) -> None:
+    pool = rig.provider.add_pool("fast", 2, autoscaled=True, min=1, max=8)
+    attached = tke(rig).fleet.attach(pool)
+    rig.run("remove-node", attached.node, pool.machines[0].node, "--yes", exit_code=5)
+    rig.run("remove-node", attached.node, "--yes")
+    assert (pool.autoscaled, pool.target, attached.id in ids(pool)) == (True, 2, False)
+
+
+@TKE
 def test_refuses_to_lower_a_target_that_seems_to_count_attached_machines(rig: Rig) -> None:
     pool = rig.pools["web"]
     tke(rig).fleet.attach(pool)
@@ -182,6 +192,36 @@ def test_plan_and_result_warn_that_a_prepaid_machine_is_not_terminated(rig: Rig)
     for warnings in (data["plan"]["warnings"], data["warnings"]):
         assert [prepaid.id in each for each in warnings if "prepaid" in each] == [True]
     assert (either(rig).retained, pool.target, len(pool.machines)) == ([prepaid.id], 1, 1)
+
+
+@TKE
+@pytest.mark.parametrize("command", ["remove-node {node}", "replace-node {node}", "scale --pool web --to 0"])
+def test_the_plan_refuses_to_terminate_a_prepaid_machine_of_a_regular_pool(rig: Rig, command: str) -> None:
+    prepaid = rig.pools["web"].machines[0]
+    tke(rig).prepaid.add(prepaid.id)
+    error = rig.run(*command.format(node=prepaid.node).split(), "--plan", exit_code=5)["error"]
+    assert error["message"] == naming(prepaid.node, "prepaid")
+    rig.run(*error["hint"].rpartition(": scaler ")[2].split(), "--yes")
+    assert tke(rig).retained == [prepaid.id]
+
+
+@TKE
+def test_a_machine_is_terminated_without_the_permission_to_read_its_charge_type(rig: Rig) -> None:
+    machine = rig.pools["web"].machines[0]
+    tke(rig).denied.add("DescribeExistedInstances")
+    rig.run("remove-node", machine.node, "--yes")
+    assert rig.terminated() == [machine.id]
+
+
+@ACK
+@pytest.mark.parametrize("autoscaled", [True, False])
+@pytest.mark.parametrize("command", ["replace-node {node}", "pool replace fast new"])
+def test_a_replacement_keeps_the_type_of_the_autoscaler(rig: Rig, command: str, *, autoscaled: bool) -> None:
+    pool = add_fast(rig, 1, autoscaled=autoscaled, min=1, max=8)
+    pool.more["auto_scaling"]["type"] = "gpu"
+    rig.run(*command.format(node=pool.machines[0].node).split(), "--yes")
+    (stays,) = [each for each in rig.provider.fleet.pools.values() if each.name != "web"]
+    assert (stays.autoscaled, stays.more["auto_scaling"]["type"]) == (autoscaled, "gpu")
 
 
 @ACK

@@ -546,26 +546,15 @@ def set_limits(gke: Cloud, name: str, limits: Autoscaling) -> None:
     assert wait_for_end(gke, gke.set_autoscaling(pool, limits)).state == "done"
 
 
-def test_an_autoscaler_that_is_turned_off_and_on_keeps_its_settings(server: GkeServer) -> None:
+def test_another_process_restores_the_settings_of_an_autoscaler(server: GkeServer) -> None:
     gke, pool = driver(server), server.fleet.pools["web"]
     pool.more["autoscaling"] = {"enabled": True, "maxNodeCount": 4, **SETTINGS}
+    before = web(gke).autoscaling_to_restore
+    assert before is not None
     set_limits(gke, "web", OFF)
     assert pool.more["autoscaling"] == {}
-    set_limits(gke, "web", ON)
+    set_limits(driver(server), "web", before)
     assert pool.more["autoscaling"].items() >= SETTINGS.items()
-
-
-@pytest.mark.parametrize("turned_off_first", [True, False])
-def test_the_autoscaler_of_a_replacement_gets_the_old_pools_settings(
-    server: GkeServer, *, turned_off_first: bool
-) -> None:
-    gke = driver(server)
-    server.fleet.pools["web"].more["autoscaling"] = {"enabled": True, "maxNodeCount": 4, **SETTINGS}
-    if turned_off_first:
-        set_limits(gke, "web", OFF)
-    assert wait_for_end(gke, gke.create_like(web(gke), PoolSpec(name="new", size=3, autoscaling=OFF))).state == "done"
-    set_limits(gke, "new", ON)
-    assert server.fleet.pools["new"].more["autoscaling"].items() >= SETTINGS.items()
 
 
 # Pools

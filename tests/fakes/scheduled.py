@@ -242,6 +242,10 @@ class CloudCluster(Scheduled):
             self._drivers[credentials] = self._connect(session)
         return self._drivers[credentials]
 
+    def forget_drivers(self) -> None:
+        """Give the next command a new driver, as a new process has."""
+        self._drivers.clear()
+
     def add_named_pool(self, name: str, size: int, **more: Any) -> FakePool:
         """Add a pool, but no pods."""
         zones = {"zones": ZONES[self.server.kind]} if self.server.kind in ZONES else {}

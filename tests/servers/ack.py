@@ -339,7 +339,8 @@ class AckServer(ExistingInstances, CloudServer):
         size = self._size(created, group.pop("desired_size", 0))
         self.fleet.pools[created.id] = created
         if body.get("auto_scaling"):
-            size = self._bounded(created, body["auto_scaling"])
+            bounded = self._bounded(created, body["auto_scaling"])
+            size = bounded if created.autoscaled else size
         return {"nodepool_id": created.id, **self._sized(created, size)}
 
     def _DeleteClusterNodepool(self, request: Request, pool: str) -> Any:  # noqa: N802 - as above

@@ -344,7 +344,7 @@ class TkeServer(ExistingCvms, CloudServer):
             "MachineName": machine.id,
             "MachineState": _PHASES[machine.state],
             "InstanceId": instance_id(machine, self.native_ids[0]),
-            "InstanceChargeType": self.prepaid_type if machine.id in self.prepaid else "POSTPAID_BY_HOUR",
+            "InstanceChargeType": self.charge_type(machine.id),
             "Zone": machine.zone,
         }
         # This version of the API does not say which of a machine's two IDs this is.
@@ -433,6 +433,8 @@ class TkeServer(ExistingCvms, CloudServer):
 
     def _DeleteClusterInstances(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
         keeps = {"terminate": False, "retain": True}[params["InstanceDeleteMode"]]
+        if not keeps and self.prepaid & set(params["InstanceIds"]):
+            raise RefusedError("InvalidParameter", "only pay-as-you-go instances can be terminated")
         for pool in self.fleet.pools.values():
             leaving = {each.id for each in pool.alive} & set(params["InstanceIds"]) - self.fleet.attached
             # RemoveInstances in [as].
@@ -479,6 +481,9 @@ class TkeServer(ExistingCvms, CloudServer):
 
     def attached_ids(self) -> set[str]:
         return self.fleet.attached
+
+    def charge_type(self, name: str) -> str:
+        return self.prepaid_type if name in self.prepaid else "POSTPAID_BY_HOUR"
 
     def add_master(self, name: str) -> None:
         """Let a machine be a master, at once."""

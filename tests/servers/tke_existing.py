@@ -27,6 +27,10 @@ class ExistingCvms:
         """Return the set of the machines that are in no scaling group."""
         raise NotImplementedError
 
+    def charge_type(self, name: str) -> str:
+        """Return how a machine is paid for."""
+        raise NotImplementedError
+
     def properties(self) -> str:
         return json.dumps({"NodeNameType": self.account.node_name_type})
 
@@ -53,7 +57,7 @@ class ExistingCvms:
                 "Usable": server.running and not server.other_cluster,
                 "UnusableReason": "" if server.running else "the CVM is stopped",
                 "AlreadyInCluster": server.other_cluster,
-                "InstanceChargeType": "SPOTPAID" if server.spot else "POSTPAID_BY_HOUR",
+                "InstanceChargeType": "SPOTPAID" if server.spot else self.charge_type(name),
                 "CPU": server.cpus,
                 "Memory": 8,
             }

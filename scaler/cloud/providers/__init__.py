@@ -235,6 +235,9 @@ class ServerApi(Protocol):
     def added_by_hand(self, instances: Sequence[Instance]) -> set[str]:
         """Return the IDs of the ``instances`` that their pool did not create."""
 
+    def must_be_kept(self, pool: Pool, instances: Sequence[Instance]) -> set[str]:
+        """Return the IDs of the prepaid ``instances`` for which the cloud would refuse a removal that terminates."""
+
 
 @runtime_checkable
 class AcceptsServers(Protocol):

@@ -42,7 +42,7 @@ def begin(session: CloudSession, name: str) -> Replacement:
     return Replacement(
         pool=unit_of(pool),
         size=pool.target,
-        limits=pool.limits,
+        limits=pool.autoscaling_to_restore,
         machines=tuple(each.id for each in machines.in_pool(pool)),
         node=name,
         instance=instance.id,

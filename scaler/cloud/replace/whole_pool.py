@@ -47,7 +47,9 @@ def begin(session: CloudSession, old: Pool, new: PoolSpec, size: int | None) -> 
     new = new.model_copy(update={"size": final, "autoscaling": meanwhile})
     session.cloud.check_copy(old, new)
     machines = tuple(each.id for each in session.cloud.instances(old))
-    return Replacement(pool=unit_of(old), size=old.target, limits=old.limits, machines=machines, new=new)
+    return Replacement(
+        pool=unit_of(old), size=old.target, limits=old.autoscaling_to_restore, machines=machines, new=new
+    )
 
 
 def plan(session: CloudSession, request: ReplaceRequest, spec: PoolSpec) -> PoolPlan:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud.providers import AcceptsServers
 from scaler.cloud.servers import record
-from scaler.errors import CredentialsError, GuardError, UnreachableError
+from scaler.errors import CloudError, CredentialsError, GuardError, UnreachableError
 from scaler.gateways.kube import ForbiddenError
 
 if TYPE_CHECKING:
@@ -49,20 +50,48 @@ def find_added(cloud: Cloud, kube: Kube, instances: Sequence[Instance]) -> Added
 def with_kept_servers(
     cloud: Cloud, kube: Kube, plan: PoolPlan, pools: Iterable[Pool], *, keep: bool | None = None
 ) -> PoolPlan:
-    """Return ``plan`` with the decision for each machine that leaves ``pools``; ``keep`` is the operator's for all."""
+    """Return ``plan`` with the decision for each machine that leaves ``pools``; ``keep`` is the operator's for all.
+
+    Raises GuardError if the cloud would refuse to terminate one of the others.
+    """
     if not isinstance(cloud, AcceptsServers):
         return plan
-    named = {machine.instance for machine in plan.wants.machines.values()}
-    leaving = []
-    for pool in pools:
-        is_deleted = pool.id == plan.wants.pool and plan.has_step("deletes-pool")
-        leaving += [each for each in cloud.instances(pool) if is_deleted or each.id in named]
+    leaving_by_pool = [(pool, _leaving(cloud, plan, pool)) for pool in pools]
+    leaving = [each for _, instances in leaving_by_pool for each in instances]
     if keep is not None:
-        return plan.wanting(keep=keep, kept={each.id: keep or each.prepaid for each in leaving})
-    added = find_added(cloud, kube, leaving)
-    if added.ids:
-        plan = plan.wanting(kept={each.id: each.id in added.ids or each.prepaid for each in leaving})
-    return plan.model_copy(update={"warnings": (*plan.warnings, *added.warnings)})
+        plan = plan.wanting(keep=keep, kept={each.id: keep or each.prepaid for each in leaving})
+    else:
+        added = find_added(cloud, kube, leaving)
+        plan = plan.with_warnings(*added.warnings)
+        if added.ids:
+            plan = plan.wanting(kept={each.id: each.id in added.ids or each.prepaid for each in leaving})
+    for pool, instances in leaving_by_pool:
+        _must_be_terminable(cloud, plan, pool, instances)
+    return plan
+
+
+def _leaving(cloud: Cloud, plan: PoolPlan, pool: Pool) -> list[Instance]:
+    """Return the machines of ``pool`` that the plan names; all of them if it deletes the pool."""
+    is_deleted = pool.id == plan.wants.pool and plan.has_step("deletes-pool")
+    named = {machine.instance for machine in plan.wants.machines.values()}
+    return [each for each in cloud.instances(pool) if is_deleted or each.id in named]
+
+
+def _must_be_terminable(cloud: AcceptsServers, plan: PoolPlan, pool: Pool, leaving: Sequence[Instance]) -> None:
+    """Refuse before the drain what the cloud would refuse after it."""
+    wants = plan.wants
+    names = {machine.instance: name for name, machine in wants.machines.items() if not machine.terminating}
+    to_terminate = [each for each in leaving if each.id in names and not wants.kept.get(each.id)]
+    try:
+        refused = cloud.servers().must_be_kept(pool, to_terminate)
+    except (CloudError, UnreachableError):
+        # The permission for this is optional, and the removal itself is checked by the cloud.
+        return
+    if nodes := sorted(names[instance] for instance in refused & names.keys()):
+        raise GuardError(
+            f"{', '.join(nodes)}: the cloud refuses to terminate a prepaid instance of pool {pool.name}",
+            hint=f"remove the node, and keep its instance: scaler remove-node {shlex.join(nodes)} --keep-instances",
+        )
 
 
 def to_keep(cloud: Cloud, kube: Kube, wants: Wants, instances: Sequence[Instance]) -> set[str]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, cast
 from scaler.cloud.machines import nodes_of
 from scaler.cloud.retry import error_of
 from scaler.cloud.servers import record
-from scaler.cloud.steps import base, verify_nodes
+from scaler.cloud.steps import base, sending, verify_nodes
 from scaler.errors import AmbiguousError, CloudError, ConflictError, PartialError, ScalerError, StillGoingError
 from scaler.gateways import kube
 from scaler.model.journal_facts import OperationStarted
@@ -70,7 +70,7 @@ def _request(context: CloudContext) -> dict[str, ScalerError]:
     errors: dict[str, ScalerError] = {}
     at_start = record.read(context.kube)
 
-    def send(pool: Pool, batch: Sequence[str]) -> Operation:
+    def send(batch: Sequence[str], pool: Pool) -> Operation:
         # Runs for other pools can start while this one waits.
         now = record.read(context.kube)
         if taken := [name for name in batch if now.get(name) != at_start.get(name)]:
@@ -86,7 +86,7 @@ def _request(context: CloudContext) -> dict[str, ScalerError]:
         if not batch:
             continue
         try:
-            operation = base.send_in_turn(context, partial(send, pool, batch))
+            operation = sending.send_in_turn(context, pool, partial(send, batch))
         except AmbiguousError:
             context.say("the response was lost; reading the result")
         except CloudError as e:
@@ -112,7 +112,7 @@ def _raise_size(context: CloudContext) -> None:
     active = base.active_instances(context, pool)
     counts_them = any(each.id in context.measures["nodes"] for each in active)
     if counts_them and pool.state != "changing" and pool.accepts_size and len(active) > pool.target:
-        base.resize(context, pool, len(active))
+        sending.resize(context, pool, len(active))
 
 
 def _as_one(errors: Mapping[str, ScalerError]) -> ScalerError:

@@ -7,20 +7,18 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, TypedDict, TypeVar
 
 from scaler.cloud.machines import alive, counted, nodes_of
-from scaler.cloud.providers import ClusterOperations
 from scaler.cloud.retry import error_of, is_temporary, with_jitter
-from scaler.errors import AmbiguousError, CloudError, ConflictError, ScalerError, StillGoingError
+from scaler.errors import CloudError, ScalerError, StillGoingError
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import KubeError, nodes_with_label
 from scaler.gateways.timeouts import Exact
 from scaler.model.journal_facts import Intent, OperationStarted
 from scaler.model.pools import Operation, Progress
 from scaler.model.run_state import RunState
-from scaler.plan import zones
 from scaler.steps.context import RunContext
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Iterable
 
     from scaler.cloud.providers import Cloud
     from scaler.model.clouds import CloudCluster
@@ -196,103 +194,12 @@ def reasons(pool_errors: Iterable[PoolError]) -> str:
     return "; ".join(dict.fromkeys(error.sentence for error in pool_errors))
 
 
-def send_in_turn(context: CloudContext, send: Callable[[], Operation]) -> Operation:
-    """Send a request; if the cloud refuses it while it changes another pool or the cluster, send it again later."""
-    while True:
-        try:
-            return send()
-        except ConflictError:
-            if not _wait_for_turn(context):
-                raise
-
-
-def _wait_for_turn(context: CloudContext) -> bool:
-    """Wait while the cloud changes something else; return whether it did, and the plan's pools are unchanged."""
-    names = context.plan.changed_pools
-
-    def own(pools: Iterable[Pool]) -> list[object]:
-        return [(pool.id, pool.target, pool.limits, pool.state) for pool in pools if pool.name in names]
-
-    def poll() -> Sequence[Pool]:
-        pools = context.cloud.pools()
-        if other := _other_change(context, pools):
-            context.say(f"waiting until the cloud has changed {other}")
-            message = f"the cloud accepts no request while it changes {other}, and is not done with that"
-            raise StillGoingError(f"{message} after {context.wait_seconds:g} s", hint=RESUME)
-        return pools
-
-    before = context.cloud.pools()
-    if _changing_pools(before) & names or not _other_change(context, before):
-        return False
-    return own(wait(context, poll, "the cloud's other change")) == own(before)
-
-
-def _changing_pools(pools: Iterable[Pool]) -> set[str]:
-    return {pool.name for pool in pools if pool.state in {"changing", "deleting"}}
-
-
-def _other_change(context: CloudContext, pools: Iterable[Pool]) -> str:
-    """Return what the cloud is changing besides the plan's pools, for messages; empty if nothing."""
-    if others := _changing_pools(pools) - context.plan.changed_pools:
-        return f"pool {', '.join(sorted(others))}"
-    is_changing = isinstance(context.cloud, ClusterOperations) and context.cloud.is_changing_cluster()
-    return "the cluster" if is_changing else ""
-
-
-def write_once(
-    context: CloudContext, send: Callable[[], Operation], started: Callable[[], Operation | None], *, resend: bool
-) -> Operation:
-    """Send an absolute write; after a lost response or a conflict, check whether the change has started.
-
-    ``started`` reads the present state, and returns the operation to poll if the cloud has started the change. If it
-    has not, and the response was lost, the request is sent once more with ``resend``.
-    """
-    try:
-        return send_in_turn(context, send)
-    except (AmbiguousError, ConflictError) as e:
-        context.say("the response was lost; reading the result" if isinstance(e, AmbiguousError) else e.message)
-        found = started()
-        if found is not None:
-            return found
-        if not resend or not isinstance(e, AmbiguousError):
-            raise
-    return send()
-
-
 def active_instances(context: CloudContext, pool: Pool) -> list[Instance]:
     """Read and return the machines of ``pool`` that run, start or have a Node, and are part of its size."""
     instances = counted(context.cloud.instances(pool))
     failed = [each for each in instances if each.state == "failed"]
     joined = nodes_of(failed, nodes_with_label(context.kube, pool.label, pool.value)) if failed else {}
     return [*alive(instances), *(each for each in failed if each.id in joined)]
-
-
-def request_size(context: CloudContext, pool: Pool, size: int) -> Operation:
-    """Request ``size``, bound to the version of ``pool`` that was read; raises ConflictError if it was changed since.
-
-    Raises GuardError if the cloud would choose which machines to terminate, unless the plan allows that.
-    """
-    if not context.plan.wants.provider_picks:
-        zones.must_keep(pool, size, active_instances(context, pool))
-
-    def started() -> Operation | None:
-        now = must_find(context, pool.id)
-        if now.target == size:
-            return size_operation(context, now, size)
-        if now.target != pool.target:
-            raise ConflictError(
-                f"pool {pool.name} had {pool.target} nodes when {size} were requested, and {now.target} now",
-                hint="it was changed meanwhile; check it, and run the same command again",
-            )
-        return None
-
-    return write_once(context, lambda: context.cloud.set_size(pool, size), started, resend=True)
-
-
-def resize(context: CloudContext, pool: Pool, size: int) -> None:
-    """Write the request for ``size`` to the journal, send it, and wait until the pool has that size."""
-    note_intent(context, f"set-size {pool.id} {size}")
-    wait_for_success(context, request_size(context, pool, size), f"pool {pool.name} to {size}")
 
 
 def size_operation(context: CloudContext, pool: Pool, size: int) -> Operation:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from scaler.cloud.machines import counted, nodes_of
-from scaler.cloud.steps import base
+from scaler.cloud.steps import base, sending
 from scaler.cloud.steps.discard import discard
 from scaler.cloud.steps.pools import CREATE_POOL
 from scaler.cloud.steps.replacement import find, growing_pool, parts_of
@@ -136,7 +136,7 @@ class PoolTrimmed(NoUndo):
         pool = growing_pool(context)
         size = zones.room_for(pool, size, [each.zone for each in base.active_instances(context, pool)])
         if size < pool.target:
-            base.resize(context, pool, size)
+            sending.resize(context, pool, size)
         return {}
 
 

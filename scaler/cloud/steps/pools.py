@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud.machines import counted, nodes_of, prepaid_warnings
 from scaler.cloud.servers import kept
-from scaler.cloud.steps import base
+from scaler.cloud.steps import base, sending
 from scaler.cloud.steps.discard import drain_new_nodes
 from scaler.cloud.steps.removal import TERMINATING, delete_nodes, keep_machines
 from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
@@ -55,7 +55,9 @@ class PoolCreated(NoUndo):
         if operation is None:
             like = base.must_find(context, wants.pool)
             base.note_intent(context, f"create {name}")
-            operation = base.write_once(context, lambda: context.cloud.create_like(like, spec), started, resend=False)
+            operation = sending.write_once(
+                context, like, lambda now: context.cloud.create_like(now, spec), started, resend=False
+            )
         progress = base.wait_for_end(context, operation, f"pool {name}")
         context[SIZE_OPERATION], context[SIZE_PROGRESS] = operation, progress
         if progress.state == "failed":
@@ -100,7 +102,7 @@ class PoolDeleted:
             _take_out_kept(context, pool, instances)
         base.note_intent(context, f"delete {pool.id}")
         try:
-            operation = started() or base.write_once(context, lambda: context.cloud.delete(pool), started, resend=True)
+            operation = started() or sending.write_once(context, pool, context.cloud.delete, started, resend=True)
         except AmbiguousError:
             context[TERMINATING] |= {host.name for host in hosts}
             raise
@@ -130,7 +132,8 @@ def _take_out_kept(context: CloudContext, pool: Pool, instances: Sequence[Instan
     names = {instance: nodes[instance].name if instance in nodes else instance for instance in keep}
     pool = SET_AUTOSCALING.allow_size(context, pool, max(pool.target - len(counted(leaving)), 0))
     if failures := keep_machines(context, pool, leaving, names):
-        raise StepError(f"pool {pool.name} still has servers that must be kept: {'; '.join(failures.values())}")
+        reasons = "; ".join(f"{name}: {why}" for name, why in failures.items())
+        raise StepError(f"pool {pool.name} still has servers that must be kept: {reasons}")
 
 
 def _must_be_drained(context: CloudContext, pool: Pool, instances: Sequence[Instance]) -> None:
@@ -209,7 +212,9 @@ class PoolAutoscalingSet(NoUndo):
             return without_id if now.has(wanted) else None
 
         base.note_intent(context, f"set-autoscaling {pool.id} {wanted.min} {wanted.max} {wanted.on}")
-        operation = base.write_once(context, lambda: context.cloud.set_autoscaling(pool, wanted), started, resend=True)
+        operation = sending.write_once(
+            context, pool, lambda now: context.cloud.set_autoscaling(now, wanted), started, resend=True
+        )
         base.wait_for_success(context, operation, f"limits of pool {pool.name}")
 
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud.machines import counted, failed_beyond_size, prepaid_warnings
 from scaler.cloud.servers import kept
-from scaler.cloud.steps import base
+from scaler.cloud.steps import base, sending
 from scaler.errors import AmbiguousError, ConflictError, StepError
 from scaler.gateways.kube import nodes, pods, resources
 from scaler.model.pools import Operation
@@ -49,64 +49,82 @@ def keep_machines(
     return failures
 
 
-def _remove(context: CloudContext, pool: Pool, existing: Sequence[Instance], machines: Mapping[str, str]) -> Failures:
+def _remove(context: CloudContext, pool: Pool, instances: Sequence[Instance], machines: Mapping[str, str]) -> Failures:
+    """Remove ``instances`` by one request, except those whose Nodes were uncordoned; then lower the pool's size."""
+    failures = _uncordoned_nodes(context, [machines[each.id] for each in instances])
+    leaving = [each for each in instances if machines[each.id] not in failures]
     # Not every cloud reports which machines are leaving.
-    requested = {machine.instance for machine in context.plan.wants.machines.values() if machine.terminating}
-    to_terminate = [each for each in existing if each.state != "leaving" and each.id not in requested]
-    names = {machines[each.id] for each in existing}
+    requested = _requested_earlier(context)
+    to_terminate = [each for each in leaving if each.state != "leaving" and each.id not in requested]
     has_failed = any(each.state == "failed" for each in to_terminate)
     uncounted = failed_beyond_size(pool, context.cloud.instances(pool)) if has_failed else set()
-    try:
-        operation = _request_removal(context, pool, to_terminate, names)
-    except AmbiguousError:
-        context[TERMINATING] |= names
-        raise
-    if operation is None and existing:
-        operation = _without_response(context, pool, [each.id for each in existing])
-    failures: Failures = {}
-    if operation is not None:
-        context[TERMINATING] |= names
-        progress = base.wait_for_end(context, operation, f"pool {pool.name}")
-        refused = {t.what: t.sentence for t in (*operation.troubles, *progress.troubles) if t.what in machines}
-        failures = {machines[instance]: why for instance, why in refused.items()}
-        unknown = {t.what for t in operation.troubles if t.code == AmbiguousError.kind}
-        # The cordon of an earlier run is not undone here, so its node stays part of an unfinished run.
-        context[TERMINATING] -= {machines[instance] for instance in refused.keys() - unknown - requested}
-        if not refused:
-            base.must_succeed(progress, operation, f"pool {pool.name}")
-    for warning in prepaid_warnings(each for each in existing if machines[each.id] not in failures):
+    if leaving:
+        failures |= _terminate(context, pool, to_terminate, {each.id: machines[each.id] for each in leaving})
+
+    for warning in prepaid_warnings(each for each in leaving if machines[each.id] not in failures):
         context.warn(warning)
-    terminated = sum(machines[each.id] not in failures for each in counted(to_terminate) if each.id not in uncounted)
-    _lower_size(context, pool, pool.target - terminated)
+    terminated = [each for each in counted(to_terminate) if machines[each.id] not in failures]
+    size = pool.target - sum(each.id not in uncounted for each in terminated)
+    _lower_size(context, pool, size)
     return failures
 
 
-def _request_removal(
-    context: CloudContext, pool: Pool, to_terminate: Sequence[Instance], node_names: Collection[str]
-) -> Operation | None:
-    if not to_terminate:
-        return None
-    names = [each.id for each in to_terminate]
-    base.note_intent(context, f"remove-instances {pool.id} {' '.join(names)}")
+def _requested_earlier(context: CloudContext) -> set[str]:
+    """Return the IDs of the machines whose termination an earlier run has requested."""
+    return {machine.instance for machine in context.plan.wants.machines.values() if machine.terminating}
 
-    def send() -> Operation:
-        # The wait for another pool can be long.
-        raise_failures(uncordoned_nodes(context, node_names))
-        return context.cloud.remove_instances(pool, to_terminate)
 
+def _terminate(
+    context: CloudContext, pool: Pool, to_request: Sequence[Instance], leaving: Mapping[str, str]
+) -> Failures:
+    """Request the removal of ``to_request``, and wait for all ``leaving`` machines (Node names by instance ID)."""
+    names = set(leaving.values())
     try:
-        return base.send_in_turn(context, send)
+        if to_request:
+            operation = _request_removal(context, pool, to_request, names)
+        else:
+            operation = _without_response(context, pool, list(leaving))
+    except AmbiguousError:
+        context[TERMINATING] |= names
+        raise
+    context[TERMINATING] |= names
+    progress = base.wait_for_end(context, operation, f"pool {pool.name}")
+
+    errors = (*operation.troubles, *progress.troubles)
+    refused = {error.what: error.sentence for error in errors if error.what in leaving}
+    if not refused:
+        base.must_succeed(progress, operation, f"pool {pool.name}")
+    unknown = {error.what for error in operation.troubles if error.code == AmbiguousError.kind}
+    # The cordon of an earlier run is not undone here, so its node stays part of an unfinished run.
+    staying = refused.keys() - unknown - _requested_earlier(context)
+    context[TERMINATING] -= {leaving[instance] for instance in staying}
+    return {leaving[instance]: why for instance, why in refused.items()}
+
+
+def _request_removal(
+    context: CloudContext, pool: Pool, instances: Sequence[Instance], node_names: Collection[str]
+) -> Operation:
+    """Send the request; after a lost response, raise AmbiguousError unless the removal has visibly begun."""
+    ids = [each.id for each in instances]
+    base.note_intent(context, f"remove-instances {pool.id} {' '.join(ids)}")
+    try:
+        return sending.send_in_turn(
+            context,
+            pool,
+            lambda now: context.cloud.remove_instances(now, instances),
+            after_wait=lambda: raise_failures(_uncordoned_nodes(context, node_names)),
+        )
     except AmbiguousError as e:
         # Never repeat the request: a machine that is still there may belong to another Node by then.
         now = base.must_find(context, pool.id)
         states = {each.id: each.state for each in context.cloud.instances(now)}
-        remaining = [name for name in names if states.get(name, "leaving") != "leaving"]
-        in_progress = now.state == "changing" or now.target <= pool.target - len(names)
+        remaining = [name for name in ids if states.get(name, "leaving") != "leaving"]
+        in_progress = now.state == "changing" or now.target <= pool.target - len(ids)
         if remaining and not in_progress:
             raise AmbiguousError(
                 f"{e.message}; not terminated: {', '.join(remaining)}", hint="run the same command again"
             ) from e
-        return _without_response(context, pool, names)
+        return _without_response(context, pool, ids)
 
 
 def _without_response(context: CloudContext, pool: Pool, names: Sequence[str]) -> Operation:
@@ -134,7 +152,7 @@ def _lower_size(context: CloudContext, pool: Pool, size: int) -> None:
             f"the target is {now.target}",
             hint=f"remove the newest: scaler scale --pool {pool.name} --to {size}",
         )
-    base.resize(context, now, size)
+    sending.resize(context, now, size)
 
 
 def delete_nodes(context: CloudContext, names: Sequence[str]) -> None:
@@ -147,7 +165,7 @@ def delete_nodes(context: CloudContext, names: Sequence[str]) -> None:
         pods.delete_orphans(context.kube, name, may_still_run=True)
 
 
-def uncordoned_nodes(context: CloudContext, names: Collection[str]) -> Failures:
+def _uncordoned_nodes(context: CloudContext, names: Collection[str]) -> Failures:
     """Return those of the plan's drained nodes among ``names`` that somebody has uncordoned since."""
     drained = set(names).intersection(context.plan.hosts_of("drains"))
     found = nodes(context.kube, sorted(drained)) if drained else []

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud.steps import base, drains, late_nodes
 from scaler.cloud.steps.discard import as_if_planned
-from scaler.cloud.steps.removal import TERMINATING, delete_nodes, remove_machines, uncordoned_nodes
+from scaler.cloud.steps.removal import TERMINATING, delete_nodes, remove_machines
 from scaler.errors import ScalerError, StepError
 
 if TYPE_CHECKING:
@@ -51,8 +51,8 @@ class PoolInstancesRemoved:
 
 def _remove(context: CloudContext, names: Sequence[str]) -> Failures:
     """Remove the machines, pool by pool; a machine that no longer exists is not an error."""
-    failures = uncordoned_nodes(context, names)
-    machines = {name: context.plan.wants.machines[name] for name in names if name not in failures}
+    failures: Failures = {}
+    machines = {name: context.plan.wants.machines[name] for name in names}
     context[TERMINATING] |= {name for name, machine in machines.items() if machine.terminating}
     for pool_id in dict.fromkeys(machine.pool for machine in machines.values()):
         of_pool = {machine.instance: name for name, machine in machines.items() if machine.pool == pool_id}

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud.machines import counted
 from scaler.cloud.old_machines import OldMachines
-from scaler.cloud.steps import base
+from scaler.cloud.steps import base, sending
 from scaler.cloud.steps.pools import SET_AUTOSCALING
 from scaler.cloud.steps.replacement import WAIT_FOR_POOLS
 from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
@@ -93,7 +93,7 @@ class PoolSized:
         context.say(what)
         if pool.accepts_size:
             pool = SET_AUTOSCALING.allow_size(context, pool, size)
-            base.wait_for_success(context, base.request_size(context, pool, size), what)
+            base.wait_for_success(context, sending.request_size(context, pool, size), what)
         else:
             SET_AUTOSCALING.set_limits(context, pool, wants.limits or Autoscaling(on=True, min=size, max=size))
 
@@ -134,7 +134,7 @@ class PoolSized:
                 hint="it was changed meanwhile; check it, and run the same command again",
             )
         base.note_intent(context, f"set-size {pool.id} {size}")
-        return base.request_size(context, pool, size)
+        return sending.request_size(context, pool, size)
 
     def _follow_limits(self, context: CloudContext, pool: Pool, size: int) -> Operation:
         """Wait until the cloud has moved the target to ``size``, which is the nearest one within its limits."""
@@ -186,7 +186,7 @@ class PoolRequestsWithdrawn(FixedDescription, NoUndo):
             pool, size = base.must_find(context, pool_id), wants.size_before_removal(pool_id)
             # Otherwise its autoscaler does this, once the min is lower.
             if pool.accepts_size and size < pool.target:
-                base.resize(context, pool, size)
+                sending.resize(context, pool, size)
         return {}
 
 

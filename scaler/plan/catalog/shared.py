@@ -6,6 +6,7 @@ command or path that scaler would use: anyone who may write Secrets can edit a s
 """
 
 _OPERATION = {"change", "id", "pool", "target", "instances", "started", "request", "troubles", "more"}
+_LIMITS = {"on", "min", "max", "location_policy", "autoprovisioned"}
 _NEW_POOL = {"name", "size", "autoscaling", "machine", "version", "image"}
 _CERTIFICATE = {"host", "what", "kind", "fingerprint", "ends", "new_ends", "reason"}
 
@@ -109,11 +110,11 @@ SHARED_KEYS = {
         "keep",
         "kept",
     },
-    "plan.wants.autoscaling": {"on", "min", "max"},
+    "plan.wants.autoscaling": _LIMITS,
     "plan.wants.servers": {"reinstalls", "setup", "refused"},
     "plan.wants.servers.setup": {"login", "key_pair", "security_groups", "hostnames"},
     "plan.wants.spec": _NEW_POOL,
-    "plan.wants.spec.autoscaling": {"on", "min", "max"},
+    "plan.wants.spec.autoscaling": _LIMITS,
     "plan.wants.begun": _OPERATION,
     "plan.wants.begun.troubles": {"what", "code", "message"},
     "plan.wants.verify": {"which", "before"},
@@ -130,12 +131,12 @@ SHARED_KEYS = {
         "max_unavailable",
     },
     "plan.wants.replacement.pool": {"name", "what", "id"},
-    "plan.wants.replacement.limits": {"on", "min", "max"},
+    "plan.wants.replacement.limits": _LIMITS,
     "plan.wants.replacement.new": _NEW_POOL,
-    "plan.wants.replacement.new.autoscaling": {"on", "min", "max"},
+    "plan.wants.replacement.new.autoscaling": _LIMITS,
     "plan.wants.growth": {"pool", "sizes", "lifted", "uncordon"},
     "plan.wants.growth.pool": {"name", "what", "id"},
-    "plan.wants.growth.lifted.*": {"on", "min", "max"},
+    "plan.wants.growth.lifted.*": _LIMITS,
     "fact": {
         "intent",
         "host",

@@ -77,7 +77,7 @@ Tag = Literal[
     "awaits-first-api",
     "awaits-evicted-pods",
     # How the step runs.
-    "acts-elsewhere",  # It changes other hosts, the cluster or this machine, so its line does not name its own hosts.
+    "acts-elsewhere",  # It changes other hosts, a pool, the cluster or this machine: its line omits its own hosts.
     "depends-on-pods",  # Whether a plan has the step depends on where pods run, so it does not count in the digest.
     "needs-only-api",  # A failure is no fault of the host.
     "runs-hooks",
@@ -118,7 +118,9 @@ STEPS = {
         "steps.cluster.objects:CREATE_CLUSTER_OBJECTS", "Set up", "create RBAC and DNS", {"acts-elsewhere"}
     ),
     "network_applied": StepEntry("steps.cluster.objects:INSTALL_NETWORK", "Set up", "CNI", {"acts-elsewhere"}),
-    "pool_grown": StepEntry("cloud.steps.grow_pool:GROW_POOL", "Add nodes", "request them, wait until they are Ready"),
+    "pool_grown": StepEntry(
+        "cloud.steps.grow_pool:GROW_POOL", "Add nodes", "request them, wait until they are Ready", {"acts-elsewhere"}
+    ),
     "pool_trimmed": StepEntry(
         "cloud.steps.grow_pool:TRIM_POOL", "Add nodes", "remove those that are not needed", {"trims-pool"}
     ),
@@ -141,13 +143,13 @@ STEPS = {
     ),
     "pool_limits_lifted": StepEntry("cloud.steps.replacement:LIFT_LIMITS", "Prepare", "suspend autoscaling and limits"),
     "pool_limits_prepared": StepEntry(
-        "cloud.steps.pools:PREPARE_LIMITS", "Prepare", "let min and max allow the new size"
+        "cloud.steps.pools:PREPARE_LIMITS", "Prepare", "let min and max allow the new size", {"acts-elsewhere"}
     ),
     "pool_requests_withdrawn": StepEntry(
         "cloud.steps.resize_pool:WITHDRAW_REQUESTS",
         "Prepare",
         "give up the machines that never arrived",
-        {"withdraws-requests"},
+        {"withdraws-requests", "acts-elsewhere"},
     ),
     "pool_nodes_uncordoned": StepEntry("cloud.steps.replacement:UNCORDON_NODES", "Prepare", "uncordon its nodes"),
     "pods_start": StepEntry(
@@ -157,7 +159,10 @@ STEPS = {
         {"checks-pod-start", "depends-on-pods"},
     ),
     "pool_rebalancing_suspended": StepEntry(
-        "cloud.steps.suspend_rebalancing:SUSPEND_REBALANCING", "Prepare", "suspend zone rebalancing until the run ends"
+        "cloud.steps.suspend_rebalancing:SUSPEND_REBALANCING",
+        "Prepare",
+        "suspend zone rebalancing until the run ends",
+        {"acts-elsewhere"},
     ),
     "etcd_steady": StepEntry(
         "steps.etcd.health:WAIT_FOR_ETCD", "Prepare", "check etcd", {"guards-etcd", "acts-elsewhere"}
@@ -280,7 +285,9 @@ STEPS = {
         "update load balancers",
         {"sets-backends", "acts-elsewhere"},
     ),
-    "pool_autoscaling_set": StepEntry("cloud.steps.pools:SET_AUTOSCALING", "Reconfigure", "set autoscaling"),
+    "pool_autoscaling_set": StepEntry(
+        "cloud.steps.pools:SET_AUTOSCALING", "Reconfigure", "set autoscaling", {"acts-elsewhere"}
+    ),
     "pool_nodes_kept": StepEntry("cloud.steps.keep_nodes:KEEP_NODES", "Reconfigure", "uncordon"),
     "pool_limits_restored": StepEntry(
         "cloud.steps.replacement:RESTORE_LIMITS", "Reconfigure", "restore autoscaling and limits", {"restores-limits"}

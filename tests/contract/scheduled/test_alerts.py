@@ -14,6 +14,14 @@ if TYPE_CHECKING:
     from scaler.engine.events import Event
     from tests.fakes.scheduled import CloudCluster, Scheduled
 
+# What each cloud's server says about a machine that it cannot start.
+SHORTAGES = {
+    "ack": "could not be created",
+    "aks": "capacity",
+    "eks": "capacity",
+    "gke": "ZONE_RESOURCE_POOL_EXHAUSTED",
+    "tke": "sold out",
+}
 HEALTH = {"schedule": "hourly", "action": {"do": "status"}}
 both_kinds = pytest.mark.parametrize("cluster", ["binary", pytest.param("tke", marks=pytest.mark.cloud)], indirect=True)
 
@@ -104,7 +112,8 @@ def test_a_shortage_is_a_failure_only_until_the_pool_has_its_nodes(cloud: CloudC
         run = cloud.scale("--to", "6", exit_code=None)["data"]["run"]
     cloud.wait_until("01 12:00")
     cloud.scaler("runs", "abandon", run, "--yes")
-    assert problems(cloud, exit_code=4) == naming("5 of 6")
+    (problem,) = cloud.scaler("status", exit_code=4)["data"]["problems"]
+    assert problem["message"] == naming("5 of 6", SHORTAGES[cloud.server.kind])
     # The cloud tries again by itself.
     cloud.fleet.want(cloud.pool, 6)
     cloud.fleet.finish_all()

@@ -6,8 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.fakes.controllers import before
 from tests.fakes.scheduled import on, scale_job
 from tests.messages import naming
+from tests.servers.rig import ZONES
 
 if TYPE_CHECKING:
     from tests.fakes.scheduled import CloudCluster
@@ -52,6 +54,41 @@ def test_a_job_grows_its_pool_after_an_upgrade_of_the_control_plane(cloud: Cloud
     cloud.wait_until("02 06:08")
     cloud.server.is_upgrading = False
     assert (job.result()["result"], cloud.size(), cloud.notifications()) == ("done", 6, [])
+
+
+@on("aks")
+@pytest.mark.parametrize(("resized_to", "exit_code", "size"), [(3, 0, 6), (4, 15, 4)])
+def test_an_upgrade_that_changes_the_pool_delays_a_growth_unless_the_pool_is_resized(
+    cloud: CloudCluster, resized_to: int, exit_code: int, size: int
+) -> None:
+    cloud.add_pool(3)
+    cloud.server.is_upgrading = True
+    growth = cloud.start(lambda: cloud.scale("--to", "6", exit_code=exit_code))
+    cloud.clock.sleep(200)
+    cloud.fleet.want(cloud.pool, resized_to)
+    cloud.fleet.finish_all()
+    cloud.pool.version += 1
+    cloud.server.is_upgrading = False
+    growth.result()
+    assert cloud.size() == size
+
+
+@on("gke")
+@pytest.mark.parametrize("then", ["resume", "rollback"])
+@pytest.mark.parametrize("command", ["replace-node {node}", "pool replace web new"])
+def test_an_interrupted_replacement_restores_the_settings_of_the_autoscaler(
+    cloud: CloudCluster, command: str, then: str
+) -> None:
+    cloud.add_autoscaled_pool(2, zones=ZONES["gke"][:1])
+    settings = {"locationPolicy": "ANY", "autoprovisioned": True}
+    cloud.pool.more["autoscaling"] = {"enabled": True, "totalMaxNodeCount": 12, **settings}
+    with cloud.killed(before("nodes_cordoned")):
+        cloud.text(*command.format(node=cloud.pool.machines[0].node).split(), "--yes")
+    assert not cloud.pool.autoscaled
+    cloud.forget_drivers()
+    cloud.scaler("runs", then, cloud.unfinished()[0]["run"], "--yes")
+    (pool,) = cloud.fleet.pools.values()
+    assert pool.more["autoscaling"].items() >= settings.items()
 
 
 @on("aks", "gke")

@@ -15,6 +15,7 @@ from scaler.model.inventory import Cluster
 from scaler.model.summaries import by_host, by_named_host, shown
 from scaler.plan import candidates
 from scaler.plan.plan import Plan
+from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -67,7 +68,8 @@ def _show_hosts_already_in_wanted_state(view: ChangeView) -> None:
 def _show_heading(view: ChangeView, cluster: Cluster | CloudCluster, title: str) -> None:
     """Print the plan's title, its result and its hosts."""
     plan = view.plan
-    title = title or f"Plan: {plan.change} on cluster {plan.cluster}"
+    command = plan.command if isinstance(plan, PoolPlan) else plan.change
+    title = title or f"Plan: {command} on cluster {plan.cluster}"
     resumed_run_id = plan.resumes
     if resumed_run_id:
         title += f", the rest of run {resumed_run_id}"

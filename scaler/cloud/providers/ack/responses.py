@@ -30,6 +30,7 @@ _MACHINES = {
 }
 _SUCCEEDED, _FAILED = {"success"}, {"fail", "failed", "canceled", "cancelled", "timeout"}
 _STANDARD = "ess"
+_DEFAULT_SCALING_TYPE = "cpu"
 # Fields of other types of pools, which ACK nevertheless returns for a standard one.
 _NOT_STANDARD = ("count", "eflo_node_group", "host_network", "interconnect_config", "interconnect_mode", "intranet")
 _SUBSCRIPTION = ("auto_renew", "auto_renew_period", "period", "period_unit")
@@ -171,9 +172,39 @@ def _message_about(name: str, events: Sequence[Any]) -> str:
 def pool_body(like: Any, spec: PoolSpec) -> dict[str, Any]:  # noqa: ANN401 - as above
     """Return the body to create a pool like ``like`` (ACK's response) with the values of ``spec``.
 
-    The SDK's request model drops the fields that ACK returns, but does not accept. Raises NotOfferedError for a
-    version, for a pool whose type is not the standard one, and for one with a password, which ACK does not return.
+    The SDK's request model drops the fields that ACK returns, but does not accept.
     """
+    _must_be_copyable(like, spec)
+    body: dict[str, Any] = _without_empty(models.CreateClusterNodePoolRequest().from_map(like.to_map()).to_map())
+    for field in (*_NOT_STANDARD, "max_nodes"):
+        body.pop(field, None)
+    _drop_unaccepted_fields(body["scaling_group"])
+    _drop_zeros(body.get("management", {}).get("upgrade_config", {}))
+    body["nodepool_info"]["name"] = spec.name
+    if tags := body["scaling_group"].get("tags"):
+        body["scaling_group"]["tags"] = pool_tags.tag_list_for(spec.name, pool_of(like), tags, key="key", value="value")
+    node_config = body.get("kubernetes_config", {})
+    if labels := node_config.get("labels"):
+        node_config["labels"] = [each for each in labels if each.get("value") != like.nodepool_info.nodepool_id]
+    if spec.machine:
+        _set_machine_types(body["scaling_group"], spec.machine.replace(",", " ").split(), like.nodepool_info.name)
+    if spec.image:
+        _set_image(body["scaling_group"], spec.image)
+    body["scaling_group"].pop("desired_size", None)
+    body.pop("auto_scaling", None)
+    wanted = spec.bounds_like(pool_of(like))
+    if wanted.on:
+        # ACK refuses an expected number then, and starts min nodes.
+        body["auto_scaling"] = scaling_body(like, low=max(wanted.min, spec.size), high=wanted.max)
+    else:
+        body["scaling_group"]["desired_size"] = spec.size
+        if scaling_type := _scaling_type(like):
+            body["auto_scaling"] = {"enable": False, **scaling_type}
+    return body
+
+
+def _must_be_copyable(like: Any, spec: PoolSpec) -> None:  # noqa: ANN401 - as above
+    """Refuse a version, a pool whose type is not the standard one, and one with a password, which ACK hides."""
     name = like.nodepool_info.name
     if spec.version:
         raise NotOfferedError(
@@ -191,30 +222,6 @@ def pool_body(like: Any, spec: PoolSpec) -> dict[str, Any]:  # noqa: ANN401 - as
             f"pool {name} has a password for its nodes, and ACK does not return it",
             hint="create the pool in ACK's console, or give that one a key pair",
         )
-    body: dict[str, Any] = _without_empty(models.CreateClusterNodePoolRequest().from_map(like.to_map()).to_map())
-    for field in (*_NOT_STANDARD, "max_nodes"):
-        body.pop(field, None)
-    _drop_unaccepted_fields(body["scaling_group"])
-    _drop_zeros(body.get("management", {}).get("upgrade_config", {}))
-    body["nodepool_info"]["name"] = spec.name
-    if tags := body["scaling_group"].get("tags"):
-        body["scaling_group"]["tags"] = pool_tags.tag_list_for(spec.name, pool_of(like), tags, key="key", value="value")
-    node_config = body.get("kubernetes_config", {})
-    if labels := node_config.get("labels"):
-        node_config["labels"] = [each for each in labels if each.get("value") != like.nodepool_info.nodepool_id]
-    if spec.machine:
-        _set_machine_types(body["scaling_group"], spec.machine.replace(",", " ").split(), name)
-    if spec.image:
-        _set_image(body["scaling_group"], spec.image)
-    body["scaling_group"].pop("desired_size", None)
-    body.pop("auto_scaling", None)
-    wanted = spec.bounds_like(pool_of(like))
-    if wanted.on:
-        # ACK refuses an expected number then, and starts min nodes.
-        body["auto_scaling"] = scaling_body(like, low=max(wanted.min, spec.size), high=wanted.max)
-    else:
-        body["scaling_group"]["desired_size"] = spec.size
-    return body
 
 
 def _set_machine_types(group: dict[str, Any], types: Sequence[str], pool: str) -> None:
@@ -239,12 +246,18 @@ def _set_image(group: dict[str, Any], image: str) -> None:
 
 def autoscaler_off_body(response: Any) -> dict[str, Any]:  # noqa: ANN401 - as above
     """Return the body that switches a pool's autoscaler off and keeps its nodes."""
-    body: dict[str, Any] = {"auto_scaling": {"enable": False}}
+    body: dict[str, Any] = {"auto_scaling": {"enable": False, **_scaling_type(response)}}
     pool = pool_of(response)
     if keeps_size(response) and response.scaling_group.desired_size != pool.target:
         # ACK returns to the expected number, and would terminate nodes for one from before the autoscaler.
         body["scaling_group"] = {"desired_size": pool.target}
     return body
+
+
+def _scaling_type(response: Any) -> dict[str, str]:  # noqa: ANN401 - as above
+    """Return the autoscaler's ``type`` for a request that would reset it; nothing if it is the default."""
+    kind = response.auto_scaling.type if response.auto_scaling else None
+    return {"type": kind} if kind and kind != _DEFAULT_SCALING_TYPE else {}
 
 
 def scaling_body(response: Any, *, low: int, high: int) -> dict[str, Any]:  # noqa: ANN401 - as above

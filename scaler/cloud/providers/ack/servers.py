@@ -116,6 +116,11 @@ class AckServerApi:
         attached = [each for each in self._in_scaling_groups(ids) if each.get("CreationType") == "Attached"]
         return {each["InstanceId"] for each in attached if not each.get("Entrusted")}
 
+    def must_be_kept(self, pool: Pool, instances: Sequence[Instance]) -> set[str]:
+        """Return none: ACK removes a prepaid machine, and keeps it by itself."""
+        del pool, instances
+        return set()
+
     def _in_scaling_groups(self, servers: Sequence[str]) -> list[dict[str, Any]]:
         found = []
         for batch in _batches(servers):

@@ -75,8 +75,6 @@ class GkeCloud:
         self._groups = InstanceGroups(context, self._calls)
         self._place = f"projects/{self._cluster.project}/locations/{self._cluster.region}"
         self._parent = f"{self._place}/clusters/{self._cluster.cluster_id}"
-        # The last autoscaling settings of each pool: turning its autoscaler off clears them in GKE.
-        self._last_autoscaling: dict[str, container.NodePoolAutoscaling] = {}
 
     def pools(self) -> tuple[Pool, ...]:
         """Return all pools; GKE lists them on one page."""
@@ -108,7 +106,7 @@ class GkeCloud:
         response = self._get(pool.id)
         if response is None:
             raise CloudError(f"pool {pool.name} no longer exists")
-        autoscaling = autoscaling_of(wanted, self._remember_autoscaling(response))
+        autoscaling = autoscaling_of(wanted, response.autoscaling)
         request = container.SetNodePoolAutoscalingRequest(name=self._name(pool.id), autoscaling=autoscaling)
         started = self._calls.absolute(
             lambda: self._client.set_node_pool_autoscaling(request, retry=None, timeout=self._timeout)
@@ -137,7 +135,6 @@ class GkeCloud:
         if response is None:
             raise CloudError(f"pool {like.name} no longer exists")
         count = in_each_zone(spec.size, tuple(response.locations))
-        self._last_autoscaling[spec.name] = self._remember_autoscaling(response)
         started = self._create(copy_pool(response, like, spec, count))
         return self._new_operation("create", spec.name, started.name, target=spec.size)
 
@@ -154,12 +151,6 @@ class GkeCloud:
             if corrected == pool:
                 raise
         return self._create(corrected)
-
-    def _remember_autoscaling(self, response: container.NodePool) -> container.NodePoolAutoscaling:
-        """Record and return the settings of a pool's autoscaler; while it is off, return the recorded ones."""
-        if response.autoscaling.enabled:
-            self._last_autoscaling[response.name] = response.autoscaling
-        return self._last_autoscaling.get(response.name, response.autoscaling)
 
     def delete(self, pool: Pool) -> Operation:
         """Delete the pool; one that is being deleted already, or does not exist, is not an error."""

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 LABEL = "cloud.google.com/gke-nodepool"
 Status = container.NodePool.Status
+LocationPolicy = container.NodePoolAutoscaling.LocationPolicy
 _CODES = {code.value[0]: code.name for code in grpc.StatusCode}
 _STATES: dict[int, State] = {
     Status.PROVISIONING: "changing",
@@ -54,6 +55,7 @@ _ARCHITECTURE = "kubernetes.io/arch"
 def pool_of(response: container.NodePool, sizes: Sequence[tuple[int, int]]) -> Pool:
     """Return a pool; ``sizes`` has the target and the present number of machines of each of its groups."""
     least, most = _bounds(response)
+    policy = response.autoscaling.location_policy
     pool_errors = tuple(_pool_error("", each) for each in response.conditions)
     return Pool(
         id=response.name,
@@ -63,6 +65,8 @@ def pool_of(response: container.NodePool, sizes: Sequence[tuple[int, int]]) -> P
         min=least,
         max=most,
         autoscaled=response.autoscaling.enabled,
+        location_policy=enum_name(LocationPolicy, policy) if policy else "",
+        autoprovisioned=response.autoscaling.autoprovisioned,
         state=_STATES.get(response.status, "changing"),
         cloud_state=enum_name(Status, response.status),
         zones=tuple(response.locations),
@@ -115,8 +119,8 @@ def autoscaling_of(wanted: Autoscaling, now: container.NodePoolAutoscaling) -> c
         enabled=True,
         total_min_node_count=wanted.min,
         total_max_node_count=wanted.max,
-        location_policy=now.location_policy,
-        autoprovisioned=now.autoprovisioned,
+        location_policy=LocationPolicy.__members__.get(wanted.location_policy, now.location_policy),
+        autoprovisioned=wanted.autoprovisioned or now.autoprovisioned,
     )
 
 

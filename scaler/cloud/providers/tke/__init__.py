@@ -225,7 +225,13 @@ class TkeCloud:
             try_read("tke:DescribeNodePools", self.pools),
             try_read("tke:DescribeClusterInstances", partial(self.instances, pools[0]) if pools else None),
             try_read("tke:DescribeClusters", self._cluster_type, "add-masters", "add-instances"),
-            optional("tke:DescribeExistedInstances", "it checks servers", "add-masters", "add-instances"),
+            optional(
+                "tke:DescribeExistedInstances",
+                "it checks servers, and finds prepaid ones",
+                "add-masters",
+                "add-instances",
+                "remove-instances",
+            ),
             *(untested(f"tke:{action}", change) for each in sorted(types) for change, action in _WRITES[each].items()),
             untested("tke:ScaleOutClusterMaster", "add-masters"),
         )

@@ -35,6 +35,11 @@ def is_native(pool: Pool) -> bool:
     return pool.label == NATIVE_LABEL
 
 
+def is_prepaid(charge_type: str) -> bool:
+    """Return whether a machine with this charge type has a subscription."""
+    return charge_type.upper().startswith(_SUBSCRIPTIONS)
+
+
 def pool_of(response: api.NodePool) -> Pool:
     """Return the pool in TKE's response."""
     return Pool.model_validate(
@@ -102,7 +107,7 @@ def instance_of(response: api.ClusterInstance, *, attached: bool = False) -> Ins
             "zone": native.zone,
             "reason": reason if state != "running" else None,
             "attached": attached,
-            "prepaid": native.instance_charge_type.upper().startswith(_SUBSCRIPTIONS),
+            "prepaid": is_prepaid(native.instance_charge_type),
         }
     )
 

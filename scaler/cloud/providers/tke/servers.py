@@ -10,7 +10,7 @@ from pydantic import Field, ValidationError
 
 from scaler.cloud.providers.tke import api
 from scaler.cloud.providers.tke.removal import AT_ONCE
-from scaler.cloud.providers.tke.responses import is_native
+from scaler.cloud.providers.tke.responses import is_native, is_prepaid
 from scaler.errors import InputError, NotOfferedError
 from scaler.model.pools import Operation, PoolError
 from scaler.model.servers import ExistingServer
@@ -132,6 +132,18 @@ class TkeServerApi:
     def added_by_hand(self, instances: Sequence[Instance]) -> set[str]:
         """Return the machines that are not part of their pool's scaling group."""
         return {each.id for each in instances if each.attached}
+
+    def must_be_kept(self, pool: Pool, instances: Sequence[Instance]) -> set[str]:
+        """Return the prepaid CVMs of a regular pool; TKE's list of its instances lacks their charge type."""
+        if is_native(pool):
+            return set()
+        ids, prepaid = [each.id for each in instances], set[str]()
+        for at in range(0, len(ids), AT_ONCE):
+            params = {"InstanceIds": ids[at : at + AT_ONCE], "Limit": AT_ONCE}
+            response = self._calls.read(partial(self._send, "DescribeExistedInstances", params))
+            cvms = _Cvms.model_validate(response).existed_instance_set
+            prepaid.update(cvm.instance_id for cvm in cvms if is_prepaid(cvm.instance_charge_type))
+        return prepaid
 
     def _check_hostnames(self, setup: ServerSetup) -> None:
         for name in setup.hostnames.values():
