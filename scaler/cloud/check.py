@@ -6,7 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from scaler.cloud import cluster_autoscaler
-from scaler.cloud.machines import members, nodes_of
+from scaler.cloud.machines import has_label_of, members, nodes_of
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways import kube
 from scaler.gateways.kube import resources
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
 
 
 class AccessCheck(Value):
-    """One thing that was tried; the commands with one of the needs in ``needed_for`` depend on it.
+    """The result of one check. A command depends on it if ``needed_for`` has one of its needs in ``_COMMANDS``.
 
-    With the state ``warning`` they work, but not for every pool, or not without an option.
+    With the state ``warning`` these commands work, but not for every pool, or not without an option.
     """
 
     group: Literal["credentials", "permission", "kubeconfig", "rbac", "pool", "job"]
@@ -76,12 +76,31 @@ _OFFERS: tuple[Offer, ...] = ("create", "delete", "add-instances", "remove-insta
 
 
 class _Right(NamedTuple):
+    """The RBAC ``verbs``, with spaces between them, on one resource."""
+
     need: str
     verbs: str
     resource: Resource
     subresource: str = ""
     namespace: str = ""
     name: str = ""
+
+    def describe(self, verb: str) -> str:
+        """Return a text like "update leases scaler in kube-system"."""
+        resource = f"{self.resource}/{self.subresource}" if self.subresource else str(self.resource)
+        place = f"in {self.namespace}" if self.namespace else ""
+        return " ".join(filter(None, (verb, resource, self.name, place)))
+
+    def attributes(self, verb: str) -> dict[str, str]:
+        """Return the resource attributes of an access review."""
+        return {
+            "verb": verb,
+            "group": self.resource.group,
+            "resource": self.resource.plural,
+            "subresource": self.subresource,
+            "namespace": self.namespace,
+            "name": self.name,
+        }
 
 
 def _rights(test_namespace: str | None) -> Iterator[_Right]:
@@ -115,37 +134,45 @@ def collect(
     nodes = catch_error(lambda: kube.nodes(session.kube))
     settings = session.cluster.settings
     checks = [
-        _tried("credentials", f"the pools of {settings.kind} cluster {settings.cluster_id}", pools, "read"),
-        _tried("kubeconfig", f"the Nodes of {settings.admin_kubeconfig}", nodes, "nodes"),
+        _access_check("credentials", f"the pools of {settings.kind} cluster {settings.cluster_id}", pools, "read"),
+        _access_check("kubeconfig", f"the Nodes of {settings.admin_kubeconfig}", nodes, "nodes"),
     ]
-    needs = {need for each in _COMMANDS.values() for need in each}
-    refused = set[str]()
     if not isinstance(pools, ScalerError):
-        refused.update(set(_OFFERS) - session.cloud.offers)
-        checks += [_permission(each) for each in session.cloud.permissions(pools) if needs & {*each.needed_for}]
+        all_needs = set[str]().union(*_COMMANDS.values())
+        permissions = session.cloud.permissions(pools)
+        checks += [_permission(each) for each in permissions if all_needs.intersection(each.needed_for)]
     if not isinstance(nodes, ScalerError) or isinstance(nodes, kube.ForbiddenError):
         checks += _rbac(session)
-    lacking = []
-    if not isinstance(pools, ScalerError):
+    if isinstance(pools, ScalerError):
+        commands = _commands(checks, not_offered=set())
+    else:
         checks += _pools(session, pools, None if isinstance(nodes, ScalerError) else nodes)
         checks += _jobs(pools, pools_of_jobs)
-        checks += () if isinstance(nodes, ScalerError) else check_jobs()
-        lacking = list(_lacking_pools(checks, pools))
-    commands = [
+        if not isinstance(nodes, ScalerError):
+            checks += check_jobs()
+        not_offered = set[str](_OFFERS) - session.cloud.offers
+        commands = _commands([*checks, *_lacking_pools(checks, pools)], not_offered)
+    access_errors = [each for each in (pools, nodes) if isinstance(each, ScalerError)]
+    return AccessReport(checks, commands, _error(checks, access_errors))
+
+
+def _commands(checks: Sequence[AccessCheck], not_offered: set[str]) -> list[CommandAccess]:
+    """Return what ``checks`` mean for each command, except those that need what the cloud does not offer."""
+    return [
         CommandAccess(
-            command=command,
-            missing=_subjects([*checks, *lacking], "failed", own),
-            untested=_subjects(checks, "untested", own),
+            command=command, missing=_subjects(checks, "failed", needs), untested=_subjects(checks, "untested", needs)
         )
-        for command, own in _COMMANDS.items()
-        if refused.isdisjoint(own)
+        for command, needs in _COMMANDS.items()
+        if not_offered.isdisjoint(needs)
     ]
+
+
+def _error(checks: Sequence[AccessCheck], access_errors: Sequence[ScalerError]) -> ScalerError | None:
+    """Return the error to exit with; without access to the cloud or the cluster, that is the cause itself."""
+    if access_errors and not isinstance(access_errors[0], kube.ForbiddenError):
+        return access_errors[0]
     failed = [each for each in checks if each.state == "failed"]
-    # Without any access, the exit code is that of the cause.
-    cause = next((each for each in (pools, nodes) if isinstance(each, ScalerError)), None)
-    if failed and (cause is None or isinstance(cause, kube.ForbiddenError)):
-        cause = PreflightError(f"{len(failed)} of {len(checks)} checks failed", hint=failed[0].hint)
-    return AccessReport(checks, commands, cause)
+    return PreflightError(f"{len(failed)} of {len(checks)} checks failed", hint=failed[0].hint) if failed else None
 
 
 def rights(session: CloudSession) -> list[AccessCheck]:
@@ -154,7 +181,7 @@ def rights(session: CloudSession) -> list[AccessCheck]:
 
 
 def _lacking_pools(checks: Sequence[AccessCheck], pools: Sequence[Pool]) -> Iterator[AccessCheck]:
-    """Yield what no pool allows. The commands need it, but it is no error of the access."""
+    """Yield a failed check if no pool can be copied, and if none can be deleted; these only limit the commands."""
     for need, subject in (("create", "a pool that can be copied"), ("delete", "a pool that can be deleted")):
         if len(_subjects(checks, "warning", [need])) == len(pools):
             yield AccessCheck(group="pool", subject=subject, state="failed", needed_for=(need,))
@@ -176,7 +203,7 @@ def _subjects(checks: Iterable[AccessCheck], state: str, needs: Iterable[str]) -
     return tuple(each.subject for each in checks if each.state == state and set(needs) & set(each.needed_for))
 
 
-def _tried(
+def _access_check(
     group: Literal["credentials", "kubeconfig", "pool"], subject: str, read: Sequence[object] | ScalerError, need: str
 ) -> AccessCheck:
     found = AccessCheck(group=group, subject=f"access to {subject}", state="ok", needed_for=(need,))
@@ -199,16 +226,15 @@ def _permission(permission: Permission) -> AccessCheck:
 
 def _rbac(session: CloudSession) -> Iterator[AccessCheck]:
     """Query the API server for each right; it stores nothing for that."""
-    wanted: dict[str, tuple[dict[str, str], list[str]]] = {}
+    requests: dict[str, dict[str, str]] = {}
+    needs: dict[str, list[str]] = {}
     for right in _rights(session.cluster.settings.verify_pods.namespace):
-        what = " ".join(filter(None, (f"{right.resource}/{right.subresource}".removesuffix("/"), right.name)))
-        attributes = {"group": right.resource.group, "resource": right.resource.plural, "name": right.name}
-        attributes |= {"subresource": right.subresource, "namespace": right.namespace}
         for verb in right.verbs.split():
-            subject = f"{verb} {what}" + (f" in {right.namespace}" if right.namespace else "")
-            wanted.setdefault(subject, (attributes | {"verb": verb}, []))[1].append(right.need)
-    for subject, allowed in run_each(wanted, lambda subject: session.kube.can_i(**wanted[subject][0])).items():
-        check = partial(AccessCheck, group="rbac", subject=subject, needed_for=tuple(wanted[subject][1]))
+            subject = right.describe(verb)
+            requests[subject] = right.attributes(verb)
+            needs.setdefault(subject, []).append(right.need)
+    for subject, allowed in run_each(requests, lambda subject: session.kube.can_i(**requests[subject])).items():
+        check = partial(AccessCheck, group="rbac", subject=subject, needed_for=tuple(needs[subject]))
         if isinstance(allowed, ScalerError):
             yield check(state="untested", message=allowed.message)
         elif allowed:
@@ -224,7 +250,7 @@ def _pools(session: CloudSession, pools: Sequence[Pool], nodes: Sequence[Node] |
     for pool in pools:
         instances = catch_error(partial(session.cloud.instances, pool))
         if isinstance(instances, ScalerError) or nodes is None:
-            yield _tried("pool", f"the machines of pool {pool.name}", instances, "read")
+            yield _access_check("pool", f"the machines of pool {pool.name}", instances, "read")
         else:
             yield _match(pool, instances, nodes)
         yield from _restrictions(session, pool, has_cluster_autoscaler=pool.id in managed)
@@ -232,13 +258,14 @@ def _pools(session: CloudSession, pools: Sequence[Pool], nodes: Sequence[Node] |
 
 def _match(pool: Pool, instances: Sequence[Instance], nodes: Sequence[Node]) -> AccessCheck:
     """Check that each running machine has a Node with the pool's label, and each such Node a machine."""
-    pairs, running = nodes_of(instances, nodes), [each for each in instances if each.state == "running"]
+    pairs = nodes_of(instances, nodes)
+    running = [each for each in instances if each.state == "running"]
     matched = {node.name for node in pairs.values()}
     problems = {
         "machines without a Node": [each.id for each in running if each.id not in pairs],
         "Nodes without a machine": [node.name for node in members(pool, (), nodes) if node.name not in matched],
         f"Nodes without the label {pool.label}={pool.value}": [
-            node.name for node in pairs.values() if node.metadata.labels.get(pool.label) != pool.value
+            node.name for node in pairs.values() if not has_label_of(pool, node)
         ],
     }
     found = "; ".join(f"{what}: {host_list(names)}" for what, names in problems.items() if names)

@@ -103,7 +103,7 @@ def with_warning(session: CloudSession, pools: Collection[Pool], plan: PoolPlan)
     try:
         status = read_status(session)
     except KubeError as e:
-        return _with_warning(plan, f"cannot read whether a Cluster Autoscaler is running: {e.message}")
+        return plan.with_warnings(f"cannot read whether a Cluster Autoscaler is running: {e.message}")
     if status:
         for pool in pools:
             plan = _check_status(pool, plan, status)
@@ -119,10 +119,10 @@ def _check_status(pool: Pool, plan: PoolPlan, status: ClusterAutoscalerStatus) -
             hint=_KEEP.format(pool=pool.name),
         )
     if group:
-        return _with_warning(plan, f"a Cluster Autoscaler has {group} in its {since}: it may change the size again")
+        return plan.with_warnings(f"a Cluster Autoscaler has {group} in its {since}: it may change the size again")
     if status.recent:
-        return _with_warning(
-            plan, f"a Cluster Autoscaler is running ({since}): it may change the size again if it manages the pool"
+        return plan.with_warnings(
+            f"a Cluster Autoscaler is running ({since}): it may change the size again if it manages the pool"
         )
     return plan
 
@@ -136,8 +136,3 @@ def _resizes(plan: PoolPlan, pool: Pool) -> bool:
 def _last_update(status: JsonObject) -> datetime | None:
     match = _TIME.search((status["metadata"].get("annotations") or {}).get(_UPDATED, ""))
     return datetime.fromisoformat(f"{match[1]}T{match[2]}").replace(tzinfo=UTC) if match else None
-
-
-def _with_warning(plan: PoolPlan, warning: str) -> PoolPlan:
-    # Several pools may cause the same warning.
-    return plan.model_copy(update={"warnings": tuple(dict.fromkeys((*plan.warnings, warning)))})

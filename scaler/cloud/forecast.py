@@ -1,11 +1,11 @@
-"""Predict what ``scale`` does to a pool that has another size or other limits by then; pods are left out."""
+"""Predict what a scheduled ``scale`` does to a pool that earlier jobs have resized; pods are not considered."""
 
 from __future__ import annotations
 
 from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud import cluster_autoscaler, recipes, sizes
+from scaler.cloud import cluster_autoscaler, pool_rules, recipes, sizes
 from scaler.cloud.machines import alive
 from scaler.model.pools import Instance
 from scaler.plan import zones
@@ -62,7 +62,7 @@ def scale(session: CloudSession, before: FuturePool, wanted: str | SizeRange, op
         options = options._replace(autoscaler="keep")
     size = sizes.new_size(pool, wanted, limits, machines)
     if size >= pool.target or isinstance(wanted, str):
-        recipes.must_allow_size(pool, size, options.autoscaler, going=pool.target == size, limits=limits)
+        pool_rules.must_allow_size(pool, size, options.autoscaler, limits=limits)
     if size > pool.target:
         zones.must_keep(pool, size, machines)
     if size < pool.target:
@@ -80,7 +80,7 @@ def _plan_shrink(
     session: CloudSession, before: FuturePool, size: int, options: ScaleOptions, limits: Autoscaling | None
 ) -> PoolPlan:
     pool = before.pool
-    recipes.must_allow_removal(pool, size, options.autoscaler, limits)
+    pool_rules.must_allow_removal(pool, size, options.autoscaler, limits)
     leaving = {machine.id.lower(): NodeMachine.from_instance(pool, machine) for machine in before.machines[size:]}
     removal = recipes.MachineRemoval(leaving, {pool.id: pool}, identities={}, pods=())
     return recipes.shrink(

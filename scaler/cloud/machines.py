@@ -9,7 +9,7 @@ from scaler.plan import zones
 from scaler.plan.pool_plan import NodeMachine
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from scaler.cloud.providers import Cloud
     from scaler.model.pools import Instance, Pool
@@ -36,7 +36,7 @@ class Machines:
         ``known`` is the machine that an earlier run found. If it no longer exists, it was removed since then, so no
         other machine can be the Node's.
         """
-        pool = next((p for p in self.pools.values() if node.metadata.labels.get(p.label) == p.value), None)
+        pool = pool_of_node(node, self.pools.values())
         if pool is None:
             raise InputError(
                 f"{node.name} belongs to no pool of this cluster",
@@ -57,7 +57,7 @@ class Machines:
         if known:
             pool = self.pools.get(known.pool)
             return known if pool and any(each.id == known.instance for each in self.in_pool(pool)) else None
-        others = []
+        without_node = []
         for pool in self.pools.values():
             pairs = nodes_of(self.in_pool(pool), self._nodes)
             for each in self.in_pool(pool):
@@ -66,11 +66,13 @@ class Machines:
                     raise InputError(f"{name} is the machine of node {node.name}", hint=f"use the name {node.name}")
                 if not node and each.state != "leaving" and name in {each.id, each.node}:
                     return NodeMachine.from_instance(pool, each)
-                others += [each.id] if each.state == "running" and not node else []
-        if others:
+                if not node and each.state == "running":
+                    without_node.append(each.id)
+        if without_node:
             raise GuardError(
-                f"there is no node {name}, and its machine may still run: {', '.join(others)} has no node",
-                hint=f"wait until all machines have joined, or terminate one by its ID: scaler remove-node {others[0]}",
+                f"there is no node {name}, and its machine may still run: {', '.join(without_node)} has no node",
+                hint="wait until all machines have joined, or terminate one by its ID: "
+                f"scaler remove-node {without_node[0]}",
             )
         return None
 
@@ -135,11 +137,13 @@ def failed_beyond_size(pool: Pool, instances: Sequence[Instance]) -> set[str]:
 def without_stopped(pool: Pool, instances: Sequence[Instance], nodes: Iterable[Node]) -> Sequence[Instance]:
     """Return ``instances`` without the pool's stopped machines, if they can be identified.
 
-    The cloud reports only their number. They are those without a Ready Node if these are just as many.
+    The cloud reports only their number. If that many machines have no Ready Node, these are the stopped ones.
     """
-    ready = nodes_of(instances, (node for node in nodes if node.ready)) if pool.stopped else {}
-    identified = pool.stopped and len(instances) - len(ready) == pool.stopped
-    return [each for each in instances if each.id in ready] if identified else instances
+    if not pool.stopped:
+        return instances
+    ready = nodes_of(instances, (node for node in nodes if node.ready))
+    are_identified = len(instances) - len(ready) == pool.stopped
+    return [each for each in instances if each.id in ready] if are_identified else instances
 
 
 def prepaid_warnings(instances: Iterable[Instance]) -> list[str]:
@@ -158,12 +162,10 @@ def must_match_nodes(pool: Pool, instances: Sequence[Instance], named: Iterable[
     """
     pairs = nodes_of(instances, nodes)
     matched = {node.name for node in pairs.values()}
-    unmatched = (node for node in named if node.name not in matched)
-    orphan = next((n for n in unmatched if not any(runs_on(each, n) for each in instances)), None)
-    if orphan is None:
-        return
+    unmatched = [node for node in named if node.name not in matched]
+    orphan = next((node for node in unmatched if not _has_machine(node, instances)), None)
     others = [each.id for each in instances if each.state == "running" and each.id not in pairs]
-    if others:
+    if orphan and others:
         raise GuardError(
             f"cannot identify the machine of node {orphan.name}: no machine of pool {pool.name} has its "
             f"providerID ({orphan.spec.provider_id or 'none'}), and {', '.join(others)} has no node",
@@ -172,10 +174,14 @@ def must_match_nodes(pool: Pool, instances: Sequence[Instance], named: Iterable[
         )
 
 
+def _has_machine(node: Node, instances: Iterable[Instance]) -> bool:
+    return any(runs_on(each, node) for each in instances)
+
+
 def members(pool: Pool, instances: Iterable[Instance], nodes: Sequence[Node]) -> list[Node]:
     """Return the Nodes that have the label of ``pool``, or run on one of its ``instances``."""
     on_machines = {node.name for node in nodes_of(instances, nodes).values()}
-    return [node for node in nodes if node.name in on_machines or node.metadata.labels.get(pool.label) == pool.value]
+    return [node for node in nodes if node.name in on_machines or has_label_of(pool, node)]
 
 
 def has_label_of(pool: Pool, node: Node) -> bool:
@@ -195,20 +201,30 @@ def runs_on(instance: Instance, node: Node) -> bool:
 
 def nodes_of(instances: Iterable[Instance], nodes: Iterable[Node]) -> dict[str, Node]:
     """Return the Node of each machine that has one, by the machine's ID."""
-    # A Node has the machine's name, its ID in a label, or a providerID that ends like its ID or providerID.
     instances = list(instances)
-    id_labels = {each.id_label for each in instances if each.id_label}
+    index = _index_nodes(nodes, {each.id_label for each in instances if each.id_label})
+    found = {}
+    for each in instances:
+        candidates: list[Node] = []
+        for key in (_last_part(each.id), _last_part(each.provider_id), each.node):
+            candidates += index.get(key, [])
+        if own := next((node for node in candidates if runs_on(each, node)), None):
+            found[each.id] = own
+    return found
+
+
+def _index_nodes(nodes: Iterable[Node], id_labels: Collection[str]) -> dict[str, list[Node]]:
+    """Return ``nodes`` by each key that their machines may have, so that not all pairs need to be compared.
+
+    The keys are a Node's name, and the last part of its providerID and of its values for ``id_labels``.
+    """
     index: dict[str, list[Node]] = {}
     for node in nodes:
         ids = [node.spec.provider_id, *(node.metadata.labels.get(label, "") for label in id_labels)]
-        for key in filter(None, {node.name, *map(_last_part, ids)}):
+        keys = {node.name, *map(_last_part, ids)} - {""}
+        for key in keys:
             index.setdefault(key, []).append(node)
-    found = {}
-    for each in instances:
-        near = (n for key in (_last_part(each.id), _last_part(each.provider_id), each.node) for n in index.get(key, ()))
-        if own := next((node for node in near if runs_on(each, node)), None):
-            found[each.id] = own
-    return found
+    return index
 
 
 def _last_part(identifier: str) -> str:

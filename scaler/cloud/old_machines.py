@@ -1,4 +1,4 @@
-"""Separate the machines that a pool had before a growth from the requested ones: only those are waited for."""
+"""Tell the machines that a pool had before a growth from the new ones: a growth waits only for the new ones."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 
 
 class OldMachines(NamedTuple):
-    """The UIDs of their ``nodes`` by name, and the IDs of the ``unjoined`` machines, which had no Node."""
+    """The machines that a pool had before a growth.
+
+    ``nodes`` has the UIDs of their Nodes by name, ``unjoined`` the IDs of the machines that had no Node.
+    """
 
     nodes: dict[str, str]
     unjoined: tuple[str, ...]

@@ -1,4 +1,4 @@
-"""Refuse a kubeconfig of another cluster: there, each machine seems to have no Node and to need no drain."""
+"""Refuse a kubeconfig of another cluster: with it, no machine has a Node, so none would be drained."""
 
 from __future__ import annotations
 

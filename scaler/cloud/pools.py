@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 def spec_of(name: str, size: int, **settings: str) -> PoolSpec:
-    """Return the pool to create, with its machine, version and image; raises InputError for a name that is none."""
+    """Return the pool to create, with its machine, version and image; raises InputError for an invalid name."""
     try:
         return PoolSpec.model_validate({"name": name, "size": size, **settings})
     except ValidationError as e:
@@ -55,7 +55,7 @@ def create(
         pool_rules.must_keep_a_node(original, spec.size)
         session.cloud.check_copy(original, spec)
     plan = recipes.create(session.name, original, spec, existing=existing, verify=verify)
-    return plan.model_copy(update={"warnings": (*plan.warnings, *copy_warnings(session.cloud, original, spec))})
+    return plan.with_warnings(*copy_warnings(session.cloud, original, spec))
 
 
 def delete(session: CloudSession, ref: str, drain: Drain) -> PoolPlan:
@@ -64,7 +64,7 @@ def delete(session: CloudSession, ref: str, drain: Drain) -> PoolPlan:
     pool = session.find(ref)
     pools = session.cloud.pools()
     pool_rules.must_keep_a_system_pool(pool, pools)
-    recipes.must_be_deletable(pool)
+    pool_rules.must_be_deletable(pool)
     state = read_state(session)
     instances = session.cloud.instances(pool)
     must_have_own_nodes(session, instances, state.nodes)
@@ -76,13 +76,13 @@ def delete(session: CloudSession, ref: str, drain: Drain) -> PoolPlan:
             hint=f"create another one first: scaler pool create NAME --like {pool.name} --size {pool.target}",
         )
     if names and not pool.troubles:
-        # The cloud would refuse after the drains. One that reports errors may keep trying for ever.
-        recipes.must_be_idle(pool)
+        # The cloud would refuse the deletion after the drains. A pool with errors is exempt: it may never get idle.
+        pool_rules.must_be_idle(pool)
     drained = check_drain(session, state, names, drain)
     plan = recipes.delete(session.name, pool, identities=node_uids(state, names), pods=drained.pods, drain=drain)
     plan = recipes.with_hooks(plan, session.cluster.settings.hooks)
     plan = with_kept_servers(session.cloud, session.kube, plan, [pool])
-    return plan.model_copy(update={"warnings": (*plan.warnings, *prepaid_warnings(instances), *drained.warnings)})
+    return plan.with_warnings(*prepaid_warnings(instances), *drained.warnings)
 
 
 def autoscale(session: CloudSession, ref: str, *, low: int | None, high: int | None, off: bool) -> PoolPlan:
@@ -106,5 +106,5 @@ def autoscale(session: CloudSession, ref: str, *, low: int | None, high: int | N
     if on and pool.limits and not pool.autoscaled:
         only_limits = f"scaler scale --pool {pool.name} --min {least} --max {most}"
         warning = f"this turns the autoscaler of pool {pool.name} on; to change only the limits: {only_limits}"
-        return plan.model_copy(update={"warnings": (*plan.warnings, warning)})
+        return plan.with_warnings(warning)
     return plan

@@ -47,8 +47,8 @@ def left_suspended(session: _Session) -> list[str]:
 
 
 def with_warning(session: _Session, plan: PoolPlan) -> PoolPlan:
-    """Return ``plan`` with a warning for each group in which its run resumes what an earlier one suspended."""
-    warnings = (
-        f"zone rebalancing of {group} is still suspended: this run resumes it" for group in left_suspended(session)
+    """Return ``plan`` with a warning for each group whose rebalancing an earlier run has left suspended."""
+    groups = left_suspended(session)
+    return plan.with_warnings(
+        *(f"zone rebalancing of {name} is still suspended: this run resumes it" for name in groups)
     )
-    return plan.model_copy(update={"warnings": tuple(dict.fromkeys((*plan.warnings, *warnings)))})

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud import cluster_autoscaler, rebalancing, recipes
+from scaler.cloud import cluster_autoscaler, pool_rules, rebalancing, recipes
 from scaler.cloud.machines import Machines, failed_beyond_size, holding_a_place
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.recipes import MachineRemoval
@@ -65,25 +65,35 @@ def prepare(
     progress(f"reading cluster {session.name}")
     state = read_state(session)
     machines = Machines(session.cloud, session.cloud.pools(), state.nodes)
-    found: dict[str, NodeMachine] = {}
-    for name in names:
-        node, before = state.node(name), (known or {}).get(name)
-        machine = machines.of_node(node, before) if node else machines.of_deleted_node(name, before)
-        if machine is None:
-            continue
-        its_pool = machines.pools[machine.pool]
-        is_extra = machine.instance in failed_beyond_size(its_pool, machines.in_pool(its_pool))
-        # Like an attached machine, it is not part of the pool's size.
-        found[name] = machine.model_copy(update={"attached": True}) if is_extra else machine
+    found = _find_machines(names, state, machines, known or {})
     absent = tuple(name for name in names if name not in found)
     if known is None:
-        for pool in {machine.pool for machine in found.values()}:
-            session.must_be_free(machines.pools[pool])
-            recipes.must_be_idle(machines.pools[pool])
-            must_have_own_nodes(session, machines.in_pool(machines.pools[pool]), state.nodes, machines)
+        for pool_id in {machine.pool for machine in found.values()}:
+            pool = machines.pools[pool_id]
+            session.must_be_free(pool)
+            pool_rules.must_be_idle(pool)
+            must_have_own_nodes(session, machines.in_pool(pool), state.nodes, machines)
     plan = _plan(session, found, machines, state, None, options)
     unknown = unknown_names.warnings(session.name, absent, "nodes", [node.name for node in state.nodes])
     return plan.model_copy(update={"present": absent, "warnings": (*unknown, *plan.warnings)})
+
+
+def _find_machines(
+    names: Sequence[str], state: ClusterState, machines: Machines, known: Mapping[str, NodeMachine]
+) -> dict[str, NodeMachine]:
+    """Return the machine for each of ``names`` that still has a Node or a machine."""
+    found = {}
+    for name in names:
+        node = state.node(name)
+        machine = machines.of_node(node, known.get(name)) if node else machines.of_deleted_node(name, known.get(name))
+        if machine is None:
+            continue
+        pool = machines.pools[machine.pool]
+        if machine.instance in failed_beyond_size(pool, machines.in_pool(pool)):
+            # Like an attached machine, it is not part of the pool's size.
+            machine = machine.model_copy(update={"attached": True})
+        found[name] = machine
+    return found
 
 
 def plan_for(
@@ -129,15 +139,22 @@ def _plan(
     if found and not any(node.takes_pods and node.name not in found for node in state.nodes):
         warnings.append("no schedulable node remains: evicted pods stay Pending")
     missing = 0
-    for pool in pools.values() if give_up_missing else ():
-        missing = max(pool.target - len(holding_a_place(pool, machines.in_pool(pool))), 0)
-    not_ready = {node.name for node in state.nodes if not node.ready}
+    if give_up_missing:
+        # Only ``scale`` and its resumption do that, so there is one pool.
+        for pool in pools.values():
+            missing = max(pool.target - len(holding_a_place(pool, machines.in_pool(pool))), 0)
     removal = MachineRemoval(
-        machines.in_order(found), pools, node_uids(state, found), drained.pods, tuple(warnings), not_ready, missing
+        machines=machines.in_order(found),
+        pools=pools,
+        identities=node_uids(state, found),
+        pods=drained.pods,
+        warnings=tuple(warnings),
+        not_ready={node.name for node in state.nodes if not node.ready},
+        missing=missing,
     )
     for pool_id, size in removal.sizes().items():
         cluster_autoscaler.must_be_switchable(session, pools[pool_id], autoscaler)
-        recipes.must_allow_removal(pools[pool_id], size, autoscaler, limits)
+        pool_rules.must_allow_removal(pools[pool_id], size, autoscaler, limits)
     plan = recipes.shrink(
         session.name, removal, drain, max_unavailable=max_unavailable, autoscaler=autoscaler, limits=limits
     )

@@ -1,4 +1,4 @@
-"""Resume a run on a managed cluster, by the absolute numbers that it requested and by the present state."""
+"""Plan the rest of a run on a managed cluster, from the absolute numbers that it requested and the present state."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def replan_replacement(session: CloudSession, plan: PoolPlan, resumed: ResumedRu
 
 
 def replan_size(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> PoolPlan:
-    """Plan the absolute size that was meant then: another "+3" would add more nodes."""
+    """Plan the absolute size that the run requested: another "+3" would add more nodes."""
     wants, pool = plan.wants, session.find(plan.wants.pool)
     if pool.target not in {wants.before, wants.size}:
         raise ConflictError(
@@ -101,9 +101,7 @@ def replan_removal(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -
         # The limits are set last. They are outdated if the pool was resized or switched since.
         if pool and pool.autoscaled == limits.on and limits.min <= pool.target <= limits.max and not pool.has(limits):
             return recipes.autoscale(session.name, pool, limits)
-    return rest.model_copy(
-        update={"warnings": (*rest.warnings, *_replacement_warnings(session, plan.wants, rest.wants))}
-    )
+    return rest.with_warnings(*_high_target_warnings(session, plan.wants, rest.wants))
 
 
 def _known_machines(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> dict[str, NodeMachine]:
@@ -120,7 +118,8 @@ def _known_machines(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) 
     for name, machine in plan.wants.machines.items():
         # A run that was killed may not have recorded the response.
         begun = any(has_tag(step, "terminates") for step in run.begun.get(name, ())) and name not in run.undone
-        terminating = machine.instance in in_progress or ((begun or machine.terminating) and machine.pool in changing)
+        may_be_requested = begun or machine.terminating
+        terminating = machine.instance in in_progress or (may_be_requested and machine.pool in changing)
         machines[name] = machine.model_copy(update={"terminating": terminating})
     return machines
 
@@ -153,7 +152,7 @@ def replan_deletion(session: CloudSession, plan: PoolPlan, _resumed: ResumedRun)
     return plan.model_copy(update={"hosts": units, "steps": steps, "identities": {}, "pods": (), "without_api": False})
 
 
-def _replacement_warnings(session: CloudSession, first: Wants, rest: Wants) -> list[str]:
+def _high_target_warnings(session: CloudSession, first: Wants, rest: Wants) -> list[str]:
     """Return a message for each pool whose target is above the size that was to remain.
 
     A run that was killed may not have lowered the target.

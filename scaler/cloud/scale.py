@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud import cluster_autoscaler, old_machines, recipes, remove_nodes, sizes
+from scaler.cloud import cluster_autoscaler, old_machines, pool_rules, recipes, remove_nodes, sizes
 from scaler.cloud.machines import alive, counted, holding_a_place, must_match_nodes, nodes_of, without_stopped
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.servers import kept
@@ -22,12 +22,14 @@ from scaler.plan.pool_plan import NodesToVerify
 from scaler.plan.standby import Sizing
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Mapping, Sequence
 
     from scaler.cloud.old_machines import OldMachines
     from scaler.cloud.session import CloudSession
     from scaler.model.pools import Autoscaling, Instance, Operation, Pool
-    from scaler.model.state import Node
+    from scaler.model.state import ClusterState, Node
+    from scaler.model.workload import Workload
+    from scaler.plan.node_choice.choose import Choice
     from scaler.plan.pool_plan import Autoscaler, PoolPlan
 
 
@@ -46,6 +48,31 @@ class ScaleOptions(NamedTuple):
     limits: SizeRange = SizeRange()
 
 
+class _Resize(NamedTuple):
+    """A pool as it was read, with the ``size`` and the new ``limits`` that it gets.
+
+    ``instances`` are the machines that count towards its size: attached and stopped ones are only in ``listed``.
+    """
+
+    pool: Pool
+    listed: Sequence[Instance]
+    instances: Sequence[Instance]
+    nodes: Sequence[Node]
+    wanted: str | SizeRange
+    size: int
+    limits: Autoscaling | None
+
+    @property
+    def shrinks(self) -> bool:
+        """Return whether the pool's target is lowered."""
+        return self.size < self.pool.target
+
+    @property
+    def surplus(self) -> int:
+        """Return how many machines must leave; it is not positive if only the target is too high."""
+        return len(holding_a_place(self.pool, self.instances)) - self.size
+
+
 def prepare(
     session: CloudSession,
     ref: str,
@@ -57,65 +84,102 @@ def prepare(
 ) -> PoolPlan:
     """Read the pool and return the plan that resizes it to ``wanted``; change nothing."""
     progress(f"reading pool {ref}")
+    resize = _read(session, ref, wanted, options)
+    options = _applicable(options, resize)
+    pool = resize.pool
+    scaler_picks = resize.shrinks and not options.provider_picks and "remove-instances" in session.cloud.offers
+    removes_nodes = scaler_picks and resize.surplus > 0
+
+    if removes_nodes and isinstance(wanted, SizeRange):
+        # The size need not divide evenly by the zones.
+        pool_rules.must_be_idle(pool)
+    else:
+        pool_rules.must_allow_size(pool, resize.size, options.autoscaler, limits=resize.limits)
+    if options.provider_picks:
+        kept.must_have_none(session.cloud, session.kube, pool, resize.instances)
+    if scaler_picks:
+        must_match_nodes(pool, resize.listed, resize.nodes, resize.nodes)
+        _must_keep_attached(pool, resize.size, len(alive(resize.instances)))
+
+    if removes_nodes:
+        progress("reading the pods, to choose the nodes that leave")
+        return _plan_removal(session, resize, options)
+    return _plan_size_request(session, resize, options, begun)
+
+
+def _read(session: CloudSession, ref: str, wanted: str | SizeRange, options: ScaleOptions) -> _Resize:
+    """Read the pool with its machines and Nodes, and compute its new size and limits."""
     pool = session.find(ref)
     cluster_autoscaler.must_be_switchable(session, pool, options.autoscaler)
     limits = sizes.new_limits(pool, options.limits)
-    if limits:
-        options = options._replace(autoscaler="keep")
-    with_attached = session.cloud.instances(pool)
+    listed = session.cloud.instances(pool)
     nodes = nodes_with_label(session.kube, pool.label, pool.value)
-    instances = without_stopped(pool, counted(with_attached), nodes)
+    instances = without_stopped(pool, counted(listed), nodes)
     size = sizes.new_size(pool, wanted, limits, alive(instances))
-    present = holding_a_place(pool, instances)
-    if options.verify and size < len(present):
-        if isinstance(wanted, str) and not options.partial_shrink:
-            raise InputError(f"--verify is for new nodes, and pool {pool.name} shrinks", hint="leave it out")
+    return _Resize(pool, listed, instances, nodes, wanted, size, limits)
+
+
+def _applicable(options: ScaleOptions, resize: _Resize) -> ScaleOptions:
+    """Return ``options`` as they apply to ``resize``; a job has the same ones whether its pool grows or shrinks."""
+    if resize.limits:
+        options = options._replace(autoscaler="keep")
+    if not resize.shrinks:
+        options = options._replace(provider_picks=False)
+    if options.verify and resize.surplus > 0:
+        if isinstance(resize.wanted, str) and not options.partial_shrink:
+            raise InputError(f"--verify is for new nodes, and pool {resize.pool.name} shrinks", hint="leave it out")
         options = options._replace(verify=False)
-    provider_picks = options.provider_picks and size < pool.target
-    chooses = size < pool.target and not provider_picks and "remove-instances" in session.cloud.offers
-    # Otherwise only the target is too high.
-    removes = chooses and len(present) > size
-    if removes and isinstance(wanted, SizeRange):
-        # The size need not divide evenly by the zones.
-        recipes.must_be_idle(pool)
-    else:
-        recipes.must_allow_size(pool, size, options.autoscaler, going=pool.target == size, limits=limits)
-    if provider_picks:
-        kept.must_have_none(session.cloud, session.kube, pool, instances)
-    if chooses:
-        must_match_nodes(pool, with_attached, nodes, nodes)
-        _must_keep_attached(pool, size, len(alive(instances)))
-    if removes:
-        progress("reading the pods, to choose the nodes that leave")
-        return _plan_shrink(session, pool, _by_name(present, nodes), size, options, limits)
-    if size != pool.target and not provider_picks:
+    return options
+
+
+def _plan_size_request(
+    session: CloudSession, resize: _Resize, options: ScaleOptions, begun: Operation | None
+) -> PoolPlan:
+    """Return the plan that requests the size from the cloud, and waits for the new nodes."""
+    pool, size, instances, nodes = resize.pool, resize.size, resize.instances, resize.nodes
+    if size != pool.target and not options.provider_picks:
         zones.must_keep(pool, size, _removal_order(alive(instances), nodes))
     old = options.earlier_machines or old_machines.find(session.name, pool, size, instances, nodes)
     broken = old.broken(instances, nodes)
-    others = [each for each in instances if each.id not in broken]
-    at_size = pool.target == size and pool.state != "changing" and _all_ready(others, nodes, size - len(broken))
-    if isinstance(wanted, SizeRange) and pool.target == size:
-        # Nodes beyond the requested ones are not waited for.
-        at_size = _count_ready(others, nodes) + len(broken) >= (wanted.within(options.limits).least or 0)
     # Nodes that joined since an earlier run was killed are still to be reported.
     has_unreported = options.earlier_machines and old.nodes != count_nodes.current_uids(instances, nodes)
+    verify = None
+    if options.verify:
+        verify = options.earlier_verify or _nodes_to_verify(nodes, size, broken)
+
     plan = recipes.grow(
         session.name,
         pool,
         size,
         autoscaler=options.autoscaler,
-        limits=limits,
+        limits=resize.limits,
         rollback=options.rollback,
         begun=begun,
-        settled=at_size and not has_unreported,
-        verify=(options.earlier_verify or _nodes_to_verify(nodes, size, broken)) if options.verify else None,
+        settled=_has_its_nodes(resize, options.limits, broken) and not has_unreported,
+        verify=verify,
     )
-    plan = plan.wanting(original_nodes=old.nodes, unjoined=old.unjoined, provider_picks=provider_picks)
-    plan = plan.model_copy(update={"warnings": (*plan.warnings, *old_machines.warnings(pool.name, broken))})
+    plan = plan.wanting(original_nodes=old.nodes, unjoined=old.unjoined, provider_picks=options.provider_picks)
+    plan = plan.with_warnings(*old_machines.warnings(pool.name, broken))
     plan = cluster_autoscaler.with_warning(session, [pool], plan)
     plan = cordons.add_to_plan(plan, pool.name, nodes)
-    # A rollback drains nodes that fail the smoke tests before it removes them.
-    return plan.model_copy(update={"drain": options.drain}) if options.verify and options.rollback else plan
+    if options.verify and options.rollback:
+        # A rollback drains nodes that fail the smoke tests before it removes them.
+        plan = plan.model_copy(update={"drain": options.drain})
+    return plan
+
+
+def _has_its_nodes(resize: _Resize, limits: SizeRange, broken: Collection[str]) -> bool:
+    """Return whether there is no node to wait for; the old machines that are ``broken`` keep their places."""
+    if resize.pool.target != resize.size:
+        return False
+    others = [each for each in resize.instances if each.id not in broken]
+    running = [each for each in others if each.state == "running"]
+    ready = len(nodes_of(running, (node for node in resize.nodes if node.ready)))
+    if isinstance(resize.wanted, SizeRange):
+        # Nodes beyond the requested ones are not waited for.
+        return ready + len(broken) >= (resize.wanted.within(limits).least or 0)
+    not_failed = sum(each.state != "failed" for each in others)
+    return resize.pool.state != "changing" and ready == not_failed == resize.size - len(broken)
 
 
 def _must_keep_attached(pool: Pool, size: int, machines: int) -> None:
@@ -128,15 +192,10 @@ def _must_keep_attached(pool: Pool, size: int, machines: int) -> None:
         )
 
 
-def _plan_shrink(
-    session: CloudSession,
-    pool: Pool,
-    present: Mapping[str, Instance],
-    size: int,
-    options: ScaleOptions,
-    limits: Autoscaling | None,
-) -> PoolPlan:
+def _plan_removal(session: CloudSession, resize: _Resize, options: ScaleOptions) -> PoolPlan:
     """Return the plan that gives up missing and failed machines, then removes those that are cheapest to drain."""
+    pool, limits = resize.pool, resize.limits
+    present = _by_name(holding_a_place(pool, resize.instances), resize.nodes)
     if len(present) > pool.target:
         raise GuardError(
             f"pool {pool.name} has a target of {pool.target} instances and has {len(present)}: cannot "
@@ -147,20 +206,13 @@ def _plan_shrink(
     state = remove_nodes.read_state(session)
     must_have_own_nodes(session, list(present.values()), state.nodes)
     workload = read_workload(session, state)
-    surplus = len(present) - size
-    failed = [name for name, machine in present.items() if machine.state == "failed" and not state.node(name)][:surplus]
-    candidates = [
-        Candidate(name, machine.zone, running=machine.state == "running")
-        for name, machine in present.items()
-        if name not in failed
-    ]
     endpoints = EndpointReader(session.kube).of_cluster(workload)
     rules = ChoiceRules(drain, domains_first=True, cautious=options.partial_shrink, endpoints=endpoints)
-    choice = choose(workload, candidates, surplus - len(failed), rules)
-    choice = choice._replace(chosen=dict.fromkeys(failed, "its machine does not run") | choice.chosen)
-    requested = Sizing(pool=pool.name, before=len(present), wanted=size)
+    choice = _choose(present, len(present) - resize.size, state, workload, rules)
+
+    requested = Sizing(pool=pool.name, before=len(present), wanted=resize.size)
     if options.partial_shrink and not choice.chosen and limits and limits.min < (pool.min or 0):
-        # The autoscaler can then remove the nodes once their pods allow it.
+        # No node can leave now. With the lower min, the autoscaler removes nodes once their pods allow it.
         lowered = limits.including(pool.target)
         plan = recipes.grow(session.name, pool, pool.target, autoscaler="keep", limits=lowered, settled=True)
         return plan.model_copy(update={"sizing": with_choice(requested, choice)})
@@ -169,6 +221,20 @@ def _plan_shrink(
     how = remove_nodes.RemovalOptions(drain, options.max_unavailable, options.autoscaler, limits, give_up_missing=True)
     plan = remove_nodes.plan_for(session, pool, leaving, state, workload, how)
     return plan.model_copy(update={"sizing": sizing})
+
+
+def _choose(
+    machines: Mapping[str, Instance], count: int, state: ClusterState, workload: Workload, rules: ChoiceRules
+) -> Choice:
+    """Choose ``count`` of the ``machines``; those that failed and have no Node come first."""
+    failed = [name for name, machine in machines.items() if machine.state == "failed" and not state.node(name)][:count]
+    candidates = [
+        Candidate(name, machine.zone, running=machine.state == "running")
+        for name, machine in machines.items()
+        if name not in failed
+    ]
+    choice = choose(workload, candidates, count - len(failed), rules)
+    return choice._replace(chosen=dict.fromkeys(failed, "its machine does not run") | choice.chosen)
 
 
 def _by_name(instances: Sequence[Instance], nodes: Sequence[Node]) -> dict[str, Instance]:
@@ -204,12 +270,3 @@ def _nodes_to_verify(nodes: Sequence[Node], size: int, broken: Mapping[str, Node
     if size > len(ready) + len(broken):
         return NodesToVerify(which="new", before=ready)
     return NodesToVerify(which="all", before=tuple(node.metadata.uid for node in broken.values() if node))
-
-
-def _count_ready(instances: Sequence[Instance], nodes: Sequence[Node]) -> int:
-    running = (each for each in instances if each.state == "running")
-    return len(nodes_of(running, (node for node in nodes if node.ready)))
-
-
-def _all_ready(instances: Sequence[Instance], nodes: Sequence[Node], size: int) -> bool:
-    return _count_ready(instances, nodes) == sum(each.state != "failed" for each in instances) == size

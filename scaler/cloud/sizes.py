@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud import pool_rules, recipes
+from scaler.cloud import pool_rules
 from scaler.errors import InputError
 from scaler.model.pools import Autoscaling
 from scaler.model.sizes import SizeRange
@@ -14,6 +14,18 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.pools import Instance, Pool
+
+
+def size_of(pool: Pool, wanted: str) -> int:
+    """Return the absolute size that ``10``, ``+3`` or ``-2`` means for ``pool``; raises InputError for other texts."""
+    digits = wanted.lstrip("+-")
+    if not digits.isdecimal() or len(wanted) - len(digits) > 1:
+        raise InputError(f"--to {wanted}: not a size", hint="10, +3 or -2")
+    number = int(digits)
+    size = {"+": pool.target + number, "-": pool.target - number}.get(wanted[0], number)
+    if size < 0:
+        raise InputError(f"--to {wanted}: pool {pool.name} has {pool.target} nodes")
+    return size
 
 
 def new_limits(pool: Pool, requested: SizeRange) -> Autoscaling | None:
@@ -38,7 +50,7 @@ def new_limits(pool: Pool, requested: SizeRange) -> Autoscaling | None:
 def new_size(pool: Pool, wanted: str | SizeRange, limits: Autoscaling | None, machines: Sequence[Instance]) -> int:
     """Return the size that ``wanted`` means for ``pool``, which has ``machines`` and gets ``limits``."""
     if isinstance(wanted, str):
-        size = recipes.size_of(pool, wanted)
+        size = size_of(pool, wanted)
         wanted = SizeRange(size, size)
     allowed = wanted.within(SizeRange(limits.min, limits.max)) if limits else wanted
     if limits and allowed.is_empty:

@@ -667,17 +667,26 @@ def test_a_copy_has_another_machine_type_and_image(
     ack: Cloud, server: AckServer, web: FakePool, image: str, fields: set[str]
 ) -> None:
     web.more["scaling_group"] |= {"platform": "AliyunLinux", "instance_patterns": [{"cores": 4}]}
-    like, spec = read(ack, web), PoolSpec(name="web2", size=1, machine="ecs.g7.2xlarge, ecs.g8i.xlarge", image=image)
-    assert like.image == "AliyunLinux3"
-    ack.check_copy(like, spec)
-    assert server.requests(*WRITES) == []
-    copy = ack.pool(ack.create_like(like, spec).pool)
+    spec = PoolSpec(name="web2", size=1, machine="ecs.g7.2xlarge, ecs.g8i.xlarge", image=image)
+    copy = ack.pool(ack.create_like(read(ack, web), spec).pool)
     assert copy is not None
     assert (copy.machine, copy.image) == (spec.machine, image)
     group = only(server, "CreateClusterNodePool").json["scaling_group"]
     assert set(group) & {"image_id", "image_type", "platform", "instance_patterns"} == fields
+
+
+def test_a_pool_with_a_standard_image_has_its_type_as_the_image(ack: Cloud, web: FakePool) -> None:
+    assert read(ack, web).image == "AliyunLinux3"
+
+
+def test_checking_a_copy_writes_nothing(ack: Cloud, server: AckServer, web: FakePool) -> None:
+    ack.check_copy(read(ack, web), PoolSpec(name="web2", size=1, machine="ecs.g7.2xlarge", image="ContainerOS"))
+    assert server.requests(*WRITES) == []
+
+
+def test_reports_that_ack_has_no_such_machine_type(ack: Cloud, web: FakePool) -> None:
     with pytest.raises(CloudError, match=r"ecs\.huge"):
-        ack.create_like(like, PoolSpec(name="web3", size=1, machine="ecs.huge"))
+        ack.create_like(read(ack, web), PoolSpec(name="web2", size=1, machine="ecs.huge"))
 
 
 @pytest.mark.parametrize("setting", [{"version": "1.32.1"}, {"machine": "ecs.g8i.xlarge"}])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from scaler.cloud.machines import has_label_of
 from scaler.cloud.pool_tags import NAME_LABELS
 from scaler.engine.last_endpoints import EndpointReader, with_lost_endpoints
 from scaler.engine.pod_evictions import read_workload
@@ -30,7 +31,7 @@ _REMEDY = "let the pods select a label that the new nodes have too, not the pool
 
 def _own_labels(pool: Pool, old: Node) -> dict[str, Sequence[str]]:
     """Return the labels that name ``pool`` or its machine types, with the values that ``old``'s successor may have."""
-    is_same_pool = old.metadata.labels.get(pool.label) == pool.value
+    is_same_pool = has_label_of(pool, old)
     labels = {} if is_same_pool else dict.fromkeys((pool.label, *NAME_LABELS, _ACK_ID), pool.value)
     types = ("node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type")
     labels |= dict.fromkeys(types, pool.machine) if pool.machine else {}
@@ -60,9 +61,12 @@ def check_drain(
 
 
 def _stand_in(old: Node, own: Mapping[str, Sequence[str]]) -> Node:
+    """Return an empty Node like ``old``, with unlimited room; ``own`` has the values that some labels must have."""
     name = f"the replacement of {old.name}"
     labels = old.metadata.labels | {HOSTNAME: name}
-    labels |= {key: values[0] for key, values in own.items() if labels.get(key, values[0]) not in values}
+    for key, values in own.items():
+        if key in labels and labels[key] not in values:
+            labels[key] = values[0]
     # Controllers set these for the state of one node.
     taints = tuple(each for each in old.spec.taints if not each.key.startswith(("node.", "ToBeDeleted")))
     room = dict.fromkeys(("pods", *old.status.allocatable), _UNLIMITED)

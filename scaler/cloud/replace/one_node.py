@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud import recipes
+from scaler.cloud import pool_rules
 from scaler.cloud.machines import Machines, counted, nodes_of, prepaid_warnings
 from scaler.cloud.remove_nodes import read_state
 from scaler.cloud.replace import forecast, recipe
@@ -24,7 +24,8 @@ def begin(session: CloudSession, name: str) -> Replacement:
     """Return the replacement of the Node ``name``, or of the machine with that ID if it has no Node."""
     session.must_offer("remove-instances", "terminating given nodes")
     state = read_state(session)
-    machines, node = Machines(session.cloud, session.cloud.pools(), state.nodes), state.node(name)
+    machines = Machines(session.cloud, session.cloud.pools(), state.nodes)
+    node = state.node(name)
     machine = machines.of_node(node, None) if node else machines.of_deleted_node(name, None)
     if machine is None:
         raise InputError(f"cluster {session.name} has no node {name}", hint="list them: scaler kubectl -- get nodes")
@@ -37,7 +38,7 @@ def begin(session: CloudSession, name: str) -> Replacement:
             f"the machine of {name} {why}: it is not part of the size of pool {pool.name}",
             hint=f"add a node if one is missing: scaler add-node --pool {pool.name}; then: scaler remove-node {name}",
         )
-    recipes.must_be_idle(pool)
+    pool_rules.must_be_idle(pool)
     recipe.must_be_countable(pool)
     return Replacement(
         pool=unit_of(pool),
@@ -63,26 +64,27 @@ def plan(session: CloudSession, request: ReplaceRequest) -> PoolPlan:
     instances = counted(session.cloud.instances(pool))
     old = next((each for each in instances if each.id == replacement.instance), None)
     new = [each for each in instances if each.id not in replacement.machines and each.state != "leaving"]
-    work = Work(unit_of(pool), [pool], nodes=state.nodes)
-    if request.rolls_back:
-        if old is None or old.state == "leaving":
-            raise GuardError(f"the machine of {name} is terminated: its replacement cannot be rolled back")
-        added = [node.name for node in nodes_of(new, state.nodes).values()]
-        # The pods may go back to the old node, which is still cordoned.
-        drained = check_drain(session, state, added, request.options.drain, joining=True)
-        return recipe.plan(session, request, work._replace(trims=pool.target > replacement.size, drained=drained))
     node = state.node(name)
+    has_grown = pool.target > replacement.size
+    work = Work(grows=unit_of(pool), pools=[pool], nodes=state.nodes, trims=has_grown)
+
     if old is None or old.state == "leaving":
-        # Another machine may have taken the name.
-        remains = node and not nodes_of(new, [node])
-        machines = {name: NodeMachine(pool=pool.id, instance=old.id if old else "")} if remains else {}
-        return recipe.plan(session, request, work._replace(machines=machines, trims=pool.target > replacement.size))
-    size = pool.target if new or pool.target > replacement.size else peak
-    work = work._replace(
-        rounds=[Round(size, (name,))],
-        machines={name: NodeMachine.from_instance(pool, old)},
-        drained=forecast.check_drain(session, state, [node] if node else [], request.options.drain, pool),
-        trims=size > replacement.size + 1,
-        warnings=prepaid_warnings([old]),
-    )
+        if request.rolls_back:
+            raise GuardError(f"the machine of {name} is terminated: its replacement cannot be rolled back")
+        # Only the old Node may be left to delete, unless a new machine has taken its name.
+        if node and not nodes_of(new, [node]):
+            work = work._replace(machines={name: NodeMachine(pool=pool.id, instance=old.id if old else "")})
+    elif request.rolls_back:
+        added = [each.name for each in nodes_of(new, state.nodes).values()]
+        # The pods may go back to the old node, which is still cordoned.
+        work = work._replace(drained=check_drain(session, state, added, request.options.drain, joining=True))
+    else:
+        size = pool.target if new or has_grown else peak
+        work = work._replace(
+            rounds=[Round(size, (name,))],
+            machines={name: NodeMachine.from_instance(pool, old)},
+            drained=forecast.check_drain(session, state, [node] if node else [], request.options.drain, pool),
+            trims=size > replacement.size + 1,
+            warnings=prepaid_warnings([old]),
+        )
     return recipe.plan(session, request, work)

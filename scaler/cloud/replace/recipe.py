@@ -1,4 +1,8 @@
-"""List the steps of a replacement; a rollback has the same steps, with the old pool as the one that grows."""
+"""List the steps of a replacement; a rollback has the same steps, with the old pool as the one that grows.
+
+suspend autoscaling → in each round: add nodes, check that the pods fit, drain and terminate old nodes
+→ restore autoscaling → [delete the old pool]
+"""
 
 from __future__ import annotations
 
@@ -49,19 +53,20 @@ class ReplaceRequest(NamedTuple):
 
 
 class Work(NamedTuple):
-    """What is left to do: the pool that stays ``grows``, and gets the pods of the ``machines``, by their Nodes.
+    """What is left to do in a replacement."""
 
-    ``pools`` are the existing ones of both, ``deleted`` is the one that does not stay. ``nodes`` are those of both.
-    With ``trims`` the pool has, or gets, more new machines than it keeps.
-    """
-
+    # The pool that stays, and gets the pods.
     grows: PoolUnit
+    # The old and the new pool, as far as they exist.
     pools: Sequence[Pool]
     deleted: Pool | None = None
     rounds: Sequence[Round] = ()
+    # The machines that leave, by the names of their Nodes.
     machines: Mapping[str, NodeMachine] = {}
+    # All Nodes of the cluster.
     nodes: Sequence[Node] = ()
     drained: Forecast = Forecast()
+    # Whether the pool has, or gets, more new machines than it keeps.
     trims: bool = False
     warnings: Sequence[str] = ()
 
@@ -83,25 +88,16 @@ def must_be_countable(pool: Pool) -> None:
 def plan(session: CloudSession, request: ReplaceRequest, work: Work) -> PoolPlan:
     """Return the plan for ``work``."""
     replacement, options = request.replacement, request.options
-    staying = next((pool for pool in work.pools if pool.id == work.grows.id), None)
-    ours = [node for node in work.nodes if _was_taken_out(node, request.earlier_runs)]
-    growth = Growth(
-        pool=work.grows,
-        sizes={(*each.nodes, work.grows.name)[0]: each.size for each in work.rounds},
-        lifted=_lifted(work, switchable="autoscaler" in session.cloud.offers),
-        uncordon=tuple(node.name for node in ours if node.name not in work.machines),
-    )
-    identities = {
-        node.name: RecordedIdentity(uid=node.metadata.uid) for node in work.nodes if node.name in work.machines
-    }
-    limits = replacement.limits
-    restores = limits and not (staying and staying.has(limits) and staying.name not in growth.lifted)
-    pools = [*([unit_of(work.deleted)] if work.deleted else []), work.grows]
+    growth = _growth(request, work, switchable="autoscaler" in session.cloud.offers)
+    leaving_nodes = [node for node in work.nodes if node.name in work.machines]
+    identities = {node.name: RecordedIdentity(uid=node.metadata.uid) for node in leaving_nodes}
+    pools = [unit_of(work.deleted), work.grows] if work.deleted else [work.grows]
+    nodes = [PoolUnit(name=name, what="node", id=machine.instance) for name, machine in work.machines.items()]
     planned = PoolPlan(
         change=ROLLBACK if request.rolls_back else "pool-replace" if replacement.new else "replace-node",
         cluster=session.name,
-        hosts=(*pools, *(PoolUnit(name=name, what="node", id=each.instance) for name, each in work.machines.items())),
-        steps=tuple(_steps(request, work, growth, identities, restores=bool(restores))),
+        hosts=(*pools, *nodes),
+        steps=tuple(_steps(request, work, growth, identities)),
         warnings=(*work.warnings, *work.drained.warnings),
         untouched="all other pools" if replacement.new else "all other nodes",
         # A node that cannot be drained stays cordoned: its replacement is there.
@@ -128,48 +124,76 @@ def plan(session: CloudSession, request: ReplaceRequest, work: Work) -> PoolPlan
     return cluster_autoscaler.with_warning(session, work.pools, planned)
 
 
+def _growth(request: ReplaceRequest, work: Work, *, switchable: bool) -> Growth:
+    """Return what the run does to the pool that stays; ``switchable`` means that its autoscaler can be turned off."""
+    # A round is known by its first node. The only round for an empty pool has none, and is known by the growing pool.
+    sizes = {each.nodes[0] if each.nodes else work.grows.name: each.size for each in work.rounds}
+    taken_out = [node.name for node in work.nodes if _was_taken_out(node, request.earlier_runs)]
+    return Growth(
+        pool=work.grows,
+        sizes=sizes,
+        lifted=_lifted(work, switchable=switchable),
+        uncordon=tuple(name for name in taken_out if name not in work.machines),
+    )
+
+
 def _was_taken_out(node: Node, runs: Collection[str]) -> bool:
     """Return whether one of ``runs`` has begun to drain ``node``; one that an operator had cordoned names no run."""
     cordoned_by = node.metadata.annotations.get(LEAVING_ANNOTATION)
     return cordoned_by in runs if cordoned_by else bool(runs) and is_out_of_service(node)
 
 
-def _steps(
-    request: ReplaceRequest, work: Work, growth: Growth, identities: Collection[str], *, restores: bool
-) -> Iterator[StepSpec]:
-    stays, old = [work.grows.name], [work.deleted.name] if work.deleted else []
+def _steps(request: ReplaceRequest, work: Work, growth: Growth, with_node: Collection[str]) -> Iterator[StepSpec]:
+    """Yield all steps; of the leaving machines, only those ``with_node`` are drained."""
+    stays = [work.grows.name]
+    deleted = [work.deleted.name] if work.deleted else []
+    batches_by_round = [_batches(each.nodes, request.replacement.max_unavailable) for each in work.rounds]
+    # The last machines are terminated with their pool, since some pools must not be empty.
+    last_batch = batches_by_round[-1][-1] if deleted and work.rounds and work.rounds[-1].nodes else ()
+
     yield from step_for("pools_idle", (pool.name for pool in work.pools if pool.state == "changing"))
     yield from step_for("pool_limits_lifted", stays, when=work.grows.name in growth.lifted)
     yield from step_for("pool_nodes_uncordoned", stays, when=bool(growth.uncordon))
-    at_once, last = request.replacement.max_unavailable, []
-    for each in work.rounds:
-        first = each is work.rounds[0]
+    for each, batches in zip(work.rounds, batches_by_round, strict=True):
+        is_first = each is work.rounds[0]
         # With the pools among the hosts, the run counts as unfinished until both are done.
-        yield from step_for("pool_grown", [*each.nodes, *(stays + old if first else ())])
+        yield from step_for("pool_grown", [*each.nodes, *stays, *deleted] if is_first else each.nodes)
         yield from step_for("pool_trimmed", stays, when=work.trims)
         yield from step_for("replacements_verified", each.nodes or stays, when=request.options.verify)
         yield from step_for("pods_fit", each.nodes)
-        if first:
+        if is_first:
             yield from pod_start_steps(list(work.machines), work.drained.pods)
             # The old pool is not changed until the cloud has delivered the first new nodes.
-            yield from step_for("pool_limits_lifted", (name for name in old if name in growth.lifted))
-        yield from step_for("nodes_cordoned", (name for name in each.nodes if name in identities))
-        for at in range(0, len(each.nodes), at_once):
-            batch = each.nodes[at : at + at_once]
-            yield from service.take_out([name for name in batch if name in identities], stops=True)
-            # The last machines are terminated with their pool, since some pools must not be empty.
-            last = list(batch) if old and batch[-1] == work.rounds[-1].nodes[-1] else []
-            yield from step_for("pool_instances_removed", batch, when=not last)
-    yield from step_for("pool_trimmed", stays, when=work.trims and not work.rounds)
-    yield from step_for("pool_instances_removed", work.machines, when=not work.rounds)
-    yield from step_for("pool_limits_restored", stays, when=restores)
-    yield from step_for("pool_deleted", [*last, *old])
+            yield from step_for("pool_limits_lifted", (name for name in deleted if name in growth.lifted))
+        yield from step_for("nodes_cordoned", (name for name in each.nodes if name in with_node))
+        for batch in batches:
+            yield from service.take_out([name for name in batch if name in with_node], stops=True)
+            yield from step_for("pool_instances_removed", batch, when=batch != last_batch)
+    if not work.rounds:
+        yield from step_for("pool_trimmed", stays, when=work.trims)
+        yield from step_for("pool_instances_removed", work.machines)
+    yield from step_for("pool_limits_restored", stays, when=_restores_limits(request.replacement, work, growth))
+    yield from step_for("pool_deleted", [*last_batch, *deleted])
+
+
+def _batches(nodes: Sequence[str], size: int) -> list[Sequence[str]]:
+    return [nodes[at : at + size] for at in range(0, len(nodes), size)]
+
+
+def _restores_limits(replacement: Replacement, work: Work, growth: Growth) -> bool:
+    """Return whether the pool that stays would end without the limits from before the replacement."""
+    if replacement.limits is None:
+        return False
+    staying = next((pool for pool in work.pools if pool.id == work.grows.id), None)
+    return staying is None or staying.name in growth.lifted or not staying.has(replacement.limits)
 
 
 def _lifted(work: Work, *, switchable: bool) -> dict[str, Autoscaling]:
     """Return the limits that pools need during the run, if they do not have them."""
+    if not (work.rounds or work.trims):
+        return {}
     found = {}
-    for pool in work.pools if work.rounds or work.trims else ():
+    for pool in work.pools:
         grows = pool.id == work.grows.id
         sizes = [each.size for each in work.rounds if grows]
         wanted = Autoscaling(

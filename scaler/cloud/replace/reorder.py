@@ -32,9 +32,12 @@ class OtherZoneError(StepError):
 
 def later_nodes(plan: PoolPlan, name: str) -> list[str]:
     """Return the nodes of the rounds after that of the node ``name``."""
-    return [
-        each for spec in plan.steps[_position(plan, name) + 1 :] if spec.has("checks-capacity") for each in spec.hosts
-    ]
+    later_steps = plan.steps[_position(plan, name) + 1 :]
+    names: list[str] = []
+    for spec in later_steps:
+        if spec.has("checks-capacity"):
+            names += spec.hosts
+    return names
 
 
 def run_in_any_order(
@@ -43,33 +46,45 @@ def run_in_any_order(
     """Run ``plan``, and its rest after each OtherZoneError; return the outcome of all these runs."""
     observers = list(observers)
     outcome = run(plan, observers)
+    # Each further run drains at least one node, which bounds their number.
     for _ in plan.hosts:
         cause = next(iter(outcome.causes.values()), None)
         if outcome.is_stop_requested or not (isinstance(cause, OtherZoneError) and isinstance(plan, PoolPlan)):
             break
         plan = _rest(plan, cause.swaps, outcome.run)
-        last = run(plan, observers)
-        seconds = {step: outcome.seconds.get(step, 0) + each for step, each in last.seconds.items()}
-        warnings = tuple(dict.fromkeys((*outcome.warnings, *last.warnings)))
-        outcome = replace(last, seconds=outcome.seconds | seconds, later=outcome.later | last.later, warnings=warnings)
+        outcome = _combine(outcome, run(plan, observers))
     return outcome
 
 
+def _combine(earlier: Outcome, last: Outcome) -> Outcome:
+    """Return the outcome of the ``last`` run, with the times, warnings and later work of the ``earlier`` one."""
+    seconds = dict(earlier.seconds)
+    for step, duration in last.seconds.items():
+        seconds[step] = seconds.get(step, 0) + duration
+    warnings = tuple(dict.fromkeys((*earlier.warnings, *last.warnings)))
+    return replace(last, seconds=seconds, later=earlier.later | last.later, warnings=warnings)
+
+
 def _position(plan: PoolPlan, name: str) -> int:
+    """Return the index of the step that checks the capacity for the node ``name``."""
     return next(at for at, spec in enumerate(plan.steps) if spec.has("checks-capacity") and name in spec.hosts)
 
 
 def _rest(plan: PoolPlan, swaps: Mapping[str, str], run: str) -> PoolPlan:
     """Return the plan from the round at which ``run`` has stopped, with the nodes of ``swaps`` exchanged."""
-    at, other = _position(plan, next(iter(swaps))), {**swaps, **{new: old for old, new in swaps.items()}}
-    nodes, pools = plan.steps[at].hosts, [host.name for host in plan.hosts if host.what == "pool"]
+    at = _position(plan, next(iter(swaps)))
+    exchanged = {**swaps, **{later: first for first, later in swaps.items()}}
+    nodes = plan.steps[at].hosts
+    pools = [host.name for host in plan.hosts if host.what == "pool"]
     left = {*pools, *nodes, *later_nodes(plan, nodes[0])}
-    steps = [
-        StepSpec(step=spec.step, hosts=tuple(other.get(name, name) for name in spec.hosts))
-        for spec in (*recipes.restart_round(plan.steps[:at], nodes, pools), *plan.steps[at:])
-    ]
+    remaining = (*recipes.restart_round(plan.steps[:at], nodes, pools), *plan.steps[at:])
+    steps = [_with_exchanged_hosts(spec, exchanged) for spec in remaining]
     if growth := plan.wants.growth:
-        sizes = {other.get(name, name): size for name, size in growth.sizes.items() if name in left}
+        sizes = {exchanged.get(name, name): size for name, size in growth.sizes.items() if name in left}
         plan = plan.wanting(growth=growth.model_copy(update={"sizes": sizes}))
     hosts = tuple(host for host in plan.hosts if host.name in left)
     return plan.model_copy(update={"hosts": hosts, "steps": tuple(steps), "resumes": "" if plan.rolls_back else run})
+
+
+def _with_exchanged_hosts(spec: StepSpec, exchanged: Mapping[str, str]) -> StepSpec:
+    return StepSpec(step=spec.step, hosts=tuple(exchanged.get(name, name) for name in spec.hosts))

@@ -28,18 +28,21 @@ def rounds(nodes: Sequence[str], growing: Pool, *, full: int, final: int, surge:
     With a ``surge`` of the whole pool, it grows before any further node leaves.
     """
 
-    def needed(staying: int) -> int:
+    def needed_size(staying: int) -> int:
+        """Return the size that the growing pool needs when ``staying`` old nodes are left."""
         return final - staying * final // max(full, len(nodes), 1)
 
     found: list[Round] = []
-    size, done = growing.target, 0
-    while done < len(nodes) or not found:
-        least = needed(max(len(nodes) - done - 1, 0))
-        if size < least or size < final <= surge:
-            size = zones.room_for(growing, min(max(size + surge, least), final), ())
-        end = max(end for end in range(done, len(nodes) + 1) if end == done or needed(len(nodes) - end) <= size)
-        found.append(Round(size, tuple(nodes[done:end])))
-        done = end
+    size = growing.target
+    waiting = list(nodes)
+    while waiting or not found:
+        for_next_node = needed_size(max(len(waiting) - 1, 0))
+        if size < for_next_node or size < final <= surge:
+            size = zones.room_for(growing, min(max(size + surge, for_next_node), final), ())
+        leaving = []
+        while waiting and needed_size(len(waiting) - 1) <= size:
+            leaving.append(waiting.pop(0))
+        found.append(Round(size, tuple(leaving)))
     return found
 
 

@@ -28,20 +28,28 @@ if TYPE_CHECKING:
 def replace_pool(session: CloudSession, ref: str, new: PoolSpec, size: int | None, options: ReplaceOptions) -> PoolPlan:
     """Return the plan that replaces the pool ``ref`` by the ``new`` one; change nothing."""
     all_runs = session.all_runs()
-    run, replacement = _unfinished(
-        all_runs, lambda each: bool(each.new and each.new.name == new.name) and ref in {each.pool.id, each.pool.name}
-    )
+
+    def is_this_replacement(other: Replacement) -> bool:
+        return other.new is not None and other.new.name == new.name and ref in {other.pool.id, other.pool.name}
+
+    run, replacement = _unfinished(all_runs, is_this_replacement)
     if run and replacement and replacement.new and any(pool.name == new.name for pool in session.cloud.pools()):
-        if new.differences != replacement.new.differences or size not in {None, replacement.new.size}:
-            first = ", ".join(filter(None, (replacement.new.differences, f"{replacement.new.size} nodes")))
-            raise InputError(f"run {run.name} has created pool {new.name} for {first}", hint=_next(run))
+        _must_be_as_created(run, replacement.new, new, size)
         surge = options.surge or replacement.surge
     else:
         old = session.find(ref)
         _must_be_free(all_runs, old.id, run)
-        replacement, surge = whole_pool.begin(session, old, new, size), options.surge or len(old.zones) or 1
+        replacement = whole_pool.begin(session, old, new, size)
+        surge = options.surge or len(old.zones) or 1
     replacement = replacement.model_copy(update={"surge": surge, "max_unavailable": options.max_unavailable})
     return _plan(session, replacement, options, all_runs).model_copy(update={"resumes": run.name if run else ""})
+
+
+def _must_be_as_created(run: Run, created: PoolSpec, requested: PoolSpec, size: int | None) -> None:
+    """Refuse to continue ``run`` with other settings than those of the pool that it has ``created``."""
+    if requested.differences != created.differences or size not in {None, created.size}:
+        settings = ", ".join(filter(None, (created.differences, f"{created.size} nodes")))
+        raise InputError(f"run {run.name} has created pool {created.name} for {settings}", hint=_next_commands(run))
 
 
 def replace_node(session: CloudSession, name: str, options: ReplaceOptions) -> PoolPlan:
@@ -56,7 +64,7 @@ def replace_node(session: CloudSession, name: str, options: ReplaceOptions) -> P
 
 def plan_rest(session: CloudSession, run: Run, plan: PoolPlan, all_runs: Sequence[Run]) -> PoolPlan:
     """Return the plan for what ``run`` has left of the replacement in its ``plan``."""
-    replacement = parts_of(plan)[0]
+    replacement = parts_of(plan).replacement
     _must_be_last(run, replacement, all_runs)
     options = ReplaceOptions(plan.drain or Drain(), verify=bool(plan.wants.verify), autoscaler=plan.wants.autoscaler)
     return _plan(session, replacement, options, all_runs)
@@ -86,15 +94,18 @@ def _must_be_last(run: Run, replacement: Replacement, all_runs: Sequence[Run]) -
 
     The replacement of a node is also over if its pool was changed since: the new machines may not be its own.
     """
-    later = [
-        each.name
-        for each in all_runs
-        if each.plan and run.name in {each.plan.resumes, each.plan.rolls_back if each.status == "done" else ""}
-    ]
-    if replacement.node:
-        later += filter(None, [history.changed_later(run, all_runs).get(replacement.pool.name)])
+    later = [each.name for each in all_runs if _takes_over(each, run)]
+    if replacement.node and (changed_by := history.changed_later(run, all_runs).get(replacement.pool.name)):
+        later.append(changed_by)
     if later:
         raise InputError(f"run {run.name} was taken over by {later[0]}", hint=f"see scaler runs show {later[0]}")
+
+
+def _takes_over(later: Run, run: Run) -> bool:
+    """Return whether ``later`` has continued ``run``, or has rolled it back completely."""
+    if later.plan is None:
+        return False
+    return later.plan.resumes == run.name or (later.plan.rolls_back == run.name and later.status == "done")
 
 
 def _plan(
@@ -131,8 +142,8 @@ def _must_be_free(all_runs: Sequence[Run], pool_id: str, own: Run | None) -> Non
     """Refuse a second replacement in a pool: it would restore the limits that the first one has lifted."""
     for run in history.unfinished(all_runs):
         if run is not own and (other := _replacement_of(run)) and other.pool.id == pool_id:
-            raise GuardError(f"the replacement of {other.display_name} is unfinished", hint=_next(run))
+            raise GuardError(f"the replacement of {other.display_name} is unfinished", hint=_next_commands(run))
 
 
-def _next(run: Run) -> str:
+def _next_commands(run: Run) -> str:
     return run.must_be_understood().next_commands(run.name)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud import recipes
+from scaler.cloud import pool_rules, recipes
 from scaler.cloud.machines import Machines, nodes_of
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.providers import AcceptsServers
@@ -91,7 +91,7 @@ def replan_workers(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -
     options = AddServerOptions(request.setup, verify=plan.wants.verify is not None)
     rest = add_workers(session, plan.wants.pool, servers, options)
     warnings = [f"{name} is not in the pool, and is not added again" for name in incomplete if name not in servers]
-    return rest.model_copy(update={"warnings": (*rest.warnings, *warnings)})
+    return rest.with_warnings(*warnings)
 
 
 def replan_masters(session: CloudSession, plan: PoolPlan, _resumed: ResumedRun) -> PoolPlan:
@@ -137,26 +137,34 @@ def _plan_request(
     new = [name for name in outside if name not in awaited]
     if not new or not isinstance(session.cloud, AcceptsServers):
         return ServerRequest(setup=options.setup), warnings
+    request, more_warnings = _plan_reinstallation(session, session.cloud.servers(), pool, new, options)
+    return request, [*warnings, *more_warnings]
+
+
+def _plan_reinstallation(
+    session: CloudSession, api: ServerApi, pool: Pool | None, servers: Sequence[str], options: AddServerOptions
+) -> tuple[ServerRequest, list[str]]:
+    """Check ``servers``, and return the request for those that pass, with the warnings; raises PreflightError."""
     if options.setup.has_lost_password:
         raise InputError(
-            f"the request for {', '.join(new)} needs the password, which scaler does not store",
+            f"the request for {', '.join(servers)} needs the password, which scaler does not store",
             hint="run the original command again",
         )
-    api = session.cloud.servers()
-    notes = api.check_request(pool, new, options.setup)
-    if pool and pool.state == "deleting":
-        raise ConflictError(f"pool {pool.name} is being deleted", code=pool.cloud_state)
+    notes = api.check_request(pool, servers, options.setup)
     if pool:
-        recipes.must_be_idle(pool)
+        pool_rules.must_not_be_deleting(pool)
+        pool_rules.must_be_idle(pool)
     record.must_be_writable(session.kube)
-    described = _describe(api, new, warnings, as_masters=pool is None)
+
+    described, warnings = _describe(api, servers, as_masters=pool is None)
     refused = {each.id: each.problem for each in described if each.problem}
-    refused |= _conflicts(session, new, options.setup)
-    if refused and (not options.keep_going or len(refused) == len(new)):
+    refused |= _conflicts(session, servers, options.setup)
+    if refused and (not options.keep_going or len(refused) == len(servers)):
         raise PreflightError(
             "\n".join(f"{name} cannot be added: {why}" for name, why in refused.items()),
             hint="correct that, or leave these servers out",
         )
+
     accepted = [each for each in described if each.id not in refused]
     warnings += [f"{name} is left out: {why}" for name, why in refused.items()]
     erased = ", ".join(each.display_name for each in accepted)
@@ -165,13 +173,12 @@ def _plan_request(
     return ServerRequest(reinstalls=reinstalls, setup=options.setup, refused=refused), warnings
 
 
-def _describe(api: ServerApi, servers: Sequence[str], warnings: list[str], *, as_masters: bool) -> list[ExistingServer]:
-    """Return ``servers`` as the cloud describes them; add to ``warnings`` if they cannot be read."""
+def _describe(api: ServerApi, servers: Sequence[str], *, as_masters: bool) -> tuple[list[ExistingServer], list[str]]:
+    """Return ``servers`` as the cloud describes them, and a warning if they cannot be read."""
     try:
-        return api.describe(servers, as_masters=as_masters)
+        return api.describe(servers, as_masters=as_masters), []
     except (CredentialsError, UnreachableError) as e:
-        warnings.append(f"the servers are not checked: {e.message}")
-        return [ExistingServer(id=name) for name in servers]
+        return [ExistingServer(id=name) for name in servers], [f"the servers are not checked: {e.message}"]
 
 
 def _conflicts(session: CloudSession, servers: Sequence[str], setup: ServerSetup) -> dict[str, str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.recipes import step_for
+from scaler.cloud.recipes import ADDS_ONLY, step_for
 from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ def add_workers(
         hosts=tuple(PoolUnit(name=name, what="machine") for name in tested or joining),
         steps=(*step_for("servers_added", joining), *step_for("servers_verified", tested)),
         present=tuple(present),
-        untouched="all other pools, and all existing nodes",
+        untouched=ADDS_ONLY,
         on_failure="isolate",
         wants=Wants(
             pool=pool.id,

@@ -1,4 +1,4 @@
-"""Provide what the steps in clouds share: their context, and how they poll an operation until it ends."""
+"""Provide what the steps in clouds share: their context, reading their pool, and waiting for the cloud."""
 
 from __future__ import annotations
 

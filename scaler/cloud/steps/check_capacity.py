@@ -1,4 +1,4 @@
-"""Check, with the new nodes as they really are, that they can take over from the next old ones."""
+"""Check that the new nodes of a replacement, once they exist, can take the pods of the next old ones."""
 
 from __future__ import annotations
 
@@ -26,9 +26,10 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
+    from scaler.model.pools import Pool
     from scaler.model.state import Node
     from scaler.plan.drain.obstacles import Obstacle
-    from scaler.plan.pool_plan import PoolUnit
+    from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
 
 # Kubernetes and the clouds set these for each node.
@@ -51,41 +52,65 @@ class CapacityChecked(FixedDescription, NoUndo):
         seconds = (context.plan.drain or Drain()).timeout
         retry(
             context.clock,
-            lambda: self._check(context, hosts),
+            lambda: _check(context, hosts),
             when=lambda e: isinstance(e, _StillTaintedError),
             seconds=Exact(seconds),
             pause=lambda _: min(context.poll_seconds, 2.0),
         )
         return {}
 
-    def _check(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> None:
-        (replacement, growth), pool = parts_of(context.plan), growing_pool(context)
-        nodes, names = kube.nodes(context.kube), {host.name for host in hosts}
-        machines = [each for each in counted(context.cloud.instances(pool)) if each.state != "leaving"]
-        new = list(nodes_of((each for each in machines if each.id not in replacement.machines), nodes).values())
-        earlier = sum(each.id in replacement.machines for each in machines)
-        needed = 1 if replacement.node else growth.sizes[hosts[0].name] - earlier
-        usable = [node for node in new if node.ready and not node.spec.unschedulable]
-        if len(usable) < needed:
-            others = "".join(f"; {n.name} is {'cordoned' if n.ready else 'not Ready'}" for n in new if n not in usable)
-            raise StepError(f"pool {pool.name} has {len(usable)} new nodes that take pods, {needed} are needed{others}")
-        old = [node for node in nodes if node.name in names]
-        if usable and (missing := _marks(old) - _marks(usable)):
-            context.warn(f"the new nodes lack {', '.join(sorted(missing))}: the pool does not set that")
-        found = _obstacles(context, nodes, {node.name for node in old}, usable)
-        if found:
-            tainted = {t.key for n in usable for t in n.spec.taints} - {t.key for n in old for t in n.spec.taints}
-            later = reorder.later_nodes(context.plan, hosts[0].name)
-            if later and not tainted and (swaps := _swaps(context, nodes, old, later, usable)):
-                raise reorder.OtherZoneError(swaps)
-            options, surge = obstacles.options(found), f"--max-surge {context.plan.wants.size}"
-            hints = [f"to accept this, run the command again with {options}"] if options else []
-            if later and len(pool.zones) > 1 and not context.plan.rolls_back:
-                hints.insert(0, f"to get new nodes in all zones first, run the replacement again with {surge}")
-            raise (_StillTaintedError if tainted else StepError)(
-                "\n".join(obstacles.as_lines(found)), hint="; ".join(hints)
-            )
-        _wait_for_daemonsets(context, old, usable)
+
+def _check(context: CloudContext, hosts: Sequence[PoolUnit]) -> None:
+    """Raise StepError unless the new nodes can take the pods of ``hosts``, the old nodes of one round."""
+    first = hosts[0].name
+    pool = growing_pool(context)
+    nodes = kube.nodes(context.kube)
+    new = _usable_new_nodes(context, pool, nodes, first)
+    names = {host.name for host in hosts}
+    old = [node for node in nodes if node.name in names]
+    if new and (missing := _marks(old) - _marks(new)):
+        context.warn(f"the new nodes lack {', '.join(sorted(missing))}: the pool does not set that")
+
+    found = _obstacles(context, nodes, {node.name for node in old}, new)
+    if not found:
+        _wait_for_daemonsets(context, old, new)
+        return
+    later = reorder.later_nodes(context.plan, first)
+    message = "\n".join(obstacles.as_lines(found))
+    hint = _hint(context.plan, found, has_other_zones=bool(later) and len(pool.zones) > 1)
+    if _taint_keys(new) - _taint_keys(old):
+        raise _StillTaintedError(message, hint=hint)
+    if later and (swaps := _swaps(context, nodes, old, later, new)):
+        raise reorder.OtherZoneError(swaps)
+    raise StepError(message, hint=hint)
+
+
+def _usable_new_nodes(context: CloudContext, pool: Pool, nodes: Sequence[Node], first: str) -> list[Node]:
+    """Return the new nodes that take pods; raises StepError if the round that begins with ``first`` needs more."""
+    replacement, growth = parts_of(context.plan)
+    machines = [each for each in counted(context.cloud.instances(pool)) if each.state != "leaving"]
+    new_machines = [each for each in machines if each.id not in replacement.machines]
+    old_count = len(machines) - len(new_machines)
+    needed = 1 if replacement.node else growth.sizes[first] - old_count
+    usable, reasons = [], ""
+    for node in nodes_of(new_machines, nodes).values():
+        if node.ready and not node.spec.unschedulable:
+            usable.append(node)
+        else:
+            reasons += f"; {node.name} is {'cordoned' if node.ready else 'not Ready'}"
+    if len(usable) < needed:
+        raise StepError(f"pool {pool.name} has {len(usable)} new nodes that take pods, {needed} are needed{reasons}")
+    return usable
+
+
+def _hint(plan: PoolPlan, found: Sequence[Obstacle], *, has_other_zones: bool) -> str:
+    hints = []
+    if has_other_zones and not plan.rolls_back:
+        surge = f"--max-surge {plan.wants.size}"
+        hints.append(f"to get new nodes in all zones first, run the replacement again with {surge}")
+    if options := obstacles.options(found):
+        hints.append(f"to accept this, run the command again with {options}")
+    return "; ".join(hints)
 
 
 def _wait_for_daemonsets(context: CloudContext, old: Sequence[Node], new: Sequence[Node]) -> None:
@@ -126,10 +151,12 @@ def _swaps(
     workload = pods.workload(context.kube, nodes, surge=context.drain_surge)
     drain = context.plan.drain or Drain()
     zones = {node.name: node.metadata.labels.get("topology.kubernetes.io/zone") for node in nodes}
-    grown, leaving, swaps = {zones[node.name] for node in new}, set[str](), {}
+    zones_with_new_nodes = {zones[node.name] for node in new}
+    leaving: set[str] = set()
+    swaps = {}
     for node in old:
-        other_zones = grown - {zones[node.name]}
-        others = (name for name in later if name in zones and name not in leaving and zones[name] in other_zones)
+        other_zones = zones_with_new_nodes - {zones[node.name]}
+        others = [name for name in later if name in zones and name not in leaving and zones[name] in other_zones]
         fitting = (name for name in (node.name, *others) if not forecast(workload, {*leaving, name}, drain).obstacles)
         if (chosen := next(fitting, None)) is None:
             return {}
@@ -141,9 +168,17 @@ def _swaps(
 
 def _marks(nodes: Sequence[Node]) -> set[str]:
     """Return the labels and taints that people have put on ``nodes``."""
-    keys = {("label", key) for node in nodes for key in node.metadata.labels}
-    keys |= {("taint", taint.key) for node in nodes for taint in node.spec.taints}
+    keys = {("taint", key) for key in _taint_keys(nodes)}
+    for node in nodes:
+        keys.update(("label", key) for key in node.metadata.labels)
     return {f"{kind} {key}" for kind, key in keys if not key.rpartition("/")[0].endswith(_OWN_DOMAINS)}
+
+
+def _taint_keys(nodes: Sequence[Node]) -> set[str]:
+    keys: set[str] = set()
+    for node in nodes:
+        keys.update(taint.key for taint in node.spec.taints)
+    return keys
 
 
 CHECK_CAPACITY = CapacityChecked()

@@ -1,4 +1,4 @@
-"""Remove machines that a change has added, and that no plan could name."""
+"""Remove new machines that failed their tests or are surplus; they did not exist when the plan was made."""
 
 from __future__ import annotations
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import nodes_of
+from scaler.cloud.machines import has_label_of, nodes_of, pool_of_node
 from scaler.cloud.steps.removal import TERMINATING
 from scaler.errors import ScalerError
 from scaler.gateways import kube
@@ -59,7 +59,7 @@ class PoolHooksAfter(RunHooks, NoUndo):
 
 
 def notify(context: CloudContext, action: HookAction, names: Iterable[str]) -> None:
-    """Run the hooks of ``action`` for the nodes with an open drain; each action but after-drain ends that."""
+    """Run the hooks of ``action`` for the nodes with an open drain; every action except after-drain ends the drain."""
     drains = context[OPEN_DRAINS]
     names = [name for name in names if name in drains]
     for name, why in run_hooks(context, action, [drains[name].for_hooks for name in names]):
@@ -87,9 +87,14 @@ def put_back(context: CloudContext, nodes: Sequence[Node], *, uncordon: bool = F
 
 
 def _describe(node: Node, pools: Sequence[Pool]) -> DrainedNode:
-    labels = node.metadata.labels
-    pool = next((pool.name for pool in pools if labels.get(pool.label) == pool.value), None)
-    return DrainedNode(name=node.name, uid=node.metadata.uid, pool=pool, address=node.internal_ip or "", labels=labels)
+    pool = pool_of_node(node, pools)
+    return DrainedNode(
+        name=node.name,
+        uid=node.metadata.uid,
+        pool=pool.name if pool else None,
+        address=node.internal_ip or "",
+        labels=node.metadata.labels,
+    )
 
 
 def _finish(context: CloudContext) -> None:
@@ -119,7 +124,7 @@ def _end_open_drains(context: CloudContext) -> None:
     staying = [node for name, node in nodes.items() if name not in terminating]
     taken_out = [node for node in staying if node.name in drains or traffic_signal.is_out_of_service(node)]
     for pool in pools:
-        own = [node for node in taken_out if node.metadata.labels.get(pool.label) == pool.value]
+        own = [node for node in taken_out if has_label_of(pool, node)]
         if own and pool.state not in {"changing", "deleting"}:
             running = [machine for machine in context.cloud.instances(pool) if machine.state == "running"]
             put_back(context, list(nodes_of(running, own).values()))

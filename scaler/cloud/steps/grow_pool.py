@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 def _for_growing_pool(context: CloudContext, **wants: object) -> CloudContext:
     """Return a context in which the steps of ``scale`` and ``pool create`` act on the pool that grows."""
-    plan = context.plan.wanting(**wants).model_copy(update={"hosts": (parts_of(context.plan)[1].pool,)})
+    plan = context.plan.wanting(**wants).model_copy(update={"hosts": (parts_of(context.plan).growth.pool,)})
     return replace(context, plan=plan)
 
 
@@ -54,7 +54,8 @@ class PoolGrown(NoUndo):
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Create or resize the pool; machines from before the replacement may be broken, and are not waited for."""
         replacement, growth = parts_of(context.plan)
-        size, pool = growth.sizes[hosts[0].name], find(context, growth.pool)
+        size = growth.sizes[hosts[0].name]
+        pool = find(context, growth.pool)
         if pool is None and replacement.new and not growth.pool.id:
             spec = replacement.new.model_copy(update={"size": size})
             inner = _for_growing_pool(context, pool=replacement.pool.id, spec=spec, size=size, before=size)
@@ -66,7 +67,8 @@ class PoolGrown(NoUndo):
         if size > pool.target:
             size = zones.room_for(pool, size, [each.zone for each in present])
         size = max(size, pool.target)
-        if new := max(size - sum(each.id in replacement.machines for each in present), 0):
+        new = size - sum(each.id in replacement.machines for each in present)
+        if new > 0:
             inner = _for_growing_pool(context, pool=pool.id, size=size, before=pool.target)
             RESIZE_POOL.apply(inner, [growth.pool])
             # With ``before`` at the size, too few nodes are an error of the cloud, and no partial success.
@@ -90,7 +92,8 @@ class ReplacementsVerified(NoUndo):
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Test the new nodes that this run has not tested yet."""
         del hosts
-        (replacement, growth), pool = parts_of(context.plan), growing_pool(context)
+        replacement, growth = parts_of(context.plan)
+        pool = growing_pool(context)
         nodes = nodes_of(_own_machines(context, pool), kube.nodes_with_label(context.kube, pool.label, pool.value))
         old = [node.metadata.uid for instance, node in nodes.items() if instance in replacement.machines]
         verify = NodesToVerify(which="new", before=(*old, *context.measures.get("verified", ())))
@@ -103,14 +106,14 @@ VERIFY_REPLACEMENTS = ReplacementsVerified()
 
 
 class PoolTrimmed(NoUndo):
-    """Ensure that the pool has only as many new machines as it needs for its size from before."""
+    """Ensure that the pool has only as many new machines as it needs for its size before the replacement."""
 
     title = "Remove surplus nodes"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        replacement = parts_of(plan)[0]
+        replacement = parts_of(plan).replacement
         if plan.rolls_back:
             return [f"Drain and terminate the machines that were added. The pool then has {replacement.size} nodes."]
         return [f"Keep one new node, if possible in the zone of {replacement.node}. Drain and terminate the others."]
@@ -118,21 +121,25 @@ class PoolTrimmed(NoUndo):
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Remove the new machines that are least useful, and withdraw the request for those that never started."""
         del hosts
-        replacement, pool = parts_of(context.plan)[0], growing_pool(context)
+        replacement, _ = parts_of(context.plan)
+        pool = growing_pool(context)
         present = _own_machines(context, pool)
         leaving = {machine.instance for machine in context.plan.wants.machines.values()}
         size = replacement.size + sum(each.id in leaving for each in present)
-        staying = [each.zone for each in present if each.id in replacement.machines and each.id not in leaving]
+        staying_zones = [each.zone for each in present if each.id in replacement.machines and each.id not in leaving]
         wanted_zones = {each.zone for each in present if each.id in leaving}
         nodes = nodes_of(present, kube.nodes_with_label(context.kube, pool.label, pool.value))
 
-        def use(each: Instance) -> tuple[bool, bool, int]:
+        def usefulness(each: Instance) -> tuple[bool, bool, int]:
+            """Prefer a machine that takes pods, then one in the zone of the old node, then in the emptiest zone."""
             node = nodes.get(each.id)
             usable = each.state == "running" and node is not None and node.ready and not node.spec.unschedulable
-            return usable, each.zone in wanted_zones, -staying.count(each.zone)
+            return usable, each.zone in wanted_zones, -staying_zones.count(each.zone)
 
-        new = sorted((each for each in present if each.id not in replacement.machines), key=use)
-        discard(context, pool, {each.id: nodes.get(each.id) for each in new[: max(len(present) - size, 0)]})
+        new = sorted((each for each in present if each.id not in replacement.machines), key=usefulness)
+        surplus = new[: max(len(present) - size, 0)]
+        discard(context, pool, {each.id: nodes.get(each.id) for each in surplus})
+
         pool = growing_pool(context)
         size = zones.room_for(pool, size, [each.zone for each in base.active_instances(context, pool)])
         if size < pool.target:

@@ -1,8 +1,8 @@
-"""Prepare the pools of a replacement, and give back their limits: an autoscaler would remove the empty new nodes."""
+"""Suspend autoscaling during a replacement, since it would remove the empty new nodes, and restore it afterwards."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud.machines import nodes_of
 from scaler.cloud.steps import base, drains
@@ -20,11 +20,18 @@ if TYPE_CHECKING:
     from scaler.steps.context import Failures
 
 
-def parts_of(plan: PoolPlan) -> tuple[Replacement, Growth]:
-    """Return the replacement that ``plan`` belongs to, and what the plan does with the pool that grows."""
+class ReplacementParts(NamedTuple):
+    """The replacement that a plan belongs to, and what the plan does with the pool that grows."""
+
+    replacement: Replacement
+    growth: Growth
+
+
+def parts_of(plan: PoolPlan) -> ReplacementParts:
+    """Return the parts of a replacement's plan."""
     if plan.wants.replacement is None or plan.wants.growth is None:
         raise ScalerError("the plan replaces nothing")
-    return plan.wants.replacement, plan.wants.growth
+    return ReplacementParts(plan.wants.replacement, plan.wants.growth)
 
 
 def find(context: CloudContext, unit: PoolUnit) -> Pool | None:
@@ -34,7 +41,7 @@ def find(context: CloudContext, unit: PoolUnit) -> Pool | None:
 
 def growing_pool(context: CloudContext) -> Pool:
     """Read and return the pool that gets the pods."""
-    unit = parts_of(context.plan)[1].pool
+    unit = parts_of(context.plan).growth.pool
     pool = find(context, unit)
     if pool is None:
         raise CloudError(f"pool {unit.name} no longer exists")
@@ -73,14 +80,14 @@ class PoolLimitsLifted(NoUndo):
         del settings
         return [
             f"Pool {name}: turn the cloud's autoscaler off, if it has one; allow {limits.min} to {limits.max} nodes."
-            for name, limits in parts_of(plan)[1].lifted.items()
+            for name, limits in parts_of(plan).growth.lifted.items()
         ]
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Set the limits of the plan; the autoscaler may have changed the size since."""
         for host in hosts:
             pool = base.must_find(context, host.id)
-            limits = parts_of(context.plan)[1].lifted[host.name]
+            limits = parts_of(context.plan).growth.lifted[host.name]
             SET_AUTOSCALING.set_limits(context, pool, limits.including(pool.target))
         return {}
 
@@ -96,13 +103,14 @@ class PoolLimitsRestored(NoUndo):
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        limits = parts_of(plan)[0].limits
+        limits = parts_of(plan).replacement.limits
         return [f"Set {limits.display_name}; widen the limits if they exclude the size."] if limits else []
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Set the limits; with limits that exclude its size, the cloud would terminate or start machines."""
         del hosts
-        pool, limits = growing_pool(context), parts_of(context.plan)[0].limits
+        pool = growing_pool(context)
+        limits = parts_of(context.plan).replacement.limits
         if limits:
             wanted = limits.including(pool.target)
             SET_AUTOSCALING.set_limits(context, pool, wanted)
@@ -122,13 +130,13 @@ class PoolNodesUncordoned(NoUndo):
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        return [f"Uncordon {', '.join(parts_of(plan)[1].uncordon)}."]
+        return [f"Uncordon {', '.join(parts_of(plan).growth.uncordon)}."]
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Uncordon the nodes, except those whose machine is terminated."""
         del hosts
         running = [each for each in context.cloud.instances(growing_pool(context)) if each.state == "running"]
-        cordoned = kube.nodes(context.kube, parts_of(context.plan)[1].uncordon)
+        cordoned = kube.nodes(context.kube, parts_of(context.plan).growth.uncordon)
         drains.put_back(context, list(nodes_of(running, cordoned).values()), uncordon=True)
         return {}
 

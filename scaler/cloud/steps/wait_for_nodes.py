@@ -47,7 +47,7 @@ class PoolNodesReady(NoUndo):
         poller = _PoolPoller(context, base.wait(context, lambda: base.pool_of_plan(context), what, operation))
 
         def poll() -> None:
-            if poller.pending():
+            if poller.may_get_more_nodes():
                 raise StillGoingError(
                     f"{what}: requested {size}, {len(poller.ready)} are Ready after {context.wait_seconds:g} s"
                     f"{poller.why_missing()}",
@@ -88,13 +88,14 @@ class _PoolPoller:
         self._nodes: list[Node] = []
         self._has_state = False
 
-    def pending(self) -> bool:
+    def may_get_more_nodes(self) -> bool:
         """Read the state once; return whether more nodes may join without another request."""
         self._read()
         context, wants = self._context, self._context.plan.wants
         wanted = (wants.size or 0) - len(self.broken)
         context.say(f"{len(self.ready)} of {wants.size} Ready")
-        if (wants.size or 0) >= (wants.before or 0) and len(self.ready) >= wanted and not wants.provider_picks:
+        shrinks = (wants.size or 0) < (wants.before or 0) or wants.provider_picks
+        if len(self.ready) >= wanted and not shrinks:
             return False
         base.show_errors(context, context[SIZE_PROGRESS].troubles or self._pool.troubles)
         base.show_errors(context, (each.reason for each in self._in_state("starting") if each.reason))

@@ -166,7 +166,9 @@ def test_a_host_that_fails_to_join_is_replaced_until_three_have_failed() -> None
 
 def test_three_hosts_that_fail_together_are_not_replaced() -> None:
     fleet, names = Fleet(web=6), ["web-2", "web-3", "web-4"]
-    assert hosts(failed_to_join(fleet, begun(fleet, increased(fleet, "web", 3)), *names)) == names
+    joining = begun(fleet, increased(fleet, "web", 3))
+    state = failed_to_join(fleet, joining, *names)
+    assert hosts(state) == names
 
 
 def test_a_host_that_failed_recently_is_chosen_last() -> None:

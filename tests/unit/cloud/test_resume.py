@@ -61,9 +61,9 @@ def test_resumes_setting_limits_without_an_autoscaler(offers: Any) -> None:
 
 def test_warns_if_a_killed_run_did_not_lower_the_size() -> None:
     first, again = Wants(sizes={"web": 1}), Wants(machines={"web-3": NodeMachine(pool="web", instance="i-3")})
-    (warning,) = resume._replacement_warnings(cast("CloudSession", Session(())), first, again)
+    (warning,) = resume._high_target_warnings(cast("CloudSession", Session(())), first, again)
     assert "3 nodes, 2 were to remain" in warning
-    assert resume._replacement_warnings(cast("CloudSession", Session(())), Wants(sizes={"web": 2}), again) == []
+    assert resume._high_target_warnings(cast("CloudSession", Session(())), Wants(sizes={"web": 2}), again) == []
 
 
 @pytest.mark.parametrize(

@@ -197,7 +197,7 @@ def test_a_command_that_lost_the_lock_is_not_repeated_as_it_is(
         if managed.cloud.writes:
             raise LockedError("the lease has expired")
 
-    monkeypatch.setattr("scaler.cloud.recipes.TERMINATED_AT_ONCE", 1)
+    monkeypatch.setattr("scaler.cloud.recipes.removal.TERMINATED_AT_ONCE", 1)
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(Lease, "must_hold", lost)
         record = Job(tmp_path, managed.clock, patched.undo)("pool: web, to: -2", RETRY)

@@ -4,8 +4,9 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.cloud import recipes
+from scaler.cloud import pool_rules, recipes
 from scaler.cloud.recipes import MachineRemoval
+from scaler.cloud.sizes import size_of
 from scaler.errors import ConflictError, GuardError, InputError
 from scaler.model.pools import Autoscaling, Instance, Pool, PoolSpec
 from scaler.plan.plan import Drain, RecordedIdentity, StepSpec
@@ -32,41 +33,41 @@ def pool(**more: Any) -> Pool:
 
 @pytest.mark.parametrize(("wanted", "size"), [("10", 10), ("+3", 7), ("-2", 2), ("0", 0)])
 def test_a_size_is_absolute(wanted: str, size: int) -> None:
-    assert recipes.size_of(pool(), wanted) == size
+    assert size_of(pool(), wanted) == size
 
 
 @pytest.mark.parametrize("wanted", ["", "ten", "++3", "+-3", "1.5", "-5"])
 def test_what_is_no_size_is_refused(wanted: str) -> None:
     with pytest.raises(InputError):
-        recipes.size_of(pool(), wanted)
+        size_of(pool(), wanted)
 
 
 @pytest.mark.parametrize(("size", "bound"), [(10, "max 9"), (0, "min 1")])
 def test_a_bound_is_named(size: int, bound: str) -> None:
     with pytest.raises(GuardError, match=bound):
-        recipes.must_allow_size(pool(), size, "")
+        pool_rules.must_allow_size(pool(), size, "")
 
 
 def test_a_pool_without_bounds_may_have_any_size() -> None:
-    recipes.must_allow_size(pool(min=None, max=None), 500, "")
+    pool_rules.must_allow_size(pool(min=None, max=None), 500, "")
 
 
 def test_an_autoscaled_pool_needs_an_explicit_choice() -> None:
     with pytest.raises(GuardError, match="autoscaler"):
-        recipes.must_allow_size(pool(autoscaled=True), 5, "")
-    recipes.must_allow_size(pool(autoscaled=True), 5, "keep")
+        pool_rules.must_allow_size(pool(autoscaled=True), 5, "")
+    pool_rules.must_allow_size(pool(autoscaled=True), 5, "keep")
 
 
 def test_a_pinned_pool_may_go_beyond_the_bounds_that_move_with_it() -> None:
     plan = recipes.grow("prod", pool(autoscaled=True), 12, autoscaler="pin")
-    recipes.must_allow_size(pool(autoscaled=True), 12, "pin")
+    pool_rules.must_allow_size(pool(autoscaled=True), 12, "pin")
     assert [spec.step for spec in plan.steps] == ["pool_autoscaling_set", "pool_sized", "pool_nodes_ready"]
     assert plan.wants.autoscaling == Autoscaling(on=True, min=12, max=12)
 
 
 def test_bounds_that_do_not_move_hold_for_a_pinned_size_too() -> None:
     with pytest.raises(GuardError, match="max 9"):
-        recipes.must_allow_size(pool(), 12, "pin")
+        pool_rules.must_allow_size(pool(), 12, "pin")
 
 
 def test_an_autoscaler_that_is_off_is_not_disabled_in_silence() -> None:
@@ -79,28 +80,28 @@ def test_an_autoscaler_that_is_off_is_not_disabled_in_silence() -> None:
 
 def test_a_pool_that_is_changing_takes_no_other_size() -> None:
     with pytest.raises(ConflictError):
-        recipes.must_allow_size(pool(state="changing"), 5, "")
-    recipes.must_allow_size(pool(state="changing"), 5, "", going=True)
+        pool_rules.must_allow_size(pool(state="changing"), 5, "")
+    pool_rules.must_allow_size(pool(state="changing", target=5), 5, "")
 
 
 def test_a_pool_that_is_being_deleted_takes_no_size() -> None:
     with pytest.raises(ConflictError):
-        recipes.must_allow_size(pool(state="deleting"), 5, "", going=True)
+        pool_rules.must_allow_size(pool(state="deleting", target=5), 5, "")
 
 
 def test_zones_get_equal_sizes_and_the_two_nearest_are_suggested() -> None:
     zonal = pool(per_zone=True, zones=("a", "b", "c"), target=3, actual=3)
     with pytest.raises(GuardError) as refused:
-        recipes.must_allow_size(zonal, 5, "")
+        pool_rules.must_allow_size(zonal, 5, "")
     assert refused.value.hint == "ask for 3 or 6"
-    recipes.must_allow_size(zonal, 6, "")
+    pool_rules.must_allow_size(zonal, 6, "")
 
 
 def test_of_zones_with_as_many_nodes_each_any_node_may_go() -> None:
     zonal = pool(per_zone=True, zones=("a", "b", "c"), target=6, actual=6)
-    recipes.must_allow_removal(zonal, 5, "")
+    pool_rules.must_allow_removal(zonal, 5, "")
     # What is there is no new size.
-    recipes.must_allow_size(zonal.model_copy(update={"target": 5}), 5, "")
+    pool_rules.must_allow_size(zonal.model_copy(update={"target": 5}), 5, "")
     with pytest.raises(GuardError, match="multiple of 3"):
         recipes.create("prod", zonal, PoolSpec(name="batch", size=4), existing=None)
 
@@ -108,7 +109,7 @@ def test_of_zones_with_as_many_nodes_each_any_node_may_go() -> None:
 @pytest.mark.parametrize("autoscaler", ["", "keep"])
 def test_no_node_is_removed_below_the_minimum(autoscaler: Any) -> None:
     with pytest.raises(GuardError):
-        recipes.must_allow_removal(pool(autoscaled=True), 0, autoscaler)
+        pool_rules.must_allow_removal(pool(autoscaled=True), 0, autoscaler)
 
 
 def test_nodes_leave_in_batches_and_the_size_is_what_is_left() -> None:

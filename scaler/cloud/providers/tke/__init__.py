@@ -184,7 +184,7 @@ class TkeCloud:
             return send(TkeClient2018, "DeleteClusterInstances", params | ({"ForceDelete": True} if force else {}))
 
         if is_native(pool):
-            result = terminate(instances, native, apart=lambda each: each.prepaid)
+            result = terminate(instances, native, is_special=lambda each: each.prepaid)
         else:
             result = terminate(instances, regular)
         return Operation(

@@ -30,25 +30,25 @@ def terminate(
     instances: Sequence[Instance],
     send: Callable[[list[str], bool], DeleteResponse],
     *,
-    apart: Callable[[Instance], bool] = lambda each: each.state != "running",
+    is_special: Callable[[Instance], bool] = lambda each: each.state != "running",
 ) -> RemovalResult:
-    """Terminate machines by ``send``, which takes their IDs and whether they are ``apart``; return the results.
+    """Terminate machines by ``send``, which takes their IDs and whether they are special; return the results.
 
-    Machines that are ``apart`` need other parameters, and so requests of their own.
+    The machines for which ``is_special`` is true need other parameters, and so requests of their own.
 
     An error is reported for the machines of its request; those of an earlier request are terminated nevertheless. An
     error that is not about machines (credentials, throttling, a conflict) ends the loop, and is reported for all
     machines that are left. If no request was answered, the first error is raised, unless only some of the errors are an
     AmbiguousError.
     """
-    batches = list(_batches(instances, apart))
+    batches = list(_batches(instances, is_special))
     terminated: list[str] = []
     pool_errors: list[PoolError] = []
     requests: list[str] = []
     errors: list[ScalerError] = []
-    for at, (names, are_apart) in enumerate(batches):
+    for at, (names, are_special) in enumerate(batches):
         try:
-            response = send(names, are_apart)
+            response = send(names, are_special)
         except ScalerError as e:
             own = isinstance(e, AmbiguousError) or type(e) is CloudError
             affected = names if own else [name for left, _ in batches[at:] for name in left]
@@ -69,9 +69,9 @@ def terminate(
     return RemovalResult(tuple(terminated), tuple(pool_errors), tuple(requests))
 
 
-def _batches(instances: Sequence[Instance], apart: Callable[[Instance], bool]) -> Iterator[tuple[list[str], bool]]:
-    """Yield the machines of each request, and whether they are ``apart``."""
-    for are_apart in (False, True):
-        names = [each.id for each in instances if apart(each) is are_apart]
+def _batches(instances: Sequence[Instance], is_special: Callable[[Instance], bool]) -> Iterator[tuple[list[str], bool]]:
+    """Yield the machines of each request, and whether they are special."""
+    for are_special in (False, True):
+        names = [each.id for each in instances if is_special(each) is are_special]
         for at in range(0, len(names), AT_ONCE):
-            yield names[at : at + AT_ONCE], are_apart
+            yield names[at : at + AT_ONCE], are_special

@@ -1,0 +1,107 @@
+"""Create and delete a pool, and set its limits."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.cloud import pool_rules
+from scaler.cloud.recipes.common import ADDS_ONLY, names_by_id, step_for
+from scaler.errors import GuardError
+from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
+from scaler.plan.recipes import service
+from scaler.plan.recipes.remove_node import pod_start_steps
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from scaler.model.pools import Autoscaling, Pool, PoolSpec
+    from scaler.plan.plan import Drain, RecordedIdentity, StepSpec
+    from scaler.plan.pods import Leaving
+
+
+def create(cluster: str, like: Pool, spec: PoolSpec, *, existing: Pool | None, verify: bool = False) -> PoolPlan:
+    """Return the plan that creates a pool like another one; for an ``existing`` pool, only wait for its nodes."""
+    pool_rules.must_divide_evenly(like, spec.size)
+    # A pool that accepts no size starts with its size as its min, and gets the real min when its nodes are Ready.
+    limits = spec.bounds_like(like)
+    lowers_min = not like.accepts_size and limits.on and limits.min < spec.size
+    return PoolPlan(
+        change="pool-create",
+        cluster=cluster,
+        hosts=(PoolUnit(name=spec.name, what="pool", id=existing.id if existing else ""),),
+        steps=(
+            *step_for("pool_created", [spec.name], when=existing is None),
+            *step_for("pool_nodes_ready", [spec.name]),
+            *step_for("pool_nodes_verified", [spec.name], when=verify),
+            *step_for("pool_autoscaling_set", [spec.name], when=lowers_min),
+        ),
+        untouched=ADDS_ONLY,
+        on_failure="stop",
+        wants=Wants(
+            pool=like.id,
+            names=names_by_id([like]),
+            spec=spec,
+            size=spec.size,
+            before=0,
+            original_nodes={},
+            autoscaling=limits if lowers_min else None,
+            verify=NodesToVerify(which="new") if verify else None,
+        ),
+    )
+
+
+def delete(
+    cluster: str, pool: Pool, *, identities: Mapping[str, RecordedIdentity], pods: Sequence[Leaving], drain: Drain
+) -> PoolPlan:
+    """Return the plan that deletes ``pool``, after all of its Nodes are cordoned and drained."""
+    nodes = tuple(identities)
+    units = [*(PoolUnit(name=name, what="node") for name in nodes), PoolUnit(name=pool.name, what="pool", id=pool.id)]
+    return PoolPlan(
+        change="pool-delete",
+        cluster=cluster,
+        hosts=tuple(units),
+        steps=(
+            *pod_start_steps(nodes, pods),
+            *step_for("nodes_cordoned", nodes),
+            *service.take_out(nodes, stops=True),
+            # This step includes the Nodes, so that they are uncordoned if the pool is not deleted after all.
+            *step_for("pool_deleted", [*nodes, pool.name]),
+        ),
+        untouched="all other pools",
+        on_failure="undo-all",
+        removes_from="workers",
+        drain=drain,
+        identities=dict(identities),
+        pods=tuple(pods),
+        wants=Wants(pool=pool.id, size=0, before=pool.target),
+    )
+
+
+def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = False) -> PoolPlan:
+    """Return the plan that sets min and max size and the autoscaler; it is empty if they are set already."""
+    unchanged = pool.has(wanted)
+    if not unchanged and not wanted.min <= pool.target <= wanted.max:
+        size = min(max(pool.target, wanted.min), wanted.max)
+        hint = f"set the size first: scaler scale --pool {pool.name} --to {size}"
+        if pool.limits and wanted.on == pool.autoscaled and wanted.max:
+            hint = f"change the size too: scaler scale --pool {pool.name} --min {wanted.min} --max {wanted.max}"
+        raise GuardError(
+            f"pool {pool.name} has {pool.target} nodes: with min {wanted.min} and max {wanted.max} the cloud would "
+            "terminate or start nodes at once",
+            hint=hint,
+        )
+    return PoolPlan(
+        change="pool-autoscale",
+        cluster=cluster,
+        hosts=(PoolUnit(name=pool.name, what="pool", id=pool.id),),
+        steps=step_for("pool_autoscaling_set", [pool.name], when=not unchanged),
+        present=(pool.name,) if unchanged else (),
+        untouched="the size of the pool, and all nodes",
+        on_failure="stop",
+        wants=Wants(pool=pool.id, autoscaling=wanted, autoscaler="disable" if off else ""),
+    )
+
+
+def await_deletion(plan: PoolPlan) -> tuple[StepSpec, ...]:
+    """Return the step that resumes ``plan`` while the cloud deletes its pool."""
+    return step_for("pool_deleted", [plan.hosts[-1].name])

@@ -1,0 +1,101 @@
+"""Set a pool's size as an absolute number.
+
+    [prepare the limits] → request the size → [set the limits] → wait for the nodes → [run smoke tests]
+
+The limits of an autoscaled pool come first if the cloud accepts that, since the old ones could undo the new size.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.cloud.recipes.common import ADDS_ONLY, limits_for_option, nothing_to_disable, step_for
+from scaler.errors import NotOfferedError
+from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
+
+if TYPE_CHECKING:
+    from scaler.model.pools import Autoscaling, Operation, Pool
+    from scaler.plan.plan import StepSpec
+    from scaler.plan.pool_plan import Autoscaler
+
+
+def grow(  # noqa: PLR0913 - all but three are keyword-only
+    cluster: str,
+    pool: Pool,
+    size: int,
+    *,
+    autoscaler: Autoscaler = "",
+    limits: Autoscaling | None = None,
+    rollback: bool = False,
+    begun: Operation | None = None,
+    settled: bool = False,
+    verify: NodesToVerify | None = None,
+) -> PoolPlan:
+    """Return the plan that resizes ``pool`` to ``size``, and gives it new ``limits``.
+
+    ``settled`` means that the pool has this size and all nodes are Ready, so that no resize is requested. ``begun``
+    is the cloud's operation of an earlier run, which is polled in place of a new request.
+    """
+    autoscaling = limits or limits_for_option(pool, size, autoscaler)
+    if size < pool.target and not pool.accepts_size:
+        _must_follow_max(pool, size, autoscaling)
+    steps = (
+        *_resize_steps(pool, size, autoscaling, settled=settled),
+        *step_for("pool_nodes_ready", [pool.name], when=not settled),
+        *step_for("pool_nodes_verified", [pool.name], when=verify is not None),
+    )
+    warnings = [error.sentence for error in pool.troubles]
+    if autoscaler == "keep" and pool.autoscaled and steps and not limits:
+        warnings.append(f"the autoscaler of pool {pool.name} stays on, and may change the size again")
+    warnings += nothing_to_disable([pool], autoscaler) if steps else []
+    return PoolPlan(
+        change="scale",
+        cluster=cluster,
+        hosts=(PoolUnit(name=pool.name, what="pool", id=pool.id),),
+        steps=steps,
+        present=() if steps else (pool.name,),
+        warnings=tuple(warnings),
+        untouched=ADDS_ONLY if size >= pool.target else "all other pools",
+        on_failure="undo" if rollback else "stop",
+        wants=Wants(
+            pool=pool.id,
+            size=size,
+            before=pool.target,
+            original_size=pool.target,
+            autoscaling=autoscaling,
+            autoscaler=autoscaler,
+            begun=begun,
+            verify=verify,
+        ),
+    )
+
+
+def _must_follow_max(pool: Pool, size: int, limits: Autoscaling | None) -> None:
+    """Refuse to shrink a pool that only its limits can resize, unless ``limits`` make the cloud remove nodes."""
+    if limits and (not limits.on or pool.enforces_max or pool.actual <= size):
+        return
+    drain = "leave out --provider-picks, so that scaler drains and removes nodes; or " if pool.actual > size else ""
+    raise NotOfferedError(
+        f"the cloud accepts no smaller size for pool {pool.name} while its autoscaler is on",
+        hint=f"{drain}use --to {size} --autoscaler disable",
+    )
+
+
+def _resize_steps(pool: Pool, size: int, limits: Autoscaling | None, *, settled: bool) -> tuple[StepSpec, ...]:
+    """Return the steps that set the size and the limits, in an order that the cloud accepts."""
+    resize = step_for("pool_sized", [pool.name], when=not settled)
+    if limits is None:
+        return resize
+    # A pool that accepts no size follows its min, which is lowered again afterwards.
+    follows_min = limits.on and not pool.accepts_size and size > max(pool.target, limits.min)
+    set_limits = step_for("pool_autoscaling_set", [pool.name], when=follows_min or not pool.has(limits))
+    if size == pool.target:
+        is_busy = pool.strict_limits and pool.state == "changing"
+        return (*resize, *set_limits) if is_busy else (*set_limits, *resize)
+    accepts_limits = not pool.strict_limits or limits.min <= pool.target <= limits.max
+    if pool.autoscaled and accepts_limits and not follows_min:
+        # With the old limits, the autoscaler could undo the resize.
+        return (*set_limits, *resize)
+    # In this order, the limits include the size at all times.
+    prepare = step_for("pool_limits_prepared", [pool.name], when=pool.limits_for(size, limits) != pool.limits)
+    return (*prepare, *resize, *set_limits)
