@@ -35,7 +35,9 @@ def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host], progress: C
     finder.inspect(hosts, without_role=incomplete)
     warnings = preflight.warnings_or_raise(finder.findings)
     to_repair = [host for host in hosts if host.name in finder.rejoins]
-    _must_have_nodes(state, [host for host in hosts if host not in to_repair])
+    not_repaired = [host for host in hosts if host not in to_repair]
+    _must_have_nodes(state, not_repaired)
+    plan = plan.model_copy(update={"warnings": (*plan.warnings, *_not_ready_warnings(state, not_repaired))})
     if not to_repair:
         return plan
     must_be_same(session, state, to_repair, group="masters")
@@ -89,6 +91,16 @@ def _marks_of_masters(settings: Settings, plan: Plan, intact_nodes: Sequence[Nod
         return TemplateNodes(plan).master_marks(settings), False
     # Some installers cordon masters instead of tainting them.
     return shared_marks, all(node.spec.unschedulable for node in intact_nodes)
+
+
+def _not_ready_warnings(state: ClusterState, not_repaired: Sequence[Host]) -> list[str]:
+    """Return a warning for each Node that stays not Ready; it must not prevent the repair of the masters' lists."""
+    return [
+        f"{node.name}: its Node is not Ready, and add-master does not repair that: {node.why_not_ready.rstrip('.')}; "
+        "find the cause: scaler status"
+        for node in _nodes_of(state, not_repaired)
+        if not node.ready
+    ]
 
 
 def _must_have_nodes(state: ClusterState, not_repaired: Sequence[Host]) -> None:

@@ -10,6 +10,7 @@ import pytest
 from scaler.gateways.kube import resources
 from scaler.model.rejoin import is_stray
 from tests.fakes.whole_cluster import WholeCluster
+from tests.messages import naming
 from tests.unit.cli.applying import change_settings
 from tests.unit.cli.commands import invoke_cli, opened, run_json
 
@@ -170,3 +171,11 @@ def test_a_repair_refuses_to_kill_a_pod_whose_label_the_node_has_lost(plane: Who
     ended = run_json("add-node", "w4", "--yes")
     assert ended["exit_code"] == 4
     assert "would kill shop/cart" in ended["error"]["message"]
+
+
+def test_add_master_warns_of_a_master_whose_node_is_not_ready(plane: WholeCluster) -> None:
+    condition = {"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting node status."}
+    plane.kube.of("Node")["m1"]["status"]["conditions"] = [condition]
+    ended = run_json("add-master", "m1", "--plan")
+    assert naming("m1", "not Ready", "Kubelet stopped", "scaler status") in ended["data"]["plan"]["warnings"]
+    assert "warning: m1" in succeed("add-master", "m1")
