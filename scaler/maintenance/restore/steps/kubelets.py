@@ -33,7 +33,7 @@ class ReconnectNodes(FixedDescription, NoUndo):
             context.step_result = "No node to reconnect"
         else:
             _warn_of_rejected_pods(context)
-        context.changed_hosts.update(context[REPAIRED])
+        context.changed_hosts.update(context[REPAIRED].keys())
         for action in (_restart_kubelets, DELETE_DAEMON_PODS.apply, RESET_POD_NETWORK.apply):
             leave_cordoned(context, action(context, list(context[REPAIRED].values())))
         return {}

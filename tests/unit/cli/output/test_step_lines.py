@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.model.inventory import Cluster
+    from scaler.plan.catalog.steps import Tag
     from tests.named_hosts import NamedHosts
 
 
@@ -82,7 +83,7 @@ CHANGES = [
     ("kubeconfigs", "set-endpoint --address 10.0.0.2:6443"),
 ]
 # These steps leave the other hosts as they found them: they pause an API server, or disable a backend for a while.
-TEMPORARY = ("disables-backend", "restarts-api-servers", "pauses-api-servers", "adds-certificate-name")
+TEMPORARY: tuple[Tag, ...] = ("disables-backend", "restarts-api-servers", "pauses-api-servers", "adds-certificate-name")
 
 
 def words_in(text: str) -> set[str]:
