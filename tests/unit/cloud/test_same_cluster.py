@@ -303,7 +303,7 @@ def test_a_hook_that_shares_the_kubeconfig_gets_the_first_cluster(two: Two, monk
     two.write(prod=two.prod)
     monkeypatch.setenv("KUBECONFIG", str(two.path))
     with reporting("remove-node", Output.text):
-        live.use(live.cluster)
+        live.load(live.cluster)
         kubeconfig.read(two.path)
         two.write(test=two.test, prod=two.test)
         live.run(removal(live, "n1"), [])
