@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from scaler.app import init, preflight
+from scaler.app.planning_state import PlanningState
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import SshResult
 from scaler.install.installer import choose
-from scaler.plan.earlier_rounds import EarlierRounds
 from scaler.preflight import NEXT_STEP
 from tests.messages import naming
 from tests.unit.examples import M1, cluster, facts, host, settings
@@ -33,8 +33,7 @@ def warnings(own: Sequence[str] = (), found: dict[str, Any] | None = None, **gro
         ssh=ssh,
         installer=choose(known.settings),
         may_prepare=False,
-        machine_ids={},
-        earlier_rounds=EarlierRounds(),
+        planning=PlanningState(),
     )
     return preflight.warnings_or_raise(init._run_preflight(cast("Session", session), own))
 
