@@ -429,6 +429,7 @@ def _enable_unless_up(
             backend_masters.append(master)
         with suppress(StepError):
             driver.enable(lb_clients, balancer, backend_masters, master)
+            context.changed_hosts.add(balancer.name)
 
 
 def forget_removed_masters(context: StepContext, leaving: Sequence[Host]) -> None:

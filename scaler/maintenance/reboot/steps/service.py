@@ -44,6 +44,12 @@ class _Reboot(HostRestart):
             return may_stop.StopRefusal(why)
         return super().refusal()
 
+    def take_out(self) -> bool:
+        """Also count the load balancers as changed: unlike after a restart, the host stays disabled after the step."""
+        is_disabled = super().take_out()
+        self.context.changed_hosts.update(balancer.name for balancer in self._disabled_in_balancers)
+        return is_disabled
+
 
 def why_needed(context: StepContext, host: Host) -> str:
     """Return why etcd or the API cannot do without ``host`` now; empty if they can."""

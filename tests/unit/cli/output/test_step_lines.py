@@ -187,3 +187,12 @@ def test_the_list_of_runs_has_a_join_that_was_rolled_back(
     invoke_cli("add-node", *hosts, "--yes")
     line = invoke_cli("runs", "list").stdout.splitlines()[1]
     assert ("failed" in line, line.endswith(ending)) == (True, True)
+
+
+def test_a_reboot_names_the_load_balancers_that_lose_and_regain_a_master(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    opened(WholeCluster(tmp_path), monkeypatch, tmp_path)
+    progress = invoke_cli("reboot", "m2", "--yes").stderr
+    assert "✓ Take the host out of service: m2; also changed: lb1, lb2 (" in progress
+    assert "✓ Put the host in service: m2; also changed: lb1, lb2 (" in progress
