@@ -134,7 +134,9 @@ def _must_suit_role(cluster: Cluster, host: Host, role: str) -> None:
     if not groups:
         return
     article = "an" if role == "etcd member" else "a"
-    hint = f"choose a host on standby, or first: scaler remove-node {host.name}" if groups == ["workers"] else ""
+    hint = "choose a host on standby"
+    if groups == ["workers"]:
+        hint += f", or first: scaler remove-node {host.name}"
     raise InputError(
         f"{host.name} is one of the {groups[0]} in {cluster.hosts_file}; it cannot become {article} {role}", hint=hint
     )

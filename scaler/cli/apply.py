@@ -71,7 +71,7 @@ def _check(command: ChangeCommand, session: Session) -> None:
     from scaler.maintenance.apply.check import compare
 
     result = compare(session, command.report)
-    apply_view.report_differences(command.report, session.name, result.reasons, result.next_step)
+    apply_view.report_differences(command.report, session.name, result.reasons, result.unread, result.next_step)
 
 
 def _apply(command: ChangeCommand, options: ApplyOptions, session: Session) -> None:

@@ -14,7 +14,7 @@ from scaler.errors import AbortedError, DiffersError, PartialError, ScalerError
 from scaler.model.summaries import as_lines, by_host, host_list, shown
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Container, Iterator, Mapping, Sequence
 
     from scaler.app.change import CombinedResult
     from scaler.cli.output.report import Report
@@ -136,14 +136,19 @@ def _next_step(result: CombinedResult) -> str:
     return "; ".join(["fix the cause, then run the same command again", *hints])
 
 
-def report_differences(report: Report, cluster: str, reasons: Mapping[str, str], next_step: str) -> None:
-    """Report the result of --check; ``reasons`` has the hosts that differ, or could not be compared."""
+def report_differences(
+    report: Report, cluster: str, reasons: Mapping[str, str], unread: Container[str], next_step: str
+) -> None:
+    """Report the result of --check; ``reasons`` has the hosts that differ, and the ``unread`` ones."""
     data = {"changed": False, "differs": list(reasons), "differences": dict(reasons), "warnings": []}
     if not reasons:
         report.result(data, lambda: out().print(f"cluster {cluster} matches its inventory"))
         return
     # The history of a job shows only the first line.
-    first_line = f"cluster {cluster} differs from its inventory on {shown(host_list(reasons))}"
+    if differing := [name for name in reasons if name not in unread]:
+        first_line = f"cluster {cluster} differs from its inventory on {shown(host_list(differing))}"
+    else:
+        first_line = f"cluster {cluster} could not be compared with its inventory on {shown(host_list(reasons))}"
     message = as_lines([first_line, _host_lines(reasons)])
     report.result(data, lambda: None, DiffersError(message, hint=next_step))
 

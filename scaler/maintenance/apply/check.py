@@ -30,9 +30,10 @@ _OLD_MEMBERS = "its API server runs with other --etcd-servers than etcd's member
 
 
 class CheckResult(NamedTuple):
-    """``reasons`` has the hosts that differ or could not be compared, sorted by name."""
+    """``reasons`` has the hosts that differ or could not be compared, sorted by name; ``unread`` has the latter."""
 
     reasons: dict[str, str]
+    unread: set[str]
     next_step: str
 
 
@@ -63,7 +64,9 @@ def _find_reasons(session: Session, differences: HostDifferences, report: Change
             reasons[name] = "its labels or taints differ"
     reasons |= worker_backends.differences(session)
     has_changes = bool(reasons)
-    reasons |= worker_backends.unread_balancers(session)
+    unread_balancers = worker_backends.unread_balancers(session)
+    reasons |= unread_balancers
+    unread = set(unread_balancers)
     kept_edits = {}
     if not cluster.settings.adopted:
         reasons |= dict.fromkeys(_masters_with_old_members(session), _OLD_MEMBERS)
@@ -72,12 +75,16 @@ def _find_reasons(session: Session, differences: HostDifferences, report: Change
         for name, result in compare_hosts(session, state, hosts, report.say).items():
             if reason := _describe(name, result):
                 reasons[name] = reason
-            if not isinstance(result, ScalerError):
+            if isinstance(result, ScalerError):
+                unread.add(name)
+            else:
                 has_changes |= bool(result.change.restarts or result.change.dns)
                 kept_edits[name] = result.kept_edits
     _warn_of_edits(report, kept_edits)
-    reasons |= differences.describe()
-    return CheckResult(dict(sorted(reasons.items())), _next_step(differences, has_changes=has_changes))
+    in_other_groups = differences.describe()
+    reasons |= in_other_groups
+    unread -= in_other_groups.keys()
+    return CheckResult(dict(sorted(reasons.items())), unread, _next_step(differences, has_changes=has_changes))
 
 
 def _masters_with_old_members(session: Session) -> list[str]:

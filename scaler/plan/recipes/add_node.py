@@ -144,7 +144,8 @@ def _must_be_same_and_ready(host: Host, node: Node) -> None:
     if not node.ready:
         raise PreflightError(
             f"{host.name} is a worker of this cluster already and not Ready: {node.why_not_ready}",
-            hint=f"repair it; or add it again after: scaler remove-node {host.name}",
+            hint="find the cause: scaler status; repair it, or if the host runs, add it again after: "
+            f"scaler remove-node {host.name}",
         )
 
 
