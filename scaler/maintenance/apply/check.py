@@ -81,9 +81,7 @@ def _find_reasons(session: Session, differences: HostDifferences, report: Change
                 has_changes |= bool(result.change.restarts or result.change.dns)
                 kept_edits[name] = result.kept_edits
     _warn_of_edits(report, kept_edits)
-    in_other_groups = differences.describe()
-    reasons |= in_other_groups
-    unread -= in_other_groups.keys()
+    reasons |= differences.describe()
     return CheckResult(dict(sorted(reasons.items())), unread, _next_step(differences, has_changes=has_changes))
 
 

@@ -255,7 +255,9 @@ def test_a_section_that_others_keep_is_left_to_them(build: Build) -> None:
 
 
 def test_the_check_does_not_say_that_a_host_differs_if_it_is_off(build: Build) -> None:
-    build(*ALL).plane.power_off("lb2")
+    site = build(*ALL)
+    run("apply")
+    site.plane.power_off("lb2")
     ended = run_json("apply", "--check")
     assert (ended["exit_code"], ended["data"]["differs"]) == (32, ["lb2"])
     assert ended["error"]["message"].splitlines()[0] == naming("could not be compared", "lb2")
