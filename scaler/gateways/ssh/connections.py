@@ -198,6 +198,7 @@ class SshConnections:
             e.is_jump_fault = True
             if type(e) is LoginError:
                 e.hint = _JUMP_KEY
+                e.jump_host = e.jump_host or names.where
             raise
         except UnreachableError as e:
             if type(e) in {UnreachableError, AccessError}:

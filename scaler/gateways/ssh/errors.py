@@ -30,6 +30,8 @@ class LoginError(AccessError):
     """The host answers, but does not accept the SSH key, or runs no command for the user."""
 
     kind = "login"
+    # The jump host that has refused, if it was one.
+    jump_host = ""
 
 
 class AlgorithmError(LoginError):
@@ -91,6 +93,9 @@ def distinct_causes(errors: Iterable[ScalerError]) -> list[ScalerError]:
             targets = refused_targets.setdefault(cause.machine, set())
             targets.update(cause.targets)
             causes[cause.machine] = forwarding_prohibited(cause.machine, sorted(targets))
+        elif isinstance(cause, LoginError) and cause.jump_host:
+            # The message names the refused key, and each host behind the jump host may have another one.
+            causes.setdefault(cause.jump_host, cause)
         else:
             causes[cause.message] = cause
     return list(causes.values())
