@@ -46,15 +46,22 @@ def _days(value: Any) -> Any:  # noqa: ANN401 - whatever YAML holds
     """Return the days of a list or a text, which are written as in a schedule: Mon, monday, Mon..Fri, Sat,Sun."""
     items = value if isinstance(value, list | tuple) else [value]
     found: list[Day] = []
-    for part in (part for item in items for part in str(item).split(",")):
-        ends = [_day(name.strip()) for name in re.split(r"\.\.|-", part, maxsplit=1)]
-        found += (DAYS * 2)[ends[0] : ends[0] + (ends[-1] - ends[0]) % len(DAYS) + 1]
+    for item in items:
+        for part in str(item).split(","):
+            found += _day_range(part)
     return tuple(dict.fromkeys(found))
 
 
-def _day(name: str) -> int:
+def _day_range(text: str) -> tuple[Day, ...]:
+    """Return one day, or the days of a range, which may cross the end of the week like Fri..Mon."""
+    ends = [_day_number(name.strip()) for name in re.split(r"\.\.|-", text, maxsplit=1)]
+    first, last = ends[0], ends[-1]
+    return DAYS[first : last + 1] if first <= last else (*DAYS[first:], *DAYS[: last + 1])
+
+
+def _day_number(name: str) -> int:
     for number, full in enumerate(_DAY_NAMES):
-        if name[2:] and full.startswith(name.lower()):
+        if len(name) >= len(DAYS[number]) and full.startswith(name.lower()):
             return number
     raise ValueError(f"{name!r} is not a day, like Mon, or a range, like Mon..Fri")
 

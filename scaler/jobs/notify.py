@@ -6,6 +6,7 @@ import itertools
 import json
 import re
 from email.message import EmailMessage
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
@@ -25,8 +26,10 @@ if TYPE_CHECKING:
     from scaler.jobs.history import JobRecord
     from scaler.jobs.targets import Target, Webhook
 
-_SECONDS = 15
-_BUSY = 429
+_TIMEOUT_SECONDS = 15
+_ATTEMPTS = 4
+# With their pauses, these outlast the minute for which a receiver throttles.
+_ATTEMPTS_IF_THROTTLED = 7
 # Slack answers with one word, like channel_is_archived.
 _SLACK_ERROR = re.compile(r"[a-z_]{1,60}")
 
@@ -56,8 +59,8 @@ def _post(target: Webhook, record: JobRecord, clock: Clock) -> None:
     attempts = itertools.count(1)
 
     def may_retry(error: ScalerError) -> bool:
-        # Seven attempts outlast the minute for which a receiver throttles.
-        return isinstance(error, UnreachableError) and next(attempts) < (7 if isinstance(error, _ThrottledError) else 4)
+        limit = _ATTEMPTS_IF_THROTTLED if isinstance(error, _ThrottledError) else _ATTEMPTS
+        return isinstance(error, UnreachableError) and next(attempts) < limit
 
     retry(clock, lambda: _send(target, url, body, headers), when=may_retry, pause=lambda attempt: 2 ** (attempt - 1))
 
@@ -68,9 +71,9 @@ class _ThrottledError(UnreachableError):
 
 def _send(target: Webhook, url: str, body: bytes, headers: dict[str, str]) -> None:
     """Send the request. Errors never have the address, which is a secret."""
-    name = target.display_name
+    name, timeout = target.display_name, scaled(_TIMEOUT_SECONDS)
     try:
-        response = httpx.post(url, content=body, headers=headers, timeout=scaled(_SECONDS), follow_redirects=False)
+        response = httpx.post(url, content=body, headers=headers, timeout=timeout, follow_redirects=False)
     except (httpx.HTTPError, httpx.InvalidURL) as e:
         # httpx's own message may contain the address.
         raise UnreachableError(f"{name} does not answer: {type(e).__name__}") from None
@@ -79,7 +82,7 @@ def _send(target: Webhook, url: str, body: bytes, headers: dict[str, str]) -> No
     if reasons and target.webhook == "slack" and _SLACK_ERROR.fullmatch(response.text):
         reasons.append(response.text)
     reason = ", ".join(filter(None, [*reasons, messages.refusal(target, fields)]))
-    if response.status_code == _BUSY or messages.is_throttled(target, fields):
+    if response.status_code == HTTPStatus.TOO_MANY_REQUESTS or messages.is_throttled(target, fields):
         raise _ThrottledError(f"{name} is throttled: {reason}", hint="send it fewer messages, or at another minute")
     if response.is_server_error:
         raise UnreachableError(f"{name}: {reason}")

@@ -82,7 +82,7 @@ def cronjobs(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJ
     # If this CNI does not masquerade, load balancers and hosts on standby have no route back to a pod.
     routed = isinstance(cluster, Cluster) and not options.remote and cluster.settings.cni == "routed"
     host_network = routed if options.host_network is None else options.host_network
-    settings = pod.PodSettings(cluster, found, image, _label(known.cluster), options.remote, host_network)
+    settings = pod.PodSettings(cluster, found, image, _jobs_name(known.cluster), options.remote, host_network)
     version = cluster.settings.kubernetes_version if isinstance(cluster, Cluster) and not options.remote else ""
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}
     objects = [
@@ -96,16 +96,22 @@ def cronjobs(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJ
             if not _needs_ca_keys(named)
         ),
     ]
-    create = ["kubectl", "--namespace", namespace, "create", "secret", "generic", pod.FILES]
-    create += [f"--from-file={key}={path}" for key, path in found.by_key.items()]
-    # Not scaler's kubectl: the pods may run in another cluster. On the server, so that no annotation has the secrets.
-    pipeline = ([*create, "--dry-run=client", "--output=yaml"], ["kubectl", "apply", "--server-side", "--filename=-"])
-    warnings = [*_warnings(known, settings, version), *_lacking(known, settings)]
+    warnings = [*_warnings(known, settings, version), *_missing_in_pods(known, settings)]
     if host_network and options.namespace:
         warnings.append(f"the pods use the network of their node, which namespace {namespace} must allow")
     if not options.image:
         warnings.append(f"the image is {image}, which no registry has: push yours, and name it with --image")
-    return Manifest(objects, [" | ".join(map(shlex.join, pipeline))] if found.by_key else [], warnings)
+    return Manifest(objects, [_secret_command(found, namespace)] if found.by_key else [], warnings)
+
+
+def _secret_command(found: files.PodFiles, namespace: str) -> str:
+    """Return the shell command that creates or updates the Secret with the files that git does not have."""
+    # It is plain kubectl, without the inventory's kubeconfig: the pods may run in another cluster.
+    create = ["kubectl", "--namespace", namespace, "create", "secret", "generic", pod.FILES]
+    create += [f"--from-file={key}={path}" for key, path in found.by_key.items()]
+    create += ["--dry-run=client", "--output=yaml"]
+    # Without --server-side, an annotation would have a copy of the secrets.
+    return f"{shlex.join(create)} | kubectl apply --server-side --filename=-"
 
 
 def access(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJobOptions) -> Manifest:
@@ -120,8 +126,8 @@ def _needs_ca_keys(named: NamedJob) -> bool:
     return named.job.action.needs_ca_keys
 
 
-def _label(cluster: str) -> str:
-    """Return a DNS label that differs for each cluster, whose name may be longer and have dots."""
+def _jobs_name(cluster: str) -> str:
+    """Return the name of the namespace and the roles: a DNS label, although the cluster's name may be none."""
     name = f"scaler-jobs-{cluster}"
     digest = hashlib.sha256(cluster.encode()).hexdigest()[:8]
     return name if _LABEL.fullmatch(name) else f"{name.replace('.', '-')[:54]}-{digest}"
@@ -133,12 +139,12 @@ def _namespace(known: ClusterJobs, options: CronJobOptions) -> str:
             f"--namespace {options.namespace!r}: not the name of a namespace",
             hint="use at most 63 lower case letters, digits and '-'",
         )
-    return options.namespace or _label(known.cluster)
+    return options.namespace or _jobs_name(known.cluster)
 
 
 def _own_namespace(known: ClusterJobs, options: CronJobOptions, *, privileged: bool = False) -> Iterator[JsonObject]:
     if not options.namespace:
-        namespace = _object("v1", "Namespace", _label(known.cluster))
+        namespace = _object("v1", "Namespace", _jobs_name(known.cluster))
         level = {"pod-security.kubernetes.io/enforce": "privileged"} if privileged else {}
         namespace["metadata"]["labels"] = pod.LABELS | level
         yield namespace
@@ -151,7 +157,7 @@ def _object(api_version: str, kind: str, name: str, namespace: str = "", **more:
 
 def _account(known: ClusterJobs, cluster: Cluster | CloudCluster, namespace: str) -> Iterator[JsonObject]:
     yield _object("v1", "ServiceAccount", pod.ACCOUNT, namespace, automountServiceAccountToken=False)
-    name, subject = _label(known.cluster), {"kind": "ServiceAccount", "name": pod.ACCOUNT, "namespace": namespace}
+    name, subject = _jobs_name(known.cluster), {"kind": "ServiceAccount", "name": pod.ACCOUNT, "namespace": namespace}
     for scope, rules in rbac.rules(cluster, [named.job.action for named in known.jobs.named()]).items():
         kind = "Role" if scope else "ClusterRole"
         role = {"apiGroup": _RBAC, "kind": kind, "name": name}
@@ -234,7 +240,7 @@ def _warnings(known: ClusterJobs, settings: pod.PodSettings, version: str) -> It
         yield f"a CronJob has no random_delay: {', '.join(delayed)}"
 
 
-def _lacking(known: ClusterJobs, settings: pod.PodSettings) -> Iterator[str]:
+def _missing_in_pods(known: ClusterJobs, settings: pod.PodSettings) -> Iterator[str]:
     """Yield what this machine has, and a pod only after further steps."""
     cluster, repository, jobs = settings.cluster, settings.files.repository, known.jobs.named()
     for store in {settings.store(named.job) for named in jobs} - {""}:

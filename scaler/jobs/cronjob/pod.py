@@ -26,8 +26,13 @@ JsonObject = dict[str, Any]
 ACCOUNT = "scaler"
 LABELS = {"app.kubernetes.io/name": "scaler"}
 # The names of the objects that a pod refers to.
-FILES, KUBECONFIG, TOKEN, GIT, ENVIRONMENT = (f"scaler-{x}" for x in ("files", "kubeconfig", "token", "git", "env"))
-STATE, STORE = "scaler-state", "scaler-store"
+FILES = "scaler-files"
+KUBECONFIG = "scaler-kubeconfig"
+TOKEN = "scaler-token"  # noqa: S105 - the name of a Secret
+GIT = "scaler-git"
+ENVIRONMENT = "scaler-env"
+STATE = "scaler-state"
+STORE = "scaler-store"
 TOKEN_DIRECTORY = "/run/scaler/token"  # noqa: S105 - a path
 _USER = 65532
 _TMP = "/tmp"  # noqa: S108 - the pod's own
@@ -75,7 +80,10 @@ def template(settings: PodSettings, named: NamedJob) -> JsonObject:
     # A suspended CronJob is started only by hand.
     scheduled = ["--scheduled"] if named.job.enabled else []
     arguments = ["--cronjob", "job", "run", named.name, "--cluster", str(directory), *scheduled, *commit]
-    volumes, mounts = zip(*_volumes(settings, named.job), strict=True)
+    volumes, mounts = [], []
+    for volume, own_mounts in _volumes(settings, named.job):
+        volumes.append(volume)
+        mounts += [{"name": volume["name"], **mount} for mount in own_mounts]
     container = {
         "name": "scaler",
         "image": settings.image,
@@ -90,9 +98,7 @@ def template(settings: PodSettings, named: NamedJob) -> JsonObject:
             "readOnlyRootFilesystem": True,
             "capabilities": {"drop": ["ALL"]},
         },
-        "volumeMounts": [
-            {"name": volume["name"], **mount} for volume, own in zip(volumes, mounts, strict=True) for mount in own
-        ],
+        "volumeMounts": mounts,
     }
     # Jobs that run at the same time share the volume, and the locks on it.
     together = {"labelSelector": {"matchLabels": LABELS}, "topologyKey": "kubernetes.io/hostname"}
@@ -116,7 +122,7 @@ def template(settings: PodSettings, named: NamedJob) -> JsonObject:
                 "seccompProfile": {"type": "RuntimeDefault"},
             },
             "containers": [container],
-            "volumes": list(volumes),
+            "volumes": volumes,
         },
     }
 

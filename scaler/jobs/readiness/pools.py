@@ -79,7 +79,7 @@ class ManagedPools:
             return self, NodeChange()
         index = self._index(action)
         options = ScaleOptions(action.autoscaler or "", limits=action.limits)
-        return self._with(index, forecast.scale(self.session, self.pools[index], _wanted(action), options))
+        return self._replace_pool(index, forecast.scale(self.session, self.pools[index], _wanted(action), options))
 
     def extremes(self, action: Scale) -> Iterator[Self]:
         """Yield the states with an autoscaled pool at its min and at its max."""
@@ -87,13 +87,13 @@ class ManagedPools:
         pool = self.pools[index].pool
         if pool.limits and (pool.autoscaled or pool.id in self.autoscaled):
             for size in (pool.limits.min, pool.limits.max):
-                yield self._with(index, self.pools[index].with_size(size))[0]
+                yield self._replace_pool(index, self.pools[index].with_size(size))[0]
 
     def _index(self, action: Scale) -> int:
         pools = [future.pool for future in self.pools]
         return pools.index(pool_named(pools, str(action.pool), self.session.name))
 
-    def _with(self, index: int, future: FuturePool) -> tuple[Self, NodeChange]:
+    def _replace_pool(self, index: int, future: FuturePool) -> tuple[Self, NodeChange]:
         pools, broken = list(self.pools), list(self.broken)
         growth = future.pool.target - pools[index].pool.target
         removed = max(-growth, 0)
