@@ -41,7 +41,7 @@ MAX_ADDED = 500
 MAX_REMOVED = 100
 CONNECT_MS, READ_MS = 10_000, 30_000
 # A machine that was created up to this long before an operation may still be a result of it, since clocks differ.
-_SKEW = timedelta(seconds=60)
+_CLOCK_SKEW = timedelta(seconds=60)
 
 
 class TaskResponse(NamedTuple):
@@ -82,7 +82,7 @@ class AckCloud:
 
     def pool(self, pool_id: str) -> Pool | None:
         """Return one pool."""
-        response = self._detail(pool_id)
+        response = self._read_detail(pool_id)
         return None if response is None else responses.pool_of(response)
 
     def instances(self, pool: Pool) -> tuple[Instance, ...]:
@@ -98,7 +98,7 @@ class AckCloud:
                 hint=f"ask for {pool.target + MAX_ADDED} first",
             )
         started = self._clock.now()
-        if not responses.keeps_size(self._must_find(pool)):
+        if not responses.keeps_size(self._must_read_detail(pool)):
             return self._add_nodes(pool, size, started)
         send = self._modify(pool.id, {"scaling_group": {"desired_size": size}})
         return self._operation("set-size", started, self._calls.absolute(send), pool=pool.id, target=size)
@@ -109,7 +109,7 @@ class AckCloud:
         If the pool's size is not between min and max, ACK creates or terminates machines at once.
         """
         started = self._clock.now()
-        response = self._must_find(pool)
+        response = self._must_read_detail(pool)
         if wanted.on:
             body = {"auto_scaling": responses.scaling_body(response, low=wanted.min, high=wanted.max)}
         else:
@@ -119,7 +119,7 @@ class AckCloud:
 
     def check_copy(self, like: Pool, spec: PoolSpec) -> None:
         """Build the request for the copy, and do not send it."""
-        responses.pool_body(self._must_find(like), spec)
+        responses.pool_body(self._must_read_detail(like), spec)
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
         """Create a pool like another one.
@@ -127,7 +127,7 @@ class AckCloud:
         The request is sent once: ACK has no idempotency token, and accepts the same name twice.
         """
         started = self._clock.now()
-        body = responses.pool_body(self._must_find(like), spec)
+        body = responses.pool_body(self._must_read_detail(like), spec)
         response = self._calls.once(partial(self._write, "CreateClusterNodePool", "POST", self._path(), body=body))
         return self._operation("create", started, response, pool=response.pool or spec.name, target=spec.size)
 
@@ -271,8 +271,8 @@ class AckCloud:
         if running <= pool.target <= running + len(listed) - len(nodes):
             return Progress(state="done", message=summary)
         # Until ACK has had the time to start, a failed machine may be from an earlier change.
-        late = self._clock.now() - operation.started > _SKEW
-        since = operation.started - _SKEW
+        late = self._clock.now() - operation.started > _CLOCK_SKEW
+        since = operation.started - _CLOCK_SKEW
         failed = [
             each
             for each, node in zip(machines, nodes, strict=True)
@@ -283,7 +283,7 @@ class AckCloud:
         return _failed(*(each.reason for each in failed if each.reason), partly=running > 0)
 
     def _add_nodes(self, pool: Pool, size: int, started: datetime) -> Operation:
-        now, count = self._must_find_pool(pool), size - pool.target
+        now, count = self._must_read_pool(pool), size - pool.target
         if now.target != pool.target:
             raise ConflictError(f"pool {pool.name} had {pool.target} nodes, and {now.target} now")
         if count < 0:
@@ -306,7 +306,7 @@ class AckCloud:
             raise
         return self._operation("set-size", started, response, pool=pool.id, target=size)
 
-    def _detail(self, pool_id: str) -> Any:  # noqa: ANN401 - the SDK has no types
+    def _read_detail(self, pool_id: str) -> Any:  # noqa: ANN401 - the SDK has no types
         request = self._client.describe_cluster_node_pool_detail_with_options
         try:
             return self._calls.read(lambda: request(self._cluster, pool_id, {}, self._runtime)).body
@@ -315,14 +315,14 @@ class AckCloud:
                 return None
             raise
 
-    def _must_find(self, pool: Pool) -> Any:  # noqa: ANN401 - as above
-        response = self._detail(pool.id)
+    def _must_read_detail(self, pool: Pool) -> Any:  # noqa: ANN401 - as above
+        response = self._read_detail(pool.id)
         if response is None:
             raise CloudError(f"pool {pool.name} no longer exists")
         return response
 
-    def _must_find_pool(self, pool: Pool) -> Pool:
-        return responses.pool_of(self._must_find(pool))
+    def _must_read_pool(self, pool: Pool) -> Pool:
+        return responses.pool_of(self._must_read_detail(pool))
 
     def _nodes_of(self, pool: Pool) -> list[Any]:
         """Return the pool's nodes.

@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 CONNECT_SECONDS, READ_SECONDS = 10, 60
 _OPERATION = "Azure-AsyncOperation"
 _NOT_FOUND = 404
-_SIZES = {"set-size", "create"}
+_SIZE_CHANGES = {"set-size", "create"}
 T = TypeVar("T")
 # The SDK's exceptions repeat what it logs as warnings; without a handler Python would print those.
 logging.getLogger("azure").addHandler(logging.NullHandler())
@@ -64,13 +64,13 @@ class AksCloud:
             raise InputError(f"cluster {context.cluster.cluster_name} is of kind {context.cluster.kind}, not aks")
         self._context, self._cluster = context, context.cluster
         self._calls = context.make_calls(api.translate)
-        self._where = (context.cluster.resource_group, context.cluster.cluster_id)
+        self._group_and_cluster = (context.cluster.resource_group, context.cluster.cluster_id)
         self._client = _client(context, context.cluster)
         self._origin = urljoin(self._client._config.base_url, "/").lower()  # noqa: SLF001 - the SDK chooses it
 
     def pools(self) -> tuple[Pool, ...]:
         """Return all pools; AKS lists machines only pool by pool."""
-        response = self._paged(self._client.agent_pools.list(*self._where), of_pool=False)
+        response = self._paged(self._client.agent_pools.list(*self._group_and_cluster), of_pool=False)
         return tuple(api.pool_of(each, self._machines(str(each.name))) for each in response)
 
     def pool(self, pool_id: str) -> Pool | None:
@@ -84,7 +84,7 @@ class AksCloud:
 
     def set_size(self, pool: Pool, size: int) -> Operation:
         """Request a size for the pool."""
-        properties = api.with_size(self._unchanged(pool), size, pool.name)
+        properties = api.with_size(self._properties_for_write(pool), size, pool.name)
         # AKS does not report how many machines an operation started. The earlier number distinguishes partial from
         # failed.
         more = {"before": str(pool.actual)}
@@ -92,7 +92,7 @@ class AksCloud:
 
     def set_autoscaling(self, pool: Pool, wanted: Autoscaling) -> Operation:
         """Set min and max size and the autoscaler; AKS has no min and max while the autoscaler is off."""
-        properties = api.with_autoscaling(self._unchanged(pool), wanted, pool.name)
+        properties = api.with_autoscaling(self._properties_for_write(pool), wanted, pool.name)
         return self._operation("set-autoscaling", pool.id, self._put(pool, properties))
 
     def check_copy(self, like: Pool, spec: PoolSpec) -> None:
@@ -109,7 +109,7 @@ class AksCloud:
             return False
 
     def _read_cluster_property(self, name: str) -> str:
-        cluster = self._calls.read(lambda: self._client.managed_clusters.get(*self._where))
+        cluster = self._calls.read(lambda: self._client.managed_clusters.get(*self._group_and_cluster))
         return str(cluster["properties"].get(name) or "")
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
@@ -132,7 +132,7 @@ class AksCloud:
         def send() -> HttpResponse:
             parameters = AgentPoolDeleteMachinesParameter(machine_names=names)
             poller: Any = self._client.agent_pools.begin_delete_machines(
-                *self._where, pool.id, parameters, polling=False, cls=_http_response
+                *self._group_and_cluster, pool.id, parameters, polling=False, cls=_http_response
             )
             response: HttpResponse = poller.result()
             return response
@@ -181,7 +181,7 @@ class AksCloud:
 
     def _succeeded(self, operation: Operation) -> Progress:
         """Return ``done`` as AKS does, unless the pool reports that machines are missing."""
-        if operation.change in _SIZES:
+        if operation.change in _SIZE_CHANGES:
             pool = self.pool(operation.pool)
             if pool and pool.troubles and pool.target == operation.target and pool.actual < pool.target:
                 return _shortage(operation, pool, pool.troubles)
@@ -189,7 +189,7 @@ class AksCloud:
 
     def _failed(self, operation: Operation, why: api.ArmError) -> Progress:
         pool = None if operation.change == "delete" else self.pool(operation.pool)
-        if pool and operation.change in _SIZES:
+        if pool and operation.change in _SIZE_CHANGES:
             return _shortage(operation, pool, why.pool_errors)
         if pool and operation.change == "remove-instances":
             by_name = {each.target: each for each in why.details}
@@ -241,7 +241,9 @@ class AksCloud:
         return now is not None and now.state == "changing"
 
     def _get(self, pool_id: str) -> AgentPool | None:
-        return self._calls.read(lambda: _if_found(lambda: self._client.agent_pools.get(*self._where, pool_id)))
+        return self._calls.read(
+            lambda: _if_found(lambda: self._client.agent_pools.get(*self._group_and_cluster, pool_id))
+        )
 
     def _must_get(self, pool: Pool) -> AgentPool:
         response = self._get(pool.id)
@@ -249,7 +251,7 @@ class AksCloud:
             raise CloudError(f"pool {pool.name} no longer exists")
         return response
 
-    def _unchanged(self, pool: Pool) -> dict[str, Any]:
+    def _properties_for_write(self, pool: Pool) -> dict[str, Any]:
         """Return the properties of ``pool`` for a write; raises ConflictError if its autoscaler is changing its size.
 
         The autoscaler resizes the scale set itself, so the pool's ETag may stay the same, and its count may lag. Each
@@ -267,7 +269,7 @@ class AksCloud:
 
     def _machines(self, pool_id: str) -> list[Machine]:
         """Return the machines of a pool; none if the pool does not exist."""
-        return self._paged(self._client.machines.list(*self._where, pool_id), of_pool=True)
+        return self._paged(self._client.machines.list(*self._group_and_cluster, pool_id), of_pool=True)
 
     def _paged(self, items: ItemPaged[T], *, of_pool: bool) -> list[T]:
         """Return the items of all pages; each page is one request, which is repeated if it fails."""
@@ -289,7 +291,7 @@ class AksCloud:
     def _create_or_update(self, name: str, properties: dict[str, Any], precondition: dict[str, Any]) -> HttpResponse:
         body = AgentPool({"properties": properties})
         poller: Any = self._client.agent_pools.begin_create_or_update(
-            *self._where, name, body, polling=False, cls=_http_response, **precondition
+            *self._group_and_cluster, name, body, polling=False, cls=_http_response, **precondition
         )
         response: HttpResponse = poller.result()
         return response
@@ -301,7 +303,7 @@ class AksCloud:
 
         def send() -> HttpResponse:
             poller: Any = self._client.agent_pools.begin_delete(
-                *self._where, pool.id, polling=False, cls=_http_response, **precondition
+                *self._group_and_cluster, pool.id, polling=False, cls=_http_response, **precondition
             )
             response: HttpResponse = poller.result()
             return response
@@ -368,7 +370,7 @@ def _client(context: DriverContext, cluster: Aks) -> ContainerServiceClient:
 
 
 def _has_size(pool: Pool, operation: Operation) -> bool:
-    if pool.autoscaled and operation.change in _SIZES:
+    if pool.autoscaled and operation.change in _SIZE_CHANGES:
         # The autoscaler may have added more machines for pending pods.
         return pool.actual >= (operation.target or 0)
     return pool.target == operation.target == pool.actual

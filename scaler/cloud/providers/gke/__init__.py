@@ -54,7 +54,7 @@ if TYPE_CHECKING:
     from scaler.model.servers import ServerSetup
 
 _MASTERS = "Google manages the masters of a GKE cluster"
-_SIZES = {"set-size", "create"}
+_SIZE_CHANGES = {"set-size", "create"}
 T = TypeVar("T")
 
 
@@ -230,24 +230,24 @@ class GkeCloud:
         """Poll an operation, or read the state of the pool if GKE has no such operation (any more)."""
         if operation.change == "remove-instances":
             return self._removal_progress(operation)
-        response = self._operation(operation.id) if operation.id else None
+        response = self._read_operation(operation.id) if operation.id else None
         if response is None:
             pool = self.pool(operation.pool)
             return self._progress_by_pool(operation, pool) if pool is not None else _progress_without_pool(operation)
         if response.status != container.Operation.Status.DONE:
             kind, status = container.Operation.Type, container.Operation.Status
             summary = f"{enum_name(kind, response.operation_type)} is {enum_name(status, response.status)}"
-            return self._running(operation, f"{summary}: {response.detail}" if response.detail else summary)
+            return self._running_progress(operation, f"{summary}: {response.detail}" if response.detail else summary)
         pool_errors = errors_of(operation.pool, response)
-        if operation.change in _SIZES:
+        if operation.change in _SIZE_CHANGES:
             return self._size_progress(operation, pool_errors)
         if pool_errors:
             return failure("failed", pool_errors)
         return Progress(state="done")
 
-    def _running(self, operation: Operation, message: str) -> Progress:
+    def _running_progress(self, operation: Operation, message: str) -> Progress:
         """Return a running progress with the groups' errors, which GKE reports only when it gives up."""
-        reasons = self._creation_errors(operation.pool) if operation.change in _SIZES else []
+        reasons = self._creation_errors(operation.pool) if operation.change in _SIZE_CHANGES else []
         cause = cause_of(error.sentence for error in reasons) if reasons else ""
         return Progress(state="running", message=message, cause=cause, troubles=tuple(reasons))
 
@@ -279,14 +279,14 @@ class GkeCloud:
     def _progress_by_pool(self, operation: Operation, pool: Pool) -> Progress:
         """Return the progress of a change that has no operation, by the state of the pool."""
         if operation.change == "delete" or pool.state in {"changing", "deleting"}:
-            return self._running(operation, f"pool {pool.name} is {pool.cloud_state}")
+            return self._running_progress(operation, f"pool {pool.name} is {pool.cloud_state}")
         if pool.state == "failed":
             return failure("failed", pool.troubles)
         if operation.change == "set-autoscaling":
             return Progress(state="done")
         changing = [each for each in self.instances(pool) if each.state in {"starting", "leaving"}]
         if pool.target != operation.target or changing:
-            return self._running(
+            return self._running_progress(
                 operation, f"{pool.actual} machines of {pool.target}, {len(changing)} starting or leaving"
             )
         return self._size_progress(operation, [])
@@ -317,7 +317,7 @@ class GkeCloud:
         request = container.GetNodePoolRequest(name=self._name(pool_id))
         return self._if_found(lambda: self._client.get_node_pool(request, retry=None, timeout=self._timeout))
 
-    def _operation(self, name: str) -> container.Operation | None:
+    def _read_operation(self, name: str) -> container.Operation | None:
         request = container.GetOperationRequest(name=f"{self._place}/operations/{name}")
         return self._if_found(lambda: self._client.get_operation(request, retry=None, timeout=self._timeout))
 

@@ -115,7 +115,7 @@ class TkeCloud:
 
     def _set_native_limits(self, pool: Pool, wanted: Autoscaling) -> api.WriteResponse:
         """Send the nearest size with limits that exclude the present one: TKE may not move into them by itself."""
-        scaling = responses.scaling_of(self._raw(pool.id), wanted)
+        scaling = responses.scaling_of(self._read_pool_json(pool.id), wanted)
 
         def modify(size: Mapping[str, int]) -> api.WriteResponse:
             native = {"EnableAutoscaling": wanted.on, "Scaling": scaling, **size}
@@ -148,7 +148,7 @@ class TkeCloud:
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
         """Create a native pool like another one."""
         self.check_copy(like, spec)
-        params = responses.copy_of(self._raw(like.id), like, spec)
+        params = responses.copy_of(self._read_pool_json(like.id), like, spec)
         response = self._calls.once(lambda: self._call(TkeClient2022, "CreateNodePool", params, api.WriteResponse))
         return self._operation("create", response.node_pool_id or spec.name, response, target=spec.size)
 
@@ -270,7 +270,9 @@ class TkeCloud:
             return ()
         params = {**_filters({"auto-scaling-group-id": group}), "Limit": progress.ATTEMPTS}
         with suppress(TencentCloudSDKException, ValueError, OSError):
-            response = self._call(CommonClient, "DescribeAutoScalingActivities", params, api.Activities, bare=True)
+            response = self._call(
+                CommonClient, "DescribeAutoScalingActivities", params, api.Activities, without_cluster=True
+            )
             return response.activity_set
         return ()
 
@@ -290,7 +292,7 @@ class TkeCloud:
     def _cluster_type(self) -> str:
         params = {"ClusterIds": [self._cluster]}
         response = self._calls.read(
-            lambda: self._call(TkeClient2018, "DescribeClusters", params, api.Clusters, bare=True)
+            lambda: self._call(TkeClient2018, "DescribeClusters", params, api.Clusters, without_cluster=True)
         )
         return response.clusters[0].cluster_type if response.clusters else ""
 
@@ -306,7 +308,7 @@ class TkeCloud:
         # A request for one pool can fail with an internal error if it was deleted.
         return next((pool for pool in self._all_pools() if pool.node_pool_id == pool_id), None)
 
-    def _raw(self, pool_id: str) -> dict[str, Any]:
+    def _read_pool_json(self, pool_id: str) -> dict[str, Any]:
         response = self._calls.read(
             lambda: self._send(TkeClient2022, "DescribeNodePools", self._with_cluster(_by_id(pool_id)))
         )
@@ -349,9 +351,17 @@ class TkeCloud:
         return self._calls.absolute(lambda: self._call(version, action, params, api.WriteResponse))
 
     def _call(
-        self, version: type[Any], action: str, params: Mapping[str, Any], kind: type[T], *, bare: bool = False
+        self,
+        version: type[Any],
+        action: str,
+        params: Mapping[str, Any],
+        kind: type[T],
+        *,
+        without_cluster: bool = False,
     ) -> T:
-        return kind.model_validate(self._send(version, action, dict(params) if bare else self._with_cluster(params)))
+        return kind.model_validate(
+            self._send(version, action, dict(params) if without_cluster else self._with_cluster(params))
+        )
 
     def _with_cluster(self, params: Mapping[str, Any]) -> dict[str, Any]:
         return {"ClusterId": self._cluster, **params}
