@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from scaler.lab import inventory
-from tests.lab.inventory_edits import move_host
+from tests.lab.inventory_edits import move_host, set_variables
 from tests.lab.relabel import RELABEL, older_patch
 from tests.life.advice import Result, command_line
 from tests.life.commands import host_words
@@ -134,6 +134,9 @@ class LabSite:
     # Hosts.
 
     def start_front(self) -> None:
+        # Otherwise scale could make it a worker.
+        set_variables(self.cluster, pools={"front": {"max": 0}})
+        move_host(self.cluster, FRONT, "standby", pool="front")
         script = "cat > /etc/haproxy/haproxy.cfg; systemctl restart haproxy"
         self.cluster.hosts[FRONT].exec(["sh", "-ec", script], stdin=FRONT_CONFIG)
 
