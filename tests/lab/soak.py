@@ -98,7 +98,11 @@ class Soak:
         writes = site.has_vip and not event and not line.startswith(("restore", "set-endpoint"))
         writer = writing(self.cluster.where, f"soak-{secrets.token_hex(3)}", pace=SELDOM) if writes else nullcontext()
         with writer as written:
-            self._recover(self._run_with_fault(line, fault))
+            result = self._run_with_fault(line, fault)
+            if event == "host":
+                # After a quick command, status would still find the Node Ready.
+                site.wait_until_loss_is_noticed()
+            self._recover(result)
         if written:
             assert not written.figures["lost"], written.figures
             print(f"# {written.figures['written']} writes, of which {len(written.figures['failures'])} failed")
