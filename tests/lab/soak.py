@@ -80,6 +80,8 @@ class Soak:
         self._keep_two_workers()
         assert_cluster_works(self.cluster, seconds=180)
         print("# the cluster works")
+        if not is_harmless:
+            self.site.forget_front_connections()
 
     def _change_and_recover(self) -> bool:
         """Run one command with its fault; return whether the applications' clients must not have noticed it."""

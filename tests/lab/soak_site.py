@@ -140,6 +140,16 @@ class LabSite:
         script = "cat > /etc/haproxy/haproxy.cfg; systemctl restart haproxy"
         self.cluster.hosts[FRONT].exec(["sh", "-ec", script], stdin=FRONT_CONFIG)
 
+    def forget_front_connections(self) -> None:
+        """Delete the nodes' conntrack entries for the load balancer, so that a fault does not count for the next round.
+
+        An entry that leads to a dead pod stays for minutes, and catches the next connection from the same port.
+        """
+        hosts = self.cluster.hosts
+        for name in self.words()["node"]:
+            # It fails if there is no such entry.
+            hosts[name].exec(["conntrack", "--delete", "--orig-src", hosts[FRONT].address], check=False)
+
     def is_off(self, name: str) -> bool:
         return name in self.cluster.hosts and not self.cluster.hosts[name].running
 
