@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
@@ -195,7 +196,7 @@ def test_a_plan_changes_nothing(cluster: Cluster) -> None:
     done = cluster.scaler("add-node", *WORKERS, "--cluster", NAME, "--plan")
     assert done.status == 0, done.err
     assert f"Plan: add-node on cluster {NAME}" in done.out
-    assert "not changed: the existing nodes" in done.out.lower()
+    assert re.search("Not changed: .*the load balancers", done.out), done.out
     assert state_of(cluster) == before
 
 
