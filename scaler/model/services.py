@@ -19,6 +19,9 @@ _OF_ONE_POD = {
     "pod-template-hash",
     "statefulset.kubernetes.io/pod-name",
     "apps.kubernetes.io/pod-index",
+    # Kubernetes 1.35 and later copy these from the pod's Node.
+    "topology.kubernetes.io/zone",
+    "topology.kubernetes.io/region",
 }
 
 
@@ -59,6 +62,6 @@ def as_selector(labels: Mapping[str, str]) -> str:
     return ",".join(f"{key}={value}" for key, value in labels.items())
 
 
-def replica_labels(pod: Pod) -> dict[str, str]:
-    """Return the labels that ``pod`` shares with the other pods of its workload."""
-    return {key: value for key, value in pod.metadata.labels.items() if key not in _OF_ONE_POD}
+def replica_labels(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return those of a pod's ``labels`` that it shares with the other pods of its workload."""
+    return {key: value for key, value in labels.items() if key not in _OF_ONE_POD}

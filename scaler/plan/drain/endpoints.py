@@ -85,7 +85,7 @@ def _served_by(pod: Pod, services: Sequence[KubeService]) -> Iterator[tuple[str,
         yield f"Service {namespace}/{service.metadata.name}", service.selector
     is_on_host = pod.spec.host_network or node_agents.host_ports(pod)
     if daemonset and is_on_host and (is_declared or _is_ingress(pod, daemonset)):
-        yield f"DaemonSet {namespace}/{daemonset}", replica_labels(pod)
+        yield f"DaemonSet {namespace}/{daemonset}", replica_labels(pod.metadata.labels)
 
 
 def _is_per_node(service: KubeService) -> bool:

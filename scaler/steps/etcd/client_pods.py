@@ -13,6 +13,7 @@ from scaler.errors import StepError, UnreachableError
 from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.kube import nodes, resources
 from scaler.gateways.timeouts import limit_text
+from scaler.model.services import as_selector, replica_labels
 from scaler.verify.checks import is_ready
 
 if TYPE_CHECKING:
@@ -200,15 +201,13 @@ class ClientPods:
 def _parse(pod: JsonObject, owner: JsonObject) -> _Pod:
     """Return the fields of ``pod`` that a restart needs; its ``labels`` also select pods of a newer revision."""
     meta = pod["metadata"]
-    revision_labels = {"controller-revision-hash", "pod-template-generation", "pod-template-hash"}
-    labels = [f"{key}={value}" for key, value in meta["labels"].items() if key not in revision_labels]
     return _Pod(
         name=meta["name"],
         uid=meta["uid"],
         node=pod["spec"].get("nodeName", ""),
         owner=owner["name"],
         of_daemonset=owner["kind"] == "DaemonSet",
-        labels=",".join(labels),
+        labels=as_selector(replica_labels(meta["labels"])),
         created=meta["creationTimestamp"],
         ready=is_ready(pod),
     )

@@ -54,13 +54,21 @@ class Exposure:
     def why_needed(self, name: str, without: Collection[str]) -> str:
         """Return why no other node can take the traffic of ``name``, if those in ``without`` take none either."""
         excluded = {name, *without}
-        if not self._another_serves(excluded):
+        if not self.another_serves(excluded):
             return "it is the last node that serves"
         for pod in pods.on_node(self._kube, name):
             for labels in self._local_selectors(pod):
                 if not self.is_ready_elsewhere(pod.metadata.namespace, labels, excluded):
                     return f"no other node has a Ready pod like {pod.key}"
         return ""
+
+    def another_serves(self, excluded: Collection[str]) -> bool:
+        """Return whether any other node serves; all Nodes are listed only if the one that served before does not."""
+        known = [name for name in self._serving_names if name not in excluded]
+        if known and any(traffic_signal.serves(node) for node in nodes(self._kube, known[-1:])):
+            return True
+        self._serving_names = [node.name for node in each_node(self._kube) if traffic_signal.serves(node)]
+        return any(name not in excluded for name in self._serving_names)
 
     def is_ready_elsewhere(self, namespace: str, labels: Mapping[str, str], excluded: Collection[str]) -> bool:
         """Return whether a pod with ``labels`` serves on another node than the ``excluded`` ones."""
@@ -89,18 +97,10 @@ class Exposure:
         if not is_serving(pod):
             return
         if self._listens_on_host(pod):
-            yield replica_labels(pod)
+            yield replica_labels(pod.metadata.labels)
         for service in self._services:
             if service.external_policy == "Local" and service.selects(pod):
                 yield service.selector
-
-    def _another_serves(self, excluded: Collection[str]) -> bool:
-        """Return whether any other node serves; all Nodes are listed only if the one that served before does not."""
-        known = [name for name in self._serving_names if name not in excluded]
-        if known and any(traffic_signal.serves(node) for node in nodes(self._kube, known[-1:])):
-            return True
-        self._serving_names = [node.name for node in each_node(self._kube) if traffic_signal.serves(node)]
-        return any(name not in excluded for name in self._serving_names)
 
     def _has_external_service(self, pod: Pod) -> bool:
         return any(service.is_external and service.selects(pod) for service in self._services)

@@ -98,10 +98,15 @@ def stop(context: RunContext, leaving: Sequence[Node]) -> None:
         if node.name in last_servers:
             signalled.remove(node.name)
             _keep_serving(context, node, last_servers[node.name])
-        elif node.name in signalled:
-            signals.add(context.kube, node.name, context.clock.now())
-            context[_STILL_NEEDED].discard(node.name)
-    running = [name for name in signalled if name not in context.plan.dead]
+    _signal(context, signalled)
+
+
+def _signal(context: RunContext, names: Sequence[str]) -> None:
+    """Mark the nodes ``names`` as out of service, and wait for the load balancers."""
+    for name in names:
+        signals.add(context.kube, name, context.clock.now())
+        context[_STILL_NEEDED].discard(name)
+    running = [name for name in names if name not in context.plan.dead]
     _wait(context, running, context.traffic_wait_seconds, "until load balancers have stopped using")
     backends.wait_for_connections(context)
 
@@ -122,10 +127,14 @@ def stop_after_drain(context: RunContext, names: Sequence[str]) -> None:
 
 
 def stop_before_shutdown(context: RunContext, drained: Sequence[Node]) -> None:
-    """Try once more to signal the nodes that are still needed; their successors may serve by now."""
-    needed = [node for node in drained if node.name in context[_STILL_NEEDED]]
-    backends.disable_before_stop(context, [node.name for node in needed])
-    stop(context, needed)
+    """Signal the nodes that were needed until now: their last pods end anyway, and other traffic must not be cut."""
+    needed = [node.name for node in drained if node.name in context[_STILL_NEEDED]]
+    backends.disable_before_stop(context, needed)
+    signalled: list[str] = []
+    for name in needed:
+        if context[EXPOSURE].another_serves({name, *signalled}):
+            signalled.append(name)
+    _signal(context, signalled)
 
 
 def start(context: RunContext, names: Sequence[str]) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from scaler.gateways.local import process
 from tests.fakes.controllers import Controllers, before
-from tests.fakes.daemonsets import FakeDaemonSets, is_signalled, out_of_service
+from tests.fakes.daemonsets import FakeDaemonSets, is_signalled, node_of, out_of_service
 from tests.fakes.ingress import FakeIngress
 from tests.fakes.large_cluster import NEW_SETTINGS
 from tests.fakes.upgrades import UpgradingCluster
@@ -236,6 +236,27 @@ def only_edge_node(site, start_seconds):
     site.node("w1")["metadata"]["labels"]["edge"] = "yes"
     site.daemons.add_ingress(nodeSelector={"edge": "yes"})
     site.daemons.start_seconds = start_seconds
+
+
+def test_an_ingress_in_another_zone_takes_over_the_traffic(site):
+    site.daemons.add_ingress()
+    for pod in site.kube.of("Pod").values():
+        if pod["metadata"].get("labels") == {"app": "ingress"}:
+            # Kubernetes 1.35 and later copy these labels from the Node.
+            place = dict.fromkeys(["topology.kubernetes.io/zone", "topology.kubernetes.io/region"], node_of(pod))
+            pod["metadata"]["labels"] |= place
+    site.run("remove-node w1")
+    assert site.seen["nodes_drained", "w1"]["signalled"] == {"w1"}
+
+
+def test_the_only_ingress_node_is_signalled_before_it_stops(site):
+    only_edge_node(site, 0)
+    site.add_service("web", type="NodePort")
+    site.run("reboot w1")
+    signalled = [site.seen[step, "w1"]["signalled"] for step in ("daemon_pods_ended", "reboot_requested")]
+    assert signalled == [set(), {"w1"}]
+    assert site.seconds_between(("daemon_pods_ended", "w1"), ("reboot_requested", "w1")) >= 20
+    site.assert_all_in_service()
 
 
 def test_the_only_ingress_node_leaves_after_its_successor_serves(site):
