@@ -148,7 +148,7 @@ class LabSite:
         hosts = self.cluster.hosts
         for name in self.words()["node"]:
             # It fails if there is no such entry.
-            hosts[name].exec(["conntrack", "--delete", "--orig-src", hosts[FRONT].address], check=False)
+            hosts[name].exec(["conntrack", "--delete", f"--orig-src={hosts[FRONT].address}"], check=False)
 
     def is_off(self, name: str) -> bool:
         return name in self.cluster.hosts and not self.cluster.hosts[name].running
