@@ -111,7 +111,8 @@ def _secret_command(found: files.PodFiles, namespace: str) -> str:
     create += [f"--from-file={key}={path}" for key, path in found.by_key.items()]
     create += ["--dry-run=client", "--output=yaml"]
     # Without --server-side, an annotation would have a copy of the secrets.
-    return f"{shlex.join(create)} | kubectl apply --server-side --filename=-"
+    apply = ["kubectl", "apply", "--server-side", "--filename=-"]
+    return f"{shlex.join(create)} | {shlex.join(apply)}"
 
 
 def access(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJobOptions) -> Manifest:
