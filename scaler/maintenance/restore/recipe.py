@@ -19,12 +19,14 @@ if TYPE_CHECKING:
 CHANGE = "restore"
 # A new revision follows the clock, so that it is above those of all earlier restores, also of unknown ones.
 _REVISIONS_PER_SECOND = 100_000
-_LEAST_BUMP = 1_000_000_000
+# Only for data that is ahead of the clock. It equals hours, in which a restore of older data would lower the revision.
+_FALLBACK_BUMP = 1_000_000_000
 
 
 def new_revision(restore: Restore, revision: int) -> int:
     """Return the revision at which data with ``revision`` continues: clients then list all objects again."""
-    return max(int(restore.began.timestamp()) * _REVISIONS_PER_SECOND, revision + _LEAST_BUMP)
+    by_clock = int(restore.began.timestamp()) * _REVISIONS_PER_SECOND
+    return by_clock if by_clock > revision else revision + _FALLBACK_BUMP
 
 
 def new_balancers(cluster: Cluster, restore: Restore) -> list[str]:

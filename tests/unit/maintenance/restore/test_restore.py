@@ -113,6 +113,18 @@ def test_a_second_restore_keeps_the_old_data_of_both(build: Build) -> None:
     assert (len(set(cluster.old_data("m1"))), revisions[0] < revisions[1]) == (2, True)
 
 
+def test_the_revision_rises_when_an_old_snapshot_follows_one_of_restored_data(build: Build) -> None:
+    cluster = build(masters=1)
+    old = str(cluster.save(cluster.directory / "old.db"))
+    run("restore", "--snapshot", old)
+    revisions = []
+    for snapshot in (save(cluster), old):
+        cluster.fakes.clock.sleep(60)
+        run("restore", "--snapshot", snapshot)
+        revisions.append(cluster.etcd.revision)
+    assert revisions[0] < revisions[1]
+
+
 @pytest.mark.parametrize(
     ("shape", "dead", "masters", "members"),
     [
