@@ -12,6 +12,7 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
+import yaml
 
 from tests.lab.inventory_edits import set_variables
 from tests.lab.judge import assert_cluster_works
@@ -152,7 +153,9 @@ def test_apply_ends_each_drain_with_a_hook(cluster: Cluster, site: Site, round_n
     actions = ["before-drain", "after-reboot", "undo-drain"]
     set_variables(cluster, hooks=[{"name": "haproxy", "command": command, "at": actions}])
     policy = "best-effort" if round_number % 2 else "none"
-    (cluster.variables.parent / "workers.yml").write_text(f"kubelet_config: {{topologyManagerPolicy: {policy}}}\n")
+    # A group's mapping replaces that of the cluster, which a lab on cgroup v1 needs.
+    config = yaml.safe_load(cluster.variables.read_text()).get("kubelet_config", {}) | {"topologyManagerPolicy": policy}
+    (cluster.variables.parent / "workers.yml").write_text(yaml.safe_dump({"kubelet_config": config}))
     try:
         with site.undisturbed("apply of a setting that needs a drain"):
             cluster.does("apply")
