@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 CHANGE = "restore"
 # A new revision follows the clock, so that it is above those of all earlier restores, also of unknown ones.
 _REVISIONS_PER_SECOND = 100_000
-# Only for data that is ahead of the clock. It equals hours, in which a restore of older data would lower the revision.
+# Only for data that is ahead of the clock already: the clock needs almost three hours to catch up with this,
+# and until then a restore of older data would lower the revision.
 _FALLBACK_BUMP = 1_000_000_000
 
 

@@ -60,7 +60,7 @@ class EndDaemonPods:
         existing = daemonsets.read_all(context.kube)
         for name in ready:
             _wait_for_successors(context, name, existing, leaving=names)
-        traffic.stop_before_shutdown(context, list(ready.values()))
+        traffic.stop_before_shutdown(context, list(ready))
         errors = run_each(list(ready), lambda name: end_pods(context, ready[name], existing), at_once=len(ready))
         return {name: error.with_hint for name, error in errors.items() if error}
 

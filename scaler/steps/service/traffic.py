@@ -126,9 +126,9 @@ def stop_after_drain(context: RunContext, names: Sequence[str]) -> None:
         stop(context, nodes(context.kube, needed))
 
 
-def stop_before_shutdown(context: RunContext, drained: Sequence[Node]) -> None:
+def stop_before_shutdown(context: RunContext, names: Sequence[str]) -> None:
     """Signal the nodes that were needed until now: their last pods end anyway, and other traffic must not be cut."""
-    needed = [node.name for node in drained if node.name in context[_STILL_NEEDED]]
+    needed = [name for name in names if name in context[_STILL_NEEDED]]
     backends.disable_before_stop(context, needed)
     signalled: list[str] = []
     for name in needed:
