@@ -45,8 +45,9 @@ class Counts:
 
 
 class Client:
-    def __init__(self, target: str) -> None:
+    def __init__(self, target: str, source: tuple[str, int] | None = None) -> None:
         self.address, self.port = target.split(":")
+        self.source = source
         self.counts = Counts()
         self.idle: list[Connection] = []
         self.answered_at = time.monotonic()
@@ -108,7 +109,7 @@ class Client:
                 return reader, writer
             writer.close()
         async with asyncio.timeout(CONNECT_SECONDS):
-            return await asyncio.open_connection(self.address, self.port)
+            return await asyncio.open_connection(self.address, self.port, local_addr=self.source)
 
 
 def parse_head(head: bytes) -> dict[str, str]:
@@ -125,7 +126,9 @@ def parse_head(head: bytes) -> dict[str, str]:
 
 async def wait_for_answers(name: str, target: str) -> None:
     """Wait for 20 answers in a row: pods are Ready before kube-proxy and the load balancer know it."""
-    client = Client(target)
+    # A try before kube-proxy's rules leaves a conntrack entry, which fails connections from its port for two minutes.
+    # Linux gives odd ports to bound sockets and even ones to others, so the counted requests meet no such entry.
+    client = Client(target, source=("0.0.0.0", 0))
     failures: dict[str, list[str]] = {}
     end = time.monotonic() + START_SECONDS
     answers = 0
