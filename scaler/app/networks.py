@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 # Number of masters that are queried in parallel, and then of workers; one response is enough.
 _AT_ONCE = 3
-# Timeout for these nodes: others are queried at the same time, and without any response the run continues.
+# Timeout for these nodes: others are queried at the same time.
 SECONDS = 12.0
 # The kernel modules of each network's default configuration.
 _DEFAULT_MODULES = {"calico": ("ip_set", "ipip"), "cilium": ("vxlan",), "flannel": ("vxlan",)}
@@ -38,6 +38,7 @@ class NetworkSnapshot(NamedTuple):
     """Hold the state of the pod network and of kube-proxy in the running cluster, and how its nodes are set up.
 
     ``features`` are those of ``node_features`` that the nodes have; ``unknown_features`` could not be read.
+    ``may_masquerade`` means that no Ready node has answered, in a cluster whose nodes may have the features.
     """
 
     network: Network = Network()
@@ -45,10 +46,19 @@ class NetworkSnapshot(NamedTuple):
     profile: str = ""
     features: tuple[str, ...] = ()
     unknown_features: tuple[str, ...] = ()
+    may_masquerade: bool = False
 
-    @property
-    def inherited_settings(self) -> plan.InheritedSettings:
-        """Return the settings that a plan takes from the existing nodes."""
+    def settings_to_inherit(self) -> plan.InheritedSettings:
+        """Return the settings that a plan takes from the existing nodes.
+
+        Raises GuardError if masquerading would be a guess: a wrong one cuts the new node's pods off from other hosts.
+        """
+        if self.may_masquerade and node_features.MASQUERADE in self.unknown_features:
+            raise GuardError(
+                f"cannot read whether the nodes masquerade their pods' traffic: {self.proxy.why}",
+                hint="run the command again when one of them answers; or set "
+                f"{node_features.MASQUERADE} to true or false in the inventory; nothing was changed",
+            )
         variables = {
             "kube_proxy_mode": self.proxy.mode,
             "kube_proxy_ipvs_scheduler": self.proxy.scheduler,
@@ -115,7 +125,9 @@ def inspect(
     # If the survey failed, the features that the inventory does not set remain unknown.
     survey_error = proxy.why
     unknown_features = _unset_features(settings) if survey_error else ()
-    return NetworkSnapshot(pod_network, proxy, unknown_features=unknown_features)
+    all_reads_failed = survey.has_queried and not survey.has_response
+    may_masquerade = all_reads_failed and not _predates_features(settings, state)
+    return NetworkSnapshot(pod_network, proxy, unknown_features=unknown_features, may_masquerade=may_masquerade)
 
 
 def inspect_hosts(session: Session, state: ClusterState, hosts: Sequence[Host]) -> NetworkSnapshot:
@@ -157,6 +169,12 @@ def _unset_features(settings: Settings) -> tuple[str, ...]:
     return tuple(name for name in names if getattr(settings, name) is None)
 
 
+def _predates_features(settings: Settings, state: ClusterState) -> bool:
+    """Return whether the API shows a cluster from before the features: by default, its Nodes reserve no CPU."""
+    reserves_cpu = any(node.status.allocatable.get("cpu") != node.status.capacity.get("cpu") for node in state.nodes)
+    return settings.reserve_resources is None and not reserves_cpu
+
+
 def read_pod_network(session: Session, lost: Sequence[Host] = ()) -> Network:
     """Read the pod network, without the kube-proxy mode.
 
@@ -189,6 +207,8 @@ class _NodeSurvey:
     def __init__(self, session: Session) -> None:
         self._session = session
         self.answering_nodes: list[running.Running] = []
+        self.has_queried = False
+        self.has_response = False
         # Why a host reported no mode, by its name.
         self._why_no_mode: dict[str, str] = {}
         self._hosts_without_proxy: list[str] = []
@@ -221,6 +241,7 @@ class _NodeSurvey:
         hosts = hosts[:_AT_ONCE]
         # A host counts as silent until it has answered.
         for host in hosts:
+            self.has_queried = True
             self._why_no_mode[host.name] = f"{host.name}: no answer in {limit_text(SECONDS)}"
         with Threads(_AT_ONCE, wait_on_exit=False) as pool, suppress(TimeoutError):
             name_by_task = {pool.submit(self._read_host_state, host): host.name for host in hosts}
@@ -231,6 +252,7 @@ class _NodeSurvey:
                 except ScalerError as e:
                     self._why_no_mode[name] = e.message
                     continue
+                self.has_response = True
                 if "kubelet" in host_state.components:
                     self.answering_nodes.append(host_state)
                 if host_state.proxy_mode:

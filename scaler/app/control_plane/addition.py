@@ -261,7 +261,7 @@ def _inherited_settings(node_setup: networks.NetworkSnapshot, control_plane: par
     Its profile is that of the kubelets; new masters and etcd members get that of the ``control_plane`` instead.
     """
     snapshot_with_profile = node_setup._replace(profile=control_plane.profile)
-    return snapshot_with_profile.inherited_settings
+    return snapshot_with_profile.settings_to_inherit()
 
 
 def _read_state(session: Session, becomes: Group) -> ClusterState:

@@ -55,7 +55,7 @@ def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host], progress: C
     if marks.words:
         warnings += [f"{name}: its Node gets {', '.join(marks.words)}" for name in without_role]
 
-    existing = networks.inspect_hosts(session, state, to_repair).inherited_settings
+    existing = networks.inspect_hosts(session, state, to_repair).settings_to_inherit()
     join_steps = add_node.join_steps(list(rejoins), rejoins=rejoins, with_cni_step=existing.needs_join_step)
     # The plan's last step stays last: it verifies the membership, of which the Nodes are a part.
     steps = (*plan.steps[:-1], *join_steps, *plan.steps[-1:])

@@ -94,7 +94,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
         state,
         hosts,
         warnings=warnings,
-        existing=network.inherited_settings,
+        existing=network.settings_to_inherit(),
         build=build,
         to_boot=to_boot,
         rejoins=rejoins,

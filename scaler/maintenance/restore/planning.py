@@ -247,7 +247,7 @@ def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warn
     # An interrupted restore may have fenced a member that answers now.
     still_fenced = fenced.read(cluster)
     returned = any(found.states[name].host.address in still_fenced for name in restore.members)
-    inherited = networks.inspect_workers(session).inherited_settings.inherited_variables if restore.rebuilt else {}
+    inherited = networks.inspect_workers(session).settings_to_inherit().inherited_variables if restore.rebuilt else {}
     # Without a lost master, the lost hosts are those of an etcd on its own hosts.
     group: Group = "masters" if cluster.has_stacked_etcd or any(host in cluster.masters for host in lost) else "etcd"
     return Plan(

@@ -33,12 +33,12 @@ def test_the_mode_is_read_from_a_ready_node(tmp_path: Path) -> None:
     session = sessions.session(tmp_path, hosts("n1"))
     machine = session.fakes.ssh.machines["m1"]
     machine.proxy_mode = "ipvs"
-    assert inspect(session).inherited_settings.inherited_variables == {
+    assert inspect(session).settings_to_inherit().inherited_variables == {
         "kube_proxy_mode": "ipvs",
         "kube_proxy_ipvs_scheduler": "rr",
     }
     machine.proxy_scheduler = "sh"
-    assert inspect(session).inherited_settings.inherited_variables["kube_proxy_ipvs_scheduler"] == "sh"
+    assert inspect(session).settings_to_inherit().inherited_variables["kube_proxy_ipvs_scheduler"] == "sh"
 
 
 @pytest.mark.parametrize("mode", ["ipvs", ""])
@@ -106,7 +106,7 @@ def test_if_no_node_answers_the_network_shows_that_it_replaces_kube_proxy(
 def test_nodes_without_a_kube_proxy_have_none(tmp_path: Path) -> None:
     session = sessions.session(tmp_path, hosts("n1"))
     session.fakes.ssh.machines["m1"].running.discard("kube-proxy.service")
-    assert inspect(session).inherited_settings.inherited_variables == {"kube_proxy_mode": "none"}
+    assert inspect(session).settings_to_inherit().inherited_variables == {"kube_proxy_mode": "none"}
 
 
 @pytest.mark.parametrize(("configured", "follows"), [("nftables", {"kube_proxy_mode": "nftables"}), ("", {})])
@@ -116,7 +116,7 @@ def test_a_kube_proxy_that_keeps_exiting_is_reported_and_not_taken_for_none(
     session = sessions.session(tmp_path, hosts("n1"))
     answer = json.dumps({"components": {}, "certificates": {}, "proxy_mode": configured, "proxy_fails": True})
     session.fakes.ssh.programs.append(lambda _, argv, __: SshResult(0, answer, "") if "running.read" in argv else None)
-    assert inspect(session).inherited_settings.inherited_variables == follows
+    assert inspect(session).settings_to_inherit().inherited_variables == follows
     assert [
         text for text in (*inspect(session).warnings, inspect(session).proxy.why) if "kube-proxy.service fails" in text
     ]

@@ -11,6 +11,7 @@ import yaml
 from scaler.app.status.masquerade import find_missing
 from scaler.app.workers import add as add_node
 from scaler.autoscaler.node_template import template
+from scaler.errors import GuardError
 from scaler.facts.running import Running
 from scaler.gateways.ssh import SshResult
 from scaler.host.read import running
@@ -26,6 +27,8 @@ from tests.unit import examples
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from scaler.plan.plan import Plan
 
 TEMPLATES = {MASQUERADE: "routed/pod-routes.service", RESERVE: "kubelet/config.yaml"}
 
@@ -50,11 +53,30 @@ def test_a_new_node_is_like_a_running_one_unless_the_variable_is_set(
     assert (value in {True, "true"}) is (on_master if given is None else given)
 
 
-def test_the_plan_warns_if_no_running_node_can_be_read(tmp_path: Path) -> None:
-    session = sessions.session(tmp_path, hosts("n1"))
+def plan_without_a_readable_node(directory: Path, allocatable_cpu: str, **variables: bool) -> Plan:
+    session = sessions.session(directory, hosts("n1"))
+    settings = session.cluster.settings.model_copy(update=variables)
+    session.use(session.cluster.model_copy(update={"settings": settings}))
+    session.fakes.kube.add_node("m1")["status"] |= {"capacity": {"cpu": "4"}, "allocatable": {"cpu": allocatable_cpu}}
     session.fakes.ssh.machines["m1"].unreachable = True
-    plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
-    assert naming(MASQUERADE, RESERVE) in plan.warnings
+    return add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
+
+
+def test_the_plan_warns_if_no_node_of_an_old_cluster_can_be_read(tmp_path: Path) -> None:
+    assert naming(MASQUERADE, RESERVE) in plan_without_a_readable_node(tmp_path, "4").warnings
+
+
+@pytest.mark.parametrize(("allocatable_cpu", "variables"), [("3400m", {}), ("4", {RESERVE: False})])
+def test_a_join_is_refused_if_nodes_that_may_masquerade_cannot_be_read(
+    tmp_path: Path, allocatable_cpu: str, variables: dict[str, bool]
+) -> None:
+    with pytest.raises(GuardError) as refusal:
+        plan_without_a_readable_node(tmp_path, allocatable_cpu, **variables)
+    assert (refusal.value.message, refusal.value.hint) == (naming("m1"), naming(MASQUERADE))
+
+
+def test_a_join_needs_no_readable_node_if_the_inventory_sets_masquerading(tmp_path: Path) -> None:
+    assert naming(RESERVE) in plan_without_a_readable_node(tmp_path, "3400m", cni_masquerade=True).warnings
 
 
 @pytest.mark.parametrize(
