@@ -26,13 +26,16 @@ if TYPE_CHECKING:
     from scaler.lab.layout import Lab, LabHost
 
 # Enters the host's cgroups, detaches from the caller, then runs the host, again after each reboot (exit status 133).
+# A reboot removes the cgroups that the host has made: the kubelet's start waits 6 s for each one of a former container.
 _RUNNER = """\
 set -e
 log=$1 entries=$2; shift 2
 for entry in $entries; do echo $$ > "$entry"; done
 exec < /dev/null > "$log" 2>&1
 set +e
-while "$@"; [ $? -eq 133 ]; do :; done
+while "$@"; [ $? -eq 133 ]; do
+    for entry in $entries; do find "${entry%/*}" -mindepth 1 -type d -delete; done
+done
 """
 
 

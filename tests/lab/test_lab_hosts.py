@@ -154,6 +154,14 @@ def test_a_host_reboots_by_itself_and_from_outside(m1: LabMachine) -> None:
     assert ssh(m1, "hostname").out == "m1\n"
 
 
+@pytest.mark.long
+def test_a_reboot_removes_the_cgroups_of_pods(m1: LabMachine) -> None:
+    tree = "/sys/fs/cgroup" if cgroups.unified() else "/sys/fs/cgroup/cpu"
+    ssh(m1, f"mkdir -p {tree}/kubepods/pod")
+    m1.reboot()
+    assert "kubepods" not in ssh(m1, f"ls {tree}").out.split()
+
+
 def test_a_reset_host_is_pristine_and_keeps_its_key(m1: LabMachine) -> None:
     ssh(m1, "touch /root/file /var/lib/etcd/file")
     identity = ssh(m1, "cat /etc/machine-id").out
