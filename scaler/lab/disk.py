@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 REAL = {"containerd": "/var/lib/containerd", "kubelet": "/var/lib/kubelet", "etcd": "/var/lib/etcd"}
 _NEEDS_LOOP = "the lab needs loop devices and ext4 on this machine (modprobe loop)"
 _RELEASE_SECONDS = 60
+# The mount points in a host's directory.
+_MOUNT, _ROOT = "disk", "root"
 
 
 @dataclass(frozen=True)
@@ -39,12 +41,12 @@ class Disk:
     @property
     def mount(self) -> Path:
         """Return the directory where the image is mounted."""
-        return self.directory / "disk"
+        return self.directory / _MOUNT
 
     @property
     def root(self) -> Path:
         """Return the host's root directory: an overlay of the disk on the base image."""
-        return self.directory / "root"
+        return self.directory / _ROOT
 
     @property
     def _seeded(self) -> Path:
@@ -91,12 +93,7 @@ class Disk:
 
     def detach(self) -> None:
         """Unmount the disk, and wait until its loop device is released."""
-        unmount_below(self.directory)
-        # Private mount namespaces keep their copies of a mount until its mount point is deleted.
-        for point in (self.root, self.mount):
-            with contextlib.suppress(OSError):
-                point.rmdir()
-        wait_for_loops(self.directory)
+        release(self.directory)
 
     def fill(self, leave: int) -> None:
         """Fill the disk up to ``leave`` free bytes.
@@ -173,6 +170,16 @@ def unmount_below(directory: Path) -> None:
 
     if not within(_RELEASE_SECONDS, clean) and (left := mounts_below(directory)):
         raise _in_use(directory, f"{left[0]} is still mounted")
+
+
+def release(directory: Path) -> None:
+    """Unmount the disk in a host's ``directory``, in every mount namespace, and wait until its loop device is free."""
+    unmount_below(directory)
+    # Private mount namespaces keep their copies of a mount until its mount point is deleted.
+    for point in (_ROOT, _MOUNT):
+        with contextlib.suppress(OSError):
+            (directory / point).rmdir()
+    wait_for_loops(directory)
 
 
 def wait_for_loops(directory: Path) -> None:

@@ -114,6 +114,10 @@ class Lab:
         """Return the directory with all files of one host."""
         return self.root / "hosts" / host
 
+    def host_dirs(self) -> list[Path]:
+        """Return the directories of all hosts that have one, also of those that the record lacks."""
+        return sorted(self.root.glob("hosts/*"))
+
     def host_cgroup(self, host: str) -> str:
         """Return the cgroup of one host. Every process in it belongs to that host."""
         return f"{self.cgroup}/{host}"

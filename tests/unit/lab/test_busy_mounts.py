@@ -1,4 +1,4 @@
-"""A disk that cannot be released is reported with the process that holds it."""
+"""A disk is released from other mount namespaces, or else reported with the process that holds it."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import LabError
-from scaler.lab import base, disk, tools
+from scaler.lab import base, disk, lab, tools
+from scaler.lab.layout import Lab
 from scaler.lab.mounts import read_mounts
 from tests.fakes.clock import FakeClock
 from tests.messages import naming
@@ -27,13 +28,18 @@ class HastyClock(FakeClock):
         super().sleep(1000 * seconds)
 
 
-@pytest.fixture
-def mounted(tmp_path: Path) -> Iterator[disk.Disk]:
-    own = disk.Disk(tmp_path / "a host", size=8 << 20, base=tmp_path)
+def mount_disk(root: Path, directory: Path) -> disk.Disk:
+    own = disk.Disk(directory, size=8 << 20, base=root)
     own.mount.mkdir(parents=True)
-    disk.share(tmp_path)
+    disk.share(root)
     tools.do(["mkfs.ext4", "-q", str(own.image), "8M"])
     tools.do(["mount", "-o", "loop", str(own.image), str(own.mount)])
+    return own
+
+
+@pytest.fixture
+def mounted(tmp_path: Path) -> Iterator[disk.Disk]:
+    own = mount_disk(tmp_path, tmp_path / "a host")
     yield own
     own.detach()
     disk.unmount_below(tmp_path)
@@ -74,3 +80,17 @@ def test_the_build_of_an_image_holds_no_disk(mounted: disk.Disk) -> None:
     with holding(*base.ISOLATED) as pid:
         disk.unmount_below(mounted.directory)
         assert mounted.mount not in dict(read_mounts(Path(f"/proc/{pid}")))
+
+
+def test_a_lab_is_removed_while_a_private_mount_namespace_has_its_disk() -> None:
+    held = Lab("held")
+    argv = ["unshare", "--mount", "sh", "-c", "echo; read line"]
+    try:
+        mount_disk(held.root, held.host_dir("m1"))
+        with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+            assert holder.stdout.readline()
+            lab.down(held.name)
+            assert not held.root.exists()
+            assert not disk.loops_on(held.root)
+    finally:
+        lab.down(held.name)
