@@ -88,6 +88,7 @@ def test_a_lab_is_removed_while_a_private_mount_namespace_has_its_disk() -> None
     try:
         mount_disk(held.root, held.host_dir("m1"))
         with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+            assert holder.stdout
             assert holder.stdout.readline()
             lab.down(held.name)
             assert not held.root.exists()
