@@ -93,7 +93,7 @@ class Disk:
 
     def detach(self) -> None:
         """Unmount the disk, and wait until its loop device is released."""
-        release(self.directory)
+        release_disk(self.directory)
 
     def fill(self, leave: int) -> None:
         """Fill the disk up to ``leave`` free bytes.
@@ -172,7 +172,7 @@ def unmount_below(directory: Path) -> None:
         raise _in_use(directory, f"{left[0]} is still mounted")
 
 
-def release(directory: Path) -> None:
+def release_disk(directory: Path) -> None:
     """Unmount the disk in a host's ``directory``, in every mount namespace, and wait until its loop device is free."""
     unmount_below(directory)
     # Private mount namespaces keep their copies of a mount until its mount point is deleted.

@@ -14,7 +14,7 @@ from scaler.errors import LabError
 from scaler.gateways.parallel import Threads
 from scaler.lab import cgroups, network, privileges, record
 from scaler.lab.base import RELEASES, ensure_base
-from scaler.lab.disk import Disk, mounts_below, release, share, unmount_below, wait_for_loops
+from scaler.lab.disk import Disk, mounts_below, release_disk, share, unmount_below, wait_for_loops
 from scaler.lab.host import NspawnHost
 from scaler.lab.keys import ensure_key
 from scaler.lab.kinds import ensure_image
@@ -188,7 +188,7 @@ def down(name: str, progress: Callable[[str], None] = lambda _: None) -> bool:
         if existed:
             progress("all hosts are off")
         for directory in lab.host_dirs():
-            release(directory)
+            release_disk(directory)
         unmount_below(lab.root)
         wait_for_loops(lab.root)
         with _machine_locked():
