@@ -46,17 +46,21 @@ def mounted(tmp_path: Path) -> Iterator[disk.Disk]:
 
 
 @contextmanager
-def holding(*prefix: str, cwd: Path | None = None) -> Iterator[int]:
-    """Run a process during the block, in which timeouts expire at once; yield its ID."""
+def running(*prefix: str, cwd: Path | None = None) -> Iterator[int]:
+    """Run a process during the block; yield its ID."""
     argv = [*prefix, "sh", "-c", "echo; read line"]
-    with (
-        subprocess.Popen(argv, cwd=cwd, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process,
-        pytest.MonkeyPatch.context() as patched,
-    ):
+    with subprocess.Popen(argv, cwd=cwd, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout
         assert process.stdout.readline()
-        patched.setattr(tools, "SystemClock", HastyClock)
         yield process.pid
+
+
+@contextmanager
+def holding(*prefix: str, cwd: Path | None = None) -> Iterator[int]:
+    """Run a process during the block, in which timeouts expire at once; yield its ID."""
+    with running(*prefix, cwd=cwd) as pid, pytest.MonkeyPatch.context() as patched:
+        patched.setattr(tools, "SystemClock", HastyClock)
+        yield pid
 
 
 def test_a_busy_mount_is_reported_with_its_user(mounted: disk.Disk) -> None:
@@ -84,12 +88,9 @@ def test_the_build_of_an_image_holds_no_disk(mounted: disk.Disk) -> None:
 
 def test_a_lab_is_removed_while_a_private_mount_namespace_has_its_disk() -> None:
     held = Lab("held")
-    argv = ["unshare", "--mount", "sh", "-c", "echo; read line"]
     try:
         mount_disk(held.root, held.host_dir("m1"))
-        with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
-            assert holder.stdout
-            assert holder.stdout.readline()
+        with running("unshare", "--mount"):
             lab.down(held.name)
             assert not held.root.exists()
             assert not disk.loops_on(held.root)
