@@ -263,6 +263,8 @@ def test_timers_grow_the_cluster_and_after_a_reboot_apply_only_the_latest_size(
     (up,) = controller.ended("up", 1, timeout=400)
     assert (up["result"], up["exit_code"]) == ("done", 0), (up, controller.log("up"))
     assert abs(datetime.fromisoformat(up["began"]) - morning) < timedelta(seconds=30)
+    assert within(30, lambda: "Finished scaler-job" in controller.log("up"), every=0.5), controller.log("up")
+    assert "Killing process" not in controller.log("up")
     # Two jobs become due while the controller is off, and systemd starts both at its boot.
     noon = datetime.now(UTC) + lead
     evening = noon + timedelta(seconds=2)

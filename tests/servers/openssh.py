@@ -121,6 +121,12 @@ class OpenSshd:
     def logins(self) -> int:
         return self.log.read_text().count("Accepted publickey")
 
+    @property
+    def connections(self) -> int:
+        """How many connections are open. Ended processes are not reaped, since ``cut`` signals their IDs."""
+        ended = os.WEXITED | os.WNOHANG | os.WNOWAIT
+        return sum(os.waitid(os.P_PID, process.pid, ended) is None for process in self._processes)
+
     def host(self, jump: OpenSshd | None = None) -> Host:
         """Return the server as a host; ``jump`` then accepts the host's key too."""
         if jump:

@@ -105,7 +105,7 @@ class RunnerPlaybooks:
 
     def __init__(self, known_hosts: Path, private: Path) -> None:
         self._known_hosts, self._private = known_hosts, private
-        # SSH's control sockets. All runs share them, and they close by themselves.
+        # SSH's control sockets. All runs share them.
         self._control = private / "cp"
         self._launcher = Launcher(self._environment(), private)
 
@@ -114,8 +114,9 @@ class RunnerPlaybooks:
         self._launcher.start()
 
     def close(self) -> None:
-        """End Ansible, with the playbooks that still run."""
+        """End Ansible, with the playbooks that still run, and its connections."""
         self._launcher.close()
+        openssh.disconnect(self._control)
 
     def run(
         self,

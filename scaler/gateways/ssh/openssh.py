@@ -35,7 +35,7 @@ _OPTIONS = (
 )
 # The longest directory for control sockets: a socket's path has at most 103 bytes (macOS), and SSH adds 28.
 _LONGEST_CONTROL = 75
-_LOGIN_SECONDS = 20
+_LOGIN_SECONDS, _EXIT_SECONDS = 20, 2
 
 
 class Logins(NamedTuple):
@@ -49,7 +49,7 @@ def prepare(hosts: Sequence[Host], known_hosts: Path, control: Path, environment
     """Log in once to each jump host of ``hosts``, and return how one run of a playbook reaches them.
 
     ``control`` is Ansible's directory for control sockets. The connections there have ``environment``, are shared by
-    all runs, and close by themselves.
+    all runs, and close when they are idle.
     """
     # Where TMPDIR is too long for a socket, each task makes its own connection.
     fits = len(os.fsencode(control)) <= _LONGEST_CONTROL
@@ -72,6 +72,15 @@ def prepare(hosts: Sequence[Host], known_hosts: Path, control: Path, environment
         if not hop.is_direct:
             variables[name]["ansible_ssh_common_args"] = shlex.join(_proxy_option(hop, through))
     return Logins(min(len(hosts), forks), variables)
+
+
+def disconnect(control: Path) -> None:
+    """Close the shared connections in ``control``. Otherwise they outlive scaler, and a job's systemd kills them."""
+    for socket in control.glob("*"):
+        # ssh demands the name of a host, but talks only to the socket.
+        argv = ["ssh", "-F", os.devnull, "-S", _unexpanded(socket), "-O", "exit", "localhost"]
+        with suppress(process.ProcessError):
+            process.run(argv, timeout=_EXIT_SECONDS)
 
 
 def describe_timeouts() -> str:
@@ -109,22 +118,26 @@ def _login_options(hop: Hop) -> Iterator[str]:
 
 def _literal(value: object) -> str:
     """Return the value of an option in which ssh expands tokens."""
-    escaped = str(value).replace("%", "%%").replace('"', '\\"')
+    escaped = _unexpanded(value).replace('"', '\\"')
     return f'"{escaped}"'
+
+
+def _unexpanded(value: object) -> str:
+    """Return ``value`` with its percent signs doubled, since ssh would expand them."""
+    return str(value).replace("%", "%%")
 
 
 def _proxy_option(hop: Hop, through: Mapping[Hop, str]) -> list[str]:
     if hop.is_direct:
         return []
-    command = through[hop.via] if hop.via else with_own_environment(hop.proxy_command).replace("%", "%%")
+    command = through[hop.via] if hop.via else _unexpanded(with_own_environment(hop.proxy_command))
     return ["-o", f"ProxyCommand={command}"]
 
 
 def _shared_connection(login: Sequence[str], control: Path, environment: Mapping[str, str]) -> str | None:
     """Return the control socket of an open connection; None if there is none: then each host reports the cause."""
     control.mkdir(mode=0o700, exist_ok=True)
-    # ssh expands % in the path.
-    socket = str(control / hashlib.sha256(shlex.join(login).encode()).hexdigest()[:10]).replace("%", "%%")
+    socket = _unexpanded(control / hashlib.sha256(shlex.join(login).encode()).hexdigest()[:10])
     start = ["-o", "ControlMaster=auto", "-o", "ControlPersist=60s", "-f", "-N"]
     for action in (["-O", "check"], start):
         with suppress(process.ProcessError):
@@ -140,4 +153,4 @@ def _proxy(login: Sequence[str], socket: str | None) -> str:
     shares no connections if any argument has the word ControlPath. MaxSessions does not count forwarded connections.
     """
     shared = ["-S", socket] if socket else []
-    return f"ssh -W '[%h]:%p' {shlex.join([*shared, *login]).replace('%', '%%')}"
+    return f"ssh -W '[%h]:%p' {_unexpanded(shlex.join([*shared, *login]))}"

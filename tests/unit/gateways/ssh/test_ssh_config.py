@@ -23,6 +23,7 @@ from scaler.gateways.local.process import run
 from scaler.gateways.ssh import HostKeyError, JumpHostError, LoginError, ParamikoSsh, SudoError, config
 from scaler.gateways.ssh.hops import hop_of, with_real_login
 from scaler.gateways.ssh.openssh import prepare
+from scaler.lab.tools import within
 from scaler.model.ssh_ways import Jump, SshWay
 from tests.servers.openssh import OpenSshd, new_key, openssh, with_home
 from tests.servers.sshd import PASSWORD, sshd
@@ -137,6 +138,15 @@ def test_ansibles_proxy_command_gets_scalers_environment(m1: OpenSshd, tmp_path:
     with private_directory() as private, closing(RunnerPlaybooks(tmp_path / "known_hosts", private)) as playbooks:
         assert playbooks.run(str(tmp_path / "play.yml"), [host], {}, group="masters")["m1"].failure == ""
     assert "relay" not in host.model_dump_json()
+
+
+@pytest.mark.ansible
+def test_no_connection_of_ansible_outlives_the_command(m1: OpenSshd, bastion: OpenSshd, tmp_path: Path) -> None:
+    Path("play.yml").write_text(PLAYBOOK)
+    with private_directory() as private, closing(RunnerPlaybooks(tmp_path / "known_hosts", private)) as playbooks:
+        assert playbooks.run(str(tmp_path / "play.yml"), [m1.host(bastion)], {}, group="masters")["m1"].failure == ""
+        assert (m1.connections, bastion.connections) == (1, 1)
+    assert within(10, lambda: m1.connections == bastion.connections == 0)
 
 
 def test_without_a_request_neither_reads_the_configuration(m1: OpenSshd) -> None:
