@@ -361,8 +361,11 @@ def _connect(
     """Write an administrator's kubeconfig to ``target``, and return a client that uses it with this master."""
     mode = choices.settings.api_tunnel if choices.settings else "auto"
     choice.use_hosts(SiteHosts(masters=(host,)), variables.api_server_port(master), mode)
-    _write_kubeconfig(master, target, choices.administrator)
+    is_written = _write_kubeconfig(master, target, choices.administrator)
     kube = Kube.connect(target, routes=Routes(choice))
+    if not is_written:
+        # The kubeconfig of the refreshed inventory may name a master that is off.
+        return kube.at(_server(master)) if catch_error(kube.within(5).must_be_ready) else kube
     try:
         kube.connection.tunnel_to("")
     except TunnelError:
@@ -376,7 +379,8 @@ def _connect(
     return kube
 
 
-def _write_kubeconfig(master: HostReading, target: Path, given: Administrator | None) -> None:
+def _write_kubeconfig(master: HostReading, target: Path, given: Administrator | None) -> bool:
+    """Write the ``given`` kubeconfig or the master's own; return False if there is none, and ``target`` is kept."""
     errors = []
     chosen = ""
     for each in [given] if given else master.facts.administrators:
@@ -398,6 +402,7 @@ def _write_kubeconfig(master: HostReading, target: Path, given: Administrator | 
         )
     if chosen:
         write_atomically(target, chosen.encode(), mode=0o600)
+    return bool(chosen)
 
 
 def _server(master: HostReading) -> str:

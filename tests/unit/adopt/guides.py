@@ -136,7 +136,8 @@ class Hosts(FakeSsh):
             del self._ssl["/ssl/ca-key.pem"]
         self._certificates = {path: [pem] for path, pem in self._ssl.items() if "key" not in path}
         ca = base64.b64encode(CA.certificate).decode()
-        self._admin = kubeconfig.render(f"https://{guide.server}", ca, kubeconfig.embedded_user(*api)).decode()
+        admin = kubeconfig.render(f"https://{guide.server}", ca, kubeconfig.embedded_user(*api)).decode()
+        self.administrators = [{"path": "/root/.kube/config", "text": admin}]
 
     def close(self) -> None:
         pass
@@ -247,7 +248,7 @@ class Hosts(FakeSsh):
             * (name == "m1" and bool(self.guide.masters_server)),
             "certificates": self._certificates,
             "gateways": self.guide.gateways(name),
-            "administrators": [{"path": "/root/.kube/config", "text": self._admin}],
+            "administrators": self.administrators,
         }
         return {"set_up": {"units": units, "machine": {}}, "facts": own}
 

@@ -12,7 +12,7 @@ from scaler.adopt import files, service
 from scaler.adopt.model import Variable
 from scaler.engine import lock
 from scaler.gateways import inventory
-from scaler.gateways.kube import kubeconfig
+from scaler.gateways.kube import Kube, kubeconfig
 from scaler.gateways.ssh import SshResult
 from scaler.gateways.ssh.known_hosts import keys_of
 from tests.fakes.ssh import returned
@@ -186,3 +186,17 @@ def test_refresh_reads_through_another_master_while_the_first_is_off(
     ssh.machines[N3].unreachable = True
     assert refresh("--with-keys")["warnings"] == [naming("n3", "SSH")]
     assert (tmp_path / "prod/pki/ca.key").exists()
+
+
+@pytest.mark.parametrize("silent", ["the kubeconfig's", "the master's"])
+def test_refresh_through_a_master_without_a_kubeconfig_uses_the_server_that_answers(
+    ssh: Hosts, tmp_path: Path, silent: str
+) -> None:
+    adopt()
+    path = tmp_path / "prod/admin.kubeconfig"
+    before = path.read_bytes()
+    ssh.administrators = []
+    server = {"the kubeconfig's": "", "the master's": f"{M1}:6443"}[silent]
+    Kube.connect(path).unreached = lambda asked: "No route to host" * (asked == server)
+    assert refresh("--with-keys")["differences"] == []
+    assert path.read_bytes() == before
