@@ -59,4 +59,6 @@ def test_the_ex_lb_gets_backends_after_set_endpoint(cluster: Foreign) -> None:
     assert balancers(cluster) == ["lb1"]
     cluster.does("remove-master", "m1", "--dead", "--allow-even", "--yes")
     assert f"{cluster.hosts['m1'].address}:6443" not in cluster.shell("lb1", "cat /etc/l4lb/conf/l4lb.conf")
+    # Both DNS pods started on n1, then the only worker. scaler does not move those of an adopted cluster.
+    cluster.spread_dns()
     assert_cluster_works(cluster)
