@@ -65,7 +65,9 @@ def _cut_off(status: Status) -> Iterator[Problem]:
     """Yield the faults of the jump hosts, and nothing about the parts behind them, whose state is unknown."""
     for fault in status.jump_faults:
         yield Problem(message=f"cannot reach the cluster: {fault.message}", next=fault.next or _AGAIN)
-    yield from (_unread_host(unknown) for unknown in status.unknown if unknown.host and not unknown.has_jump_fault)
+    yield from (
+        _unread_host(status, unknown) for unknown in status.unknown if unknown.host and not unknown.has_jump_fault
+    )
     yield from _returned(status)
     yield from _power(status)
 
@@ -73,7 +75,7 @@ def _cut_off(status: Status) -> Iterator[Problem]:
 def _cluster(status: Status) -> list[Problem]:
     down = {each.down_host for each in status.unknown}
     return [
-        *(_unread_host(each) for each in status.unknown if each.host),
+        *(_unread_host(status, each) for each in status.unknown if each.host),
         *_returned(status),
         *_etcd(status),
         *_masters(status, down),
@@ -315,14 +317,12 @@ def _nodes(status: Status) -> Iterator[Problem]:
             advice = "run there: journalctl -u kubelet -n 50"
             if node.name in status.not_moved:
                 advice = f"move it to the new endpoint: scaler set-endpoint --address {status.endpoint}; or {advice}"
-            if node.name not in masters and node.name not in status.foreign_nodes:
-                advice += f"; if it is permanently lost: scaler remove-node {node.name} --dead"
             yield Problem(
                 node=node.name,
                 kind="not ready",
                 reason=node.why,
                 message=f"node {node.name} is not Ready: {node.why}",
-                next=f"check that {node.name} is powered on; then {advice}",
+                next=f"check that {node.name} is powered on; then {advice}{_if_lost(status, node.name)}",
                 down_host=node.name,
             )
         # Some installers cordon masters instead of tainting them, and do not set the role control-plane.
@@ -339,6 +339,13 @@ def _nodes(status: Status) -> Iterator[Problem]:
         yield from released_pods(node.name, node.released_pods, status.runs)
         yield from _requests(node)
         yield from _node_version(status, node)
+
+
+def _if_lost(status: Status, name: str) -> str:
+    """Return the end of the advice for a Node that is not Ready; empty for a master, or if the inventory lacks it."""
+    if name in status.foreign_nodes or any(master.name == name for master in status.masters):
+        return ""
+    return f"; if it is permanently lost: scaler remove-node {name} --dead"
 
 
 def _all_cordoned(status: Status) -> Iterator[Problem]:
@@ -652,10 +659,12 @@ def _power(status: Status) -> Iterator[Problem]:
             )
 
 
-def _unread_host(unknown: Unknown) -> Problem:
+def _unread_host(status: Status, unknown: Unknown) -> Problem:
     advice = unknown.next or _AGAIN
     if unknown.down_host and UNREACHABLE_HINT not in advice:
         advice = f"check that {unknown.host} is powered on; {advice}"
+    if any(node.name == unknown.down_host and not node.ready for node in status.nodes or ()):
+        advice += _if_lost(status, unknown.down_host)
     return Problem(
         # Most errors of SSH start with the host's name.
         message=f"host {unknown.why}"

@@ -98,7 +98,7 @@ def test_a_powered_off_worker_comes_first_and_explains_one_pod_of_each_daemonset
         "✗ host n2: no answer within 30 s",
         "  related: node n2 is not Ready: no heartbeat",
         "  related: DaemonSet calico-node: 1 of 2 pods are ready",
-        "  next: check that n2 is powered on; check sshd",
+        "  next: check that n2 is powered on; check sshd; if it is permanently lost: scaler remove-node n2 --dead",
         "✗ DaemonSet broken: 0 of 2 pods are ready",
     ]
     assert "✗ Deployment metrics" in output
