@@ -242,9 +242,15 @@ def show_history(cluster: str, found: Sequence[JobRecord]) -> None:
     for record in found:
         changed = " ".join([*(f"+{name}" for name in record.added), *(f"-{name}" for name in record.removed)])
         words = (f"{record.began:%Y-%m-%d %H:%M:%S}", record.job, record.result, str(record.exit_code))
-        message = (record.message or "\n".join(f"later: {each}" for each in record.later)).partition("\n")[0]
-        lines.append((*words, f"{record.seconds:.1f}", changed, message))
+        first, *rest = _message_lines(record)
+        lines.append((*words, f"{record.seconds:.1f}", changed, f"{first} …" if rest else first))
     _table(lines)
+    if any(len(_message_lines(record)) > 1 for record in found):
+        out().print("note: --output json has the rest of the messages that end with …")
+
+
+def _message_lines(record: JobRecord) -> list[str]:
+    return (record.message or "\n".join(f"later: {each}" for each in record.later)).strip().split("\n")
 
 
 def unit_data(todo: Iterable[UnitChange], *, plan: bool) -> dict[str, Any]:

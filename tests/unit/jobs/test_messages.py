@@ -158,4 +158,13 @@ def test_notifies_the_targets_that_want_the_result(result: JobRecord, notified: 
 
 def test_the_history_shows_what_is_left_for_later(capsys: pytest.CaptureFixture[str]) -> None:
     show_history("prod", [record(later=("scaler verify n1",))])
-    assert "later: scaler verify n1" in capsys.readouterr().out
+    output = capsys.readouterr().out
+    assert "later: scaler verify n1" in output
+    assert "--output json" not in output
+
+
+def test_the_history_says_where_the_rest_of_a_message_is(capsys: pytest.CaptureFixture[str]) -> None:
+    show_history("prod", [record(later=("make these changes:\n+n1",))])
+    _, row, note = capsys.readouterr().out.splitlines()
+    assert row.endswith("make these changes: …")
+    assert "--output json" in note
