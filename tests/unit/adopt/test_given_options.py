@@ -190,13 +190,13 @@ def test_refresh_reads_through_another_master_while_the_first_is_off(
 
 @pytest.mark.parametrize("silent", ["the kubeconfig's", "the master's"])
 def test_refresh_through_a_master_without_a_kubeconfig_uses_the_server_that_answers(
-    ssh: Hosts, tmp_path: Path, silent: str
+    ssh: Hosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, silent: str
 ) -> None:
     adopt()
     path = tmp_path / "prod/admin.kubeconfig"
     before = path.read_bytes()
     ssh.administrators = []
     server = {"the kubeconfig's": "", "the master's": f"{M1}:6443"}[silent]
-    Kube.connect(path).unreached = lambda asked: "No route to host" * (asked == server)
+    monkeypatch.setattr(Kube.connect(path), "unreached", lambda asked: "No route to host" * (asked == server))
     assert refresh("--with-keys")["differences"] == []
     assert path.read_bytes() == before
