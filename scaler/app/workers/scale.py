@@ -120,10 +120,11 @@ def find_pool(cluster: Cluster, pool: str | None) -> MachinePool | None:
     if pool is None:
         return None
     if pool not in cluster.settings.pools:
-        there = ", ".join(cluster.settings.pools) or "none"
+        names = ", ".join(cluster.settings.pools)
+        advice = f"use one of {names}" if names else "leave out the pool, since the cluster has none"
         raise InputError(
             f"cluster {cluster.name} has no pool {pool}",
-            hint=f"its pools: {there}; they are 'pools' in {cluster.directory}/group_vars/all.yml",
+            hint=f"{advice}; or add it to 'pools' in {cluster.directory}/group_vars/all.yml",
         )
     return cluster.settings.pools[pool]
 

@@ -52,7 +52,7 @@ def show(cluster: Cluster, end: datetime) -> None:
     """Print that a certificate expires at ``end``, and how to renew it."""
     note = (
         f"note: no job renews certificates, and the earliest known one expires on {end:%Y-%m-%d}. Add a job with "
-        f"the action {{do: certs, renew: true}} to {cluster.directory / 'jobs.yaml'}, or run before then: "
+        f"the action {{do: certs, renew: true}} to {cluster.directory / 'jobs.yaml'}, or run in the weeks before: "
         "scaler certs renew"
     )
     paragraph(out(), add_cluster_option(note), "yellow")

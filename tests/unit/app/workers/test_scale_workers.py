@@ -176,6 +176,13 @@ def test_an_unknown_pool_is_refused_with_the_existing_ones(live: FakeSession) ->
     assert "web, batch" in refused.value.hint
 
 
+def test_a_cluster_without_pools_advises_to_leave_the_pool_out(live: FakeSession) -> None:
+    cluster = live.cluster.model_copy(update={"settings": live.cluster.settings.model_copy(update={"pools": {}})})
+    with pytest.raises(InputError, match="has no pool web") as refused:
+        scale_workers.find_pool(cluster, "web")
+    assert "leave out the pool" in refused.value.hint
+
+
 def test_a_pool_is_found_by_its_name(live: FakeSession) -> None:
     assert scale_workers.find_pool(live.cluster, None) is None
     web = scale_workers.find_pool(live.cluster, "web")
