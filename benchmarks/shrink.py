@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from benchmarks.samples import Sample
+from scaler.cli.main import ALLOCATIONS_PER_COLLECTION
 from tests.contract.drain import objects
 from tests.fakes.controllers import Controllers
 from tests.fakes.deployments import add_deployment
@@ -50,9 +51,13 @@ def measure_plan(workers: int) -> Sample:
         gc.collect()
         # The collector would search the simulated cluster again and again, which a real scaler does not hold.
         gc.freeze()
+        # The command runs here without scaler's main function, which sets this.
+        thresholds = gc.get_threshold()
+        gc.set_threshold(ALLOCATIONS_PER_COLLECTION)
         load, began = os.getloadavg()[0], time.process_time()
         result = invoke_cli("scale", "--workers", f"-{workers // 10}", "--plan", "--output", "json")
         seconds = time.process_time() - began - meter.fake_seconds
+        gc.set_threshold(*thresholds)
         gc.unfreeze()
     if result.exit_code != 0 or len(json.loads(result.stdout)["data"]["chosen"]) != workers // 10:
         raise RuntimeError(f"scale did not choose {workers // 10} workers:\n{result.output}")

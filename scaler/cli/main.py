@@ -15,7 +15,7 @@ from scaler.cli import lazy, usage
 from scaler.cli.about import version
 from scaler.discovery import find_modules
 
-_ALLOCATIONS_PER_COLLECTION = 20_000
+ALLOCATIONS_PER_COLLECTION = 20_000
 
 app = typer.Typer(
     name="scaler",
@@ -69,7 +69,7 @@ def main() -> None:
         # A user in a container may have no home. Without HOME, some programs create a directory called "~".
         os.environ["HOME"] = "/"
     # By default, garbage collection takes a fifth of the time for imports and for thousands of nodes.
-    gc.set_threshold(_ALLOCATIONS_PER_COLLECTION)
+    gc.set_threshold(ALLOCATIONS_PER_COLLECTION)
     try:
         lazy.root_of(app)(prog_name="scaler")
     finally:
