@@ -36,7 +36,7 @@ The command-line parser also ends with 2, for an unknown option. Scripts that ha
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -55,6 +55,9 @@ class ScalerError(Exception):
     exit_code: ClassVar[int] = 1
     kind: ClassVar[str] = "error"
     retry_after = 0.0
+    # Values of ``model.findings``: those that the error is made of, and those of the run that it has ended.
+    findings: tuple[Any, ...] = ()
+    earlier_findings: tuple[Any, ...] = ()
 
     def __init__(self, message: str, *, hint: str = "") -> None:
         # Any other message keeps its type, which may have a summary.

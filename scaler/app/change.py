@@ -7,6 +7,7 @@ import pwd
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from functools import partial, reduce
+from itertools import product
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from scaler import __version__
@@ -35,11 +36,12 @@ from scaler.errors import (
 from scaler.gateways.clock import SystemClock, retry
 from scaler.gateways.local.scaler_process import runs_as_job
 from scaler.model.clouds import CloudCluster
+from scaler.model.findings import Finding, FindingKind, of_kind, refuse
 from scaler.plan.digest import digest_of
 from scaler.plan.plan import AnyPlan, CombinedPlan, Plan
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
     from scaler.drivers.installer.update import Update
     from scaler.engine.events import Observer
@@ -83,7 +85,6 @@ class PlanDigest(NamedTuple):
 class ChangeReport(Protocol):
     """The messages of the running command, and the results that it reports even after an error."""
 
-    warnings: list[str]
     digest: PlanDigest | None
     unexpected_plan: AnyPlan | None
     confirmed_plan: AnyPlan | None
@@ -94,8 +95,11 @@ class ChangeReport(Protocol):
     def say(self, message: str) -> None:
         """Report the progress."""
 
-    def warn(self, message: str) -> None:
-        """Report a warning."""
+    def warn(self, *findings: Finding | str) -> None:
+        """Keep ``findings`` for the result."""
+
+    def retract(self, findings: Collection[Finding]) -> None:
+        """Drop ``findings``."""
 
 
 class Proposal(NamedTuple):
@@ -141,7 +145,7 @@ class Change:
     options: ChangeOptions
     report: ChangeReport
     show: Callable[[Runner, Proposal], None]
-    confirm: Callable[[], None]
+    confirm: Callable[[Sequence[Finding]], None]
     new_observer: Callable[[], Observer]
     must_allow: Callable[[Runner, AnyPlan], None]
     first_plan: Plan | None = None
@@ -150,7 +154,7 @@ class Change:
     applies_edits: bool = False
     # The plan that the user has confirmed, with the actions of its proposal.
     _confirmed: tuple[AnyPlan, object] | None = None
-    _last_outcome: Outcome | None = None
+    _outcomes: list[Outcome] = field(default_factory=list)
 
     def on_hosts(
         self,
@@ -332,17 +336,32 @@ class Change:
         installer_tracker = _installer_tracker(session, plan)
         observers: list[Observer] = [observer for observer in (installer_tracker, committer) if observer]
         try:
-            return self._run(partial(session.run, limited), [*observers, self.new_observer()])
+            return self._run(limited, partial(session.run, limited), [*observers, self.new_observer()])
         finally:
             if installer_tracker:
                 self._update_installer(installer_tracker)
 
-    def _run(self, run: Callable[[Sequence[Observer]], Outcome], observers: Sequence[Observer]) -> Outcome:
-        """Start ``run``, unless the command was stopped during the last step of its previous run."""
-        if self._last_outcome and self._last_outcome.is_stop_requested:
-            raise AbortedError(f"stopped after run {self._last_outcome.run}", hint="run the same command again")
-        self._last_outcome = run(observers)
-        return self._last_outcome
+    def _run(
+        self, plan: AnyPlan, run: Callable[[Sequence[Observer]], Outcome], observers: Sequence[Observer]
+    ) -> Outcome:
+        """Start the ``run`` of ``plan``, unless the command was stopped during the last step of its previous run."""
+        if self._outcomes and self._outcomes[-1].is_stop_requested:
+            raise AbortedError(f"stopped after run {self._outcomes[-1].run}", hint="run the same command again")
+        refuse(of_kind(plan.findings, FindingKind.loss))
+        outcome = run(observers)
+        self._report_findings(plan, outcome)
+        self._outcomes.append(outcome)
+        return outcome
+
+    def _report_findings(self, plan: AnyPlan, outcome: Outcome) -> None:
+        """Report the findings of a run and its ``plan``; drop what earlier runs have postponed on removed hosts."""
+        removed = filter(plan.is_leaving, outcome.succeeded)
+        for name, earlier in product(removed, self._outcomes):
+            self.report.retract(earlier.postponed.get(name, ()))
+        if outcome.succeeded or not outcome.failed:
+            # The plan's findings are about its result, which a failed host does not have.
+            self.report.warn(*(each for each in plan.findings if each.subject not in outcome.failed))
+        self.report.warn(*outcome.findings)
 
     def _predict_admission(self, session: Runner, plan: AnyPlan) -> None:
         """With --plan, warn if the cluster would refuse the plan's test pods; a real run checks that when it starts."""
@@ -369,9 +388,7 @@ class Change:
 
     def _check_running_workers(self, session: Runner, plan: AnyPlan) -> None:
         if isinstance(session, sessions.Session) and isinstance(plan, Plan):
-            for warning in (*plan_check.check(session, plan), *running_pods.check(session, plan)):
-                if warning not in self.report.warnings:
-                    self.report.warn(warning)
+            self.report.warn(*plan_check.check(session, plan), *running_pods.check(session, plan))
 
     def resume(self, session: Runner, plan: AnyPlan) -> Outcome | None:
         """Check, confirm and run the rest of an earlier run; an empty ``plan`` records that the run is complete."""
@@ -451,16 +468,21 @@ class Change:
         Even if the run fails, ``installer_tracker`` updates the inventory of the installer that built the cluster,
         and ``committer`` commits the changes to Git.
         """
+        refuse(of_kind(proposal.plan.findings, FindingKind.loss))
         self.check_digest(session, proposal)
         self._show_and_confirm(session, proposal)
+        if proposal.run is None:
+            # The findings of a combined plan's rounds follow when these have run.
+            self.report.warn(*proposal.plan.warnings)
         if self.options.plan_only:
+            self.report.warn(*proposal.plan.findings)
             self._report_planned_update(proposal.installer_update)
             return None
         observers: list[Observer] = [observer for observer in (installer_tracker, committer) if observer]
         # This observer prints the progress of the run.
         observers.append(self.new_observer())
         try:
-            outcome = self._run(proposal.run, observers) if proposal.run else None
+            outcome = self._run(proposal.plan, proposal.run, observers) if proposal.run else None
         finally:
             if installer_tracker:
                 self._update_installer(installer_tracker)
@@ -483,7 +505,7 @@ class Change:
         if self.options.plan_only or is_later_plan or not proposal.needs_confirmation:
             return
         _user_must_be_able_to_run(proposal.plan)
-        self.confirm()
+        self.confirm(proposal.plan.findings)
         self._confirmed = proposed
         self.report.confirmed_plan = proposal.plan
 
@@ -491,8 +513,7 @@ class Change:
         """Add the plan's effect on the installer that built the cluster to the result of --plan."""
         self.report.installer_update = update
         if update:
-            # Not with warn(): the text was printed with the plan already.
-            self.report.warnings.append(f"{update.name}: {update.text}")
+            self.report.warn(f"{update.name}: {update.text}")
 
     def _update_installer(self, installer_tracker: Tracker) -> None:
         """Update the inventory of the installer that built the cluster; report its lines of all runs of the command."""
@@ -586,7 +607,7 @@ class Change:
     def _warn_of_unfinished(self, cluster: str) -> None:
         """Warn if an earlier run is unfinished; the command can continue, since it reads the current state."""
         if warning := history.unfinished_warning(cluster):
-            self.report.say(f"warning: {warning}")
+            self.report.warn(warning)
 
     def _warn_of_other_machines(self, session: Runner) -> None:
         """Warn if the runs of other machines cannot be read, or if another run is changing the cluster now."""
@@ -610,9 +631,8 @@ def _warn_of_shared_journals(report: ChangeReport, session: Runner) -> None:
     shared_journals = session.shared_journals
     if not shared_journals:
         return
-    warning = shared_journals.warning
-    if warning and warning not in report.warnings:
-        report.warn(warning)
+    if shared_journals.warning:
+        report.warn(shared_journals.warning)
 
 
 def _installer_tracker(session: sessions.Session, plan: Plan) -> Tracker | None:

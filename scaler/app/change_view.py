@@ -10,7 +10,7 @@ from scaler.model.summaries import host_list, shown
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
+    from collections.abc import Iterable, Mapping
 
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Subject
@@ -66,10 +66,6 @@ class ChangeView:
     def details(self) -> Iterable[str]:
         """Return no lines; a subclass can return lines to print before the warnings, even for an empty plan."""
         return ()
-
-    def hosts_in_warnings(self) -> Collection[str]:
-        """Return the names of the hosts whose similar warnings are folded into one."""
-        return {host.name for host in self.plan.hosts}
 
     def notes(self) -> Iterable[str]:
         """Return no lines; a subclass can list what is lost by the change, to print after the warnings."""

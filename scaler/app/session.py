@@ -314,8 +314,8 @@ class Session(Runner):
         outcome = super().run(plan, [*observers, join_recorder])
         applied_record.add_outcome(self, plan, outcome)
         if plan.kind.renews_certificates:
-            # outcome.later has the hosts with work left for a later command; they can also be listed as succeeded.
-            postponed_hosts = outcome.later.keys()
+            # The hosts with work left for a later command can also be listed as succeeded.
+            postponed_hosts = outcome.postponed.keys()
             renewed_hosts = set(outcome.succeeded) - postponed_hosts
             last_seen.forget(self.cluster, renewed_hosts)
         return join_recorder.record(self.kube, outcome)

@@ -30,18 +30,18 @@ class DrainOptions(NamedTuple):
 
     timeout: str = "300"
     force: bool = False
-    delete_emptydir_data: bool = False
+    allow_volume_loss: bool = False
     allow_emptydir_loss: bool = False
 
     def argv(self, hosts: int) -> list[str]:
         """Return the options of remove-node."""
-        return ["--to-standby", "--respect-annotations", "--max-unavailable", str(hosts), *self.options()]
+        return ["--to-standby", "--max-unavailable", str(hosts), *self.options()]
 
     def options(self) -> list[str]:
         """Return the options for draining that the server itself was started with."""
         flags = {
             "--force": self.force,
-            "--delete-emptydir-data": self.delete_emptydir_data,
+            "--allow-volume-loss": self.allow_volume_loss,
             "--allow-emptydir-loss": self.allow_emptydir_loss,
         }
         return ["--timeout", self.timeout, *(flag for flag, given in flags.items() if given)]

@@ -145,7 +145,7 @@ def _server_options(flags: _ServerFlags, drain_flags: DrainFlags, *, allow_untes
 
     of_option("--timeout", drain_flags.timeout)
     drain = DrainOptions(
-        drain_flags.timeout, drain_flags.force, drain_flags.delete_emptydir_data, drain_flags.allow_emptydir_loss
+        drain_flags.timeout, drain_flags.force, drain_flags.allow_volume_loss, drain_flags.allow_emptydir_loss
     )
     listen = use_case.parse_endpoint(flags.listen, "--listen")
     metrics = use_case.parse_endpoint(flags.metrics_listen, "--metrics-listen") if flags.metrics_listen else None

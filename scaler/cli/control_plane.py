@@ -140,7 +140,7 @@ def _add_master_hosts(
 def remove_master(
     *,
     nodes: Nodes,
-    drain_flags: Annotated[DrainFlags, Without("respect_annotations")],
+    drain_flags: DrainFlags,
     allow_even: AllowEven = False,
     dead: Dead = False,
     flags: InventoryChangeFlags,
@@ -174,7 +174,7 @@ def replace_master(
         ),
     ],
     host_flags: NewHostFlags,
-    drain_flags: Annotated[DrainFlags, Without("respect_annotations")],
+    drain_flags: DrainFlags,
     dead: Dead = False,
     flags: ChangeFlags,
 ) -> None:

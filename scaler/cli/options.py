@@ -142,8 +142,8 @@ class DrainFlags:
     allow_emptydir_loss: Annotated[
         bool, typer.Option("--allow-emptydir-loss", help="Accept the loss of emptyDirs, but of no PersistentVolume.")
     ] = False
-    delete_emptydir_data: Annotated[
-        bool, typer.Option("--delete-emptydir-data", help="Accept the loss of emptyDirs and local PersistentVolumes.")
+    allow_volume_loss: Annotated[
+        bool, typer.Option("--allow-volume-loss", help="Accept the loss of emptyDirs and local PersistentVolumes.")
     ] = False
     allow_pending: Annotated[
         bool, typer.Option("--allow-pending", help="Also evict pods that fit on no other node; they stay Pending.")
@@ -165,13 +165,6 @@ class DrainFlags:
             help="Delete pods despite their PodDisruptionBudgets, as for a pool at zero; includes --allow-pending.",
         ),
     ] = False
-    respect_annotations: Annotated[
-        bool,
-        typer.Option(
-            "--respect-annotations",
-            help="Follow the annotations of the Cluster Autoscaler and Karpenter on pods and Nodes, as scale does.",
-        ),
-    ] = False
     ignore_daemonsets: Annotated[
         bool,
         typer.Option("--ignore-daemonsets/--no-ignore-daemonsets", help="Ignore pods managed by a DaemonSet."),
@@ -191,7 +184,7 @@ class DrainFlags:
         return Drain(
             timeout=durations.of_option("--timeout", self.timeout),
             force=self.force,
-            delete_emptydir_data=self.delete_emptydir_data,
+            allow_volume_loss=self.allow_volume_loss,
             ignore_daemonsets=self.ignore_daemonsets,
             keep_cordon=self.keep_cordon,
             allow_pending=self.allow_pending or self.ignore_budgets,
@@ -199,11 +192,10 @@ class DrainFlags:
             surge_for_budgets=self.surge_for_budgets,
             ignore_budgets=self.ignore_budgets,
             no_outage=self.no_outage,
-            respect_annotations=self.respect_annotations,
         )
 
 
-BasicDrainFlags = Annotated[DrainFlags, Without("respect_annotations", "ignore_daemonsets", "keep_cordon")]
+BasicDrainFlags = Annotated[DrainFlags, Without("ignore_daemonsets", "keep_cordon")]
 
 
 SshConfig = Annotated[

@@ -269,9 +269,7 @@ def _check_jobs(session: CloudSession) -> Iterator[AccessCheck]:
 
 
 @commands.command(epilog="Example: scaler pool delete batch --cluster prod-tke --plan")
-def delete(
-    *, pool: Pool, drain_flags: Annotated[DrainFlags, Without("respect_annotations")], flags: BasicChangeFlags
-) -> None:
+def delete(*, pool: Pool, drain_flags: DrainFlags, flags: BasicChangeFlags) -> None:
     """Delete a pool with its machines.
 
     All its nodes are cordoned and drained first.

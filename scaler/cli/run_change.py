@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
     from scaler.model.clouds import CloudCluster
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import Plan
     from scaler.plan.pool_plan import PoolPlan
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
 def changing(name: str, flags: ChangeFlags) -> Iterator[ChangeCommand]:
     """Yield the ChangeCommand for the command ``name``; an exception is printed and becomes the exit code."""
     with reporting(name, flags.output, verbose=flags.verbose, reports_commit=flags.commit) as report:
+        report.is_plan_only = flags.plan
         yield ChangeCommand(flags, report)
 
 
@@ -144,8 +146,6 @@ class ChangeCommand:
         if run is None or run.failed:
             self.report.result(outcome.data(plan, run, {}), lambda: outcome.show(run), outcome.error(run, {}))
             return False
-        for warning in run.warnings:
-            self.report.warn(warning)
         # The change needs its own confirmation, and may change hosts that the recovery did not name.
         self.change.first_plan = None
         session.begin_planning()
@@ -165,7 +165,7 @@ class ChangeCommand:
             plan_view.show(proposal.plan, session.cluster, verbose=self.flags.verbose)
         # An installer like Kubespray has its own inventory, which the plan may make outdated.
         installer_update = proposal.installer_update
-        if installer_update:
+        if installer_update and not self.flags.plan:
             advice = hints.add_cluster_option(installer_update.text)
             typer.secho(f"warning: {installer_update.name}: {advice}", fg="yellow")
 
@@ -214,14 +214,15 @@ def require_managed(cluster: str) -> CloudCluster:
     )
 
 
-def confirm(report: Report, *, yes: bool) -> None:
-    """Prompt for confirmation before anything is changed; without a terminal, only --yes confirms."""
+def confirm(report: Report, planned: Sequence[Finding] = (), *, yes: bool) -> None:
+    """Prompt for confirmation, below the ``planned`` findings; without a terminal, only --yes confirms."""
     if yes:
         return
     if not sys.stdin.isatty() or report.output is not Output.text:
         raise InputError(
             "cannot prompt for confirmation: not a terminal (use --yes)", hint="see what would be done with --plan"
         )
+    report.preview(planned)
     if not typer.confirm("Do this?"):
         raise AbortedError("aborted")
 
@@ -245,7 +246,6 @@ def _combine_rounds(rounds: Sequence[Round]) -> dict[str, Any]:
         data["plan"] |= first_plan.model_dump(mode="json", include={"candidates"})
     if last_plan.empty:
         # An empty last plan names the hosts that are left as they are.
-        data["warnings"] += last_plan.warnings
         data["later"] |= last_plan.skipped
     return data
 

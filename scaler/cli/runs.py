@@ -271,8 +271,6 @@ def abandon(*, run: RunName, flags: Annotated[BasicChangeFlags, Without("verbose
                 custom_printer=partial(runs_view.show_abandonment, ready),
             )
             outcome = command.change.confirm_and_run(session, proposal)
-            for warning in outcome.warnings if outcome else ():
-                command.report.warn(warning)
             command.report.result(
                 runs_view.abandonment_data(ready, outcome), partial(runs_view.show_abandoned, ready, outcome)
             )

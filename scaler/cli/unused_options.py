@@ -53,7 +53,7 @@ _MANAGED_RULES = (
         "it is for the hosts of self-managed clusters",
     ),
     _Unused(
-        "--timeout --force --delete-emptydir-data --allow-emptydir-loss --allow-pending --no-outage "
+        "--timeout --force --allow-volume-loss --allow-emptydir-loss --allow-pending --no-outage "
         "--surge-for-budgets --ignore-budgets",
         ("add-master",),
         "no worker of a managed cluster becomes a master",

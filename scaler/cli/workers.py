@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.flag_groups import Without
 from scaler.cli.options import (
     DEAD,
     Autoscaler,
@@ -284,7 +283,7 @@ def scale(
     provider_picks: Annotated[
         bool, typer.Option("--provider-picks", help="Managed cluster: the provider chooses the instances; no drain.")
     ] = False,
-    drain_flags: Annotated[DrainFlags, Without("respect_annotations")],
+    drain_flags: DrainFlags,
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
     flags: ChangeFlags,
 ) -> None:

@@ -202,7 +202,7 @@ def _plan_removal(session: CloudSession, resize: _Resize, options: ScaleOptions)
             "choose which to remove",
             hint=f"name the nodes: scaler remove-node NODE; or use --provider-picks; or --to {len(present)} first",
         )
-    drain = options.drain.model_copy(update={"respect_annotations": True})
+    drain = options.drain
     state = remove_nodes.read_state(session)
     must_have_own_nodes(session, list(present.values()), state.nodes)
     workload = read_workload(session, state)

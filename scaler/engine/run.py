@@ -15,6 +15,7 @@ from scaler.engine.journal import VERSION
 from scaler.engine.undo import commit_reason, has_undo, undo
 from scaler.errors import AbortedError, ScalerError
 from scaler.model import roster
+from scaler.model.findings import Finding, later_of, warnings_of
 from scaler.plan.plan import StepSpec
 from scaler.steps.context import UntestedError
 
@@ -35,8 +36,8 @@ class Outcome:
     """Describe how a run ended.
 
     ``failed`` are the hosts on which a step failed, and ``left`` the hosts that could not be rolled back, both with the
-    reason. ``waiting`` are hosts with steps that were not started. ``later`` names what could not be reached and does
-    not stop a run, like the load balancer on one worker. ``warnings`` are about other things to repair. ``causes`` are
+    reason. ``waiting`` are hosts with steps that were not started. ``findings`` did not stop the run, and
+    ``postponed`` has those that are work left undone, by host. ``causes`` are
     the exceptions of steps that raised one, by host. ``is_stop_requested`` means that no further run may follow.
     """
 
@@ -46,11 +47,21 @@ class Outcome:
     left: dict[str, str] = field(default_factory=dict)
     seconds: dict[str, float] = field(default_factory=dict)
     measures: dict[str, Any] = field(default_factory=dict)
-    later: dict[str, str] = field(default_factory=dict)
-    warnings: tuple[str, ...] = ()
+    findings: tuple[Finding, ...] = ()
+    postponed: dict[str, list[Finding]] = field(default_factory=dict)
     waiting: tuple[str, ...] = ()
     causes: dict[str, ScalerError] = field(default_factory=dict)
     is_stop_requested: bool = False
+
+    @property
+    def later(self) -> dict[str, str]:
+        """Return the work that is left for later, by subject."""
+        return later_of(self.findings)
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """Return the texts of the other findings."""
+        return tuple(warnings_of(self.findings))
 
 
 class Engine:
@@ -158,10 +169,13 @@ class Engine:
             status = "stopped" if isinstance(e, AbortedError) else "failed"
             self._send("run-ended", message=e.message, data={"status": status})
             e.hint = f"{e.hint}; {hint()}" if e.hint else hint()
+            e.earlier_findings = tuple(self._context.findings)
             raise
         except KeyboardInterrupt:
             self._send("run-ended", message="aborted by a second interruption", data={"status": "aborted"})
-            raise AbortedError(f"aborted in the middle of run {self._run}", hint=hint()) from None
+            error = AbortedError(f"aborted in the middle of run {self._run}", hint=hint())
+            error.earlier_findings = tuple(self._context.findings)
+            raise error from None
 
     def _continuation_hint(self) -> str:
         """Return the commands that resume this run and, if any host allows it, roll it back."""
@@ -176,7 +190,7 @@ class Engine:
 
     def _finish(self, succeeded: tuple[str, ...]) -> Outcome:
         """Send the run's last event, and return the outcome."""
-        # A smoke test that could not run is left to the operator: ``postpone`` adds it to ``context.later``.
+        # A smoke test that could not run is left to the operator: it is a finding of the outcome.
         why_untested_by_host = self._context.untested
         for name, why in why_untested_by_host.items():
             if name not in self._failed_hosts:
@@ -189,8 +203,8 @@ class Engine:
             left=self._why_not_undone_by_host,
             seconds=self._seconds_by_step,
             measures=self._context.measures,
-            later=self._context.later,
-            warnings=tuple(self._context.warnings),
+            findings=tuple(self._context.findings),
+            postponed=self._context.postponed,
             waiting=self._waiting_hosts(),
             causes=self._errors_by_host,
             is_stop_requested=self.interrupts.signal_count > 0,

@@ -24,6 +24,7 @@ from scaler.engine.shared.upload import Uploader
 from scaler.errors import ScalerError
 from scaler.gateways.kube import lease as leases
 from scaler.gateways.local.process import alive
+from scaler.model.findings import as_finding
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
@@ -175,9 +176,9 @@ class Runner(Protocol):
                 engine = Engine(context, all_observers, interrupts, run=run, earlier_runs=earlier_runs)
                 try:
                     outcome = act(engine)
-                except ScalerError:
+                except ScalerError as e:
                     if uploader.warning:
-                        self._notify(observers, "notice", run, f"warning: {uploader.warning}")
+                        e.earlier_findings += (as_finding(uploader.warning),)
                     raise
                 return _with_upload_results(outcome, uploader)
 
@@ -259,10 +260,10 @@ class Runner(Protocol):
 def _with_upload_results(outcome: Outcome, uploader: Uploader) -> Outcome:
     """Return ``outcome`` with the time that the upload of its journal took, and with the upload's warning."""
     measures = {**outcome.measures, "shared_journal_seconds": round(uploader.seconds, 3)}
-    warnings = outcome.warnings
+    findings = outcome.findings
     if uploader.warning:
-        warnings += (uploader.warning,)
-    return replace(outcome, measures=measures, warnings=warnings)
+        findings += (as_finding(uploader.warning),)
+    return replace(outcome, measures=measures, findings=findings)
 
 
 def new_run_id(now: datetime) -> str:

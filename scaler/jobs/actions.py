@@ -84,7 +84,7 @@ class DrainingAction(_ChangingAction):
     timeout: Seconds | None = None
     force: bool = False
     allow_pending: bool = False
-    delete_emptydir_data: bool = False
+    allow_volume_loss: bool = False
     allow_emptydir_loss: bool = False
     surge_for_budgets: bool = False
     ignore_budgets: bool = False

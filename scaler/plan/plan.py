@@ -13,6 +13,7 @@ from scaler.model.base import AliasedValue, Value
 from scaler.model.certificates import Renewal
 from scaler.model.etcd import Database
 from scaler.model.etcd_data import Restore
+from scaler.model.findings import Finding, as_finding
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks, MarksChange
@@ -104,7 +105,7 @@ class StepSpec(Value):
 # The options of a drain that accept a loss or a risk.
 RISKY_DRAIN_OPTIONS = (
     "force",
-    "delete_emptydir_data",
+    "allow_volume_loss",
     "allow_emptydir_loss",
     "allow_pending",
     "surge_for_budgets",
@@ -112,7 +113,7 @@ RISKY_DRAIN_OPTIONS = (
 )
 
 
-class Drain(Value):
+class Drain(AliasedValue):
     """Options for draining a node, named as in ``kubectl drain``; ``timeout`` is in seconds.
 
     With ``keep_cordon`` a node that could not be drained stays cordoned. With ``allow_pending`` pods are evicted
@@ -123,11 +124,13 @@ class Drain(Value):
 
     timeout: int = Field(default=300, ge=1)
     force: bool = False
-    delete_emptydir_data: bool = False
+    allow_volume_loss: bool = Field(
+        default=False, validation_alias="delete_emptydir_data", serialization_alias="delete_emptydir_data"
+    )
     ignore_daemonsets: bool = True
     keep_cordon: bool = False
     allow_pending: bool = False
-    respect_annotations: bool = False
+    respect_annotations: bool = True
     nodes_return: bool = Field(default=False, exclude_if=lambda value: not value)
     allow_emptydir_loss: bool = Field(default=False, exclude_if=lambda value: not value)
     surge_for_budgets: bool = Field(default=False, exclude_if=lambda value: not value)
@@ -137,7 +140,7 @@ class Drain(Value):
     @property
     def may_lose_empty_dirs(self) -> bool:
         """Return whether an option accepts the loss of emptyDirs."""
-        return self.allow_emptydir_loss or self.delete_emptydir_data
+        return self.allow_emptydir_loss or self.allow_volume_loss
 
 
 class Reboots(Value):
@@ -193,9 +196,8 @@ class AnyPlan(AliasedValue):
     steps: tuple[StepSpec, ...]
     # Requested hosts that are in the wanted state already.
     present: tuple[str, ...] = ()
-    warnings: tuple[str, ...] = ()
-    # Work for the operator that the result reports, also if nothing is run.
-    later: dict[str, str] = Field(default={}, exclude=True)
+    # What planning has found. A journal has only the texts, which are notes when they are read back.
+    warnings: tuple[Finding | str, ...] = ()
     # What stays as it is whichever steps the plan has; ``not_changed`` is the text that is printed and stored.
     untouched: str = ""
     on_failure: Literal["isolate", "undo", "undo-all", "stop"] = "isolate"
@@ -225,6 +227,15 @@ class AnyPlan(AliasedValue):
     def not_changed(self) -> str:
         """Return the text for "Not changed"."""
         return self.untouched
+
+    @property
+    def findings(self) -> tuple[Finding, ...]:
+        """Return what planning has found about all that the plan does."""
+        return tuple(map(as_finding, self.warnings))
+
+    @field_serializer("warnings")
+    def _store_texts(self, findings: tuple[Finding | str, ...]) -> tuple[str, ...]:
+        return tuple(map(str, findings))
 
     @field_serializer("untouched")
     def _store_whole_text(self, _: str) -> str:
@@ -517,3 +528,11 @@ class CombinedPlan(Plan):
     """The hosts and steps of all ``rounds`` of a command, to confirm them at once; only the rounds are run."""
 
     rounds: tuple[Plan, ...] = ()
+
+    @property
+    def findings(self) -> tuple[Finding, ...]:
+        """Return its own findings, and those of its rounds."""
+        findings = list(super().findings)
+        for part in self.rounds:
+            findings += part.findings
+        return tuple(findings)

@@ -10,6 +10,7 @@ from threading import RLock
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from scaler.errors import StepError
+from scaler.model.findings import Finding, as_finding
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -35,11 +36,11 @@ class UntestedError(StepError):
 class RunContext:
     """Provide what every step may use, on hosts or in a cloud, for one run on one cluster.
 
-    ``note`` writes a fact to the journal, before or after the action that it is about. ``later`` has what could not be
-    reached and may be finished later. ``fence`` is called before each step; it raises LockedError if this run may no
+    ``note`` writes a fact to the journal, before or after the action that it is about. ``postponed`` has the hosts on
+    which work is left undone. ``fence`` is called before each step; it raises LockedError if this run may no
     longer change the cluster. ``earlier`` are the runs that this run resumes, by host: it owns what they started.
     A step of a plan without the API calls ``take_lease`` once it has brought the API back. ``untested`` has the
-    smoke tests that could not run, by node; the outcome has them under ``later``. ``held`` has the reason for each
+    smoke tests that could not run, by node; the outcome has a finding for each. ``held`` has the reason for each
     failed host that is not to be rolled back. A step sets ``step_result`` if its title is not what it has done.
     An undo sets ``undo_result`` to say how it leaves its host: that ends the host's failure, or else is a warning.
     Between ``pause`` and ``end_pause`` the run only reads, and other runs may change a cloud's other pools.
@@ -61,13 +62,13 @@ class RunContext:
     end_pause: Callable[[float], None] = lambda _: None
     earlier: dict[str, tuple[str, ...]] = field(default_factory=dict)
     measures: dict[str, Any] = field(default_factory=dict)
-    later: dict[str, str] = field(default_factory=dict)
+    postponed: dict[str, list[Finding]] = field(default_factory=dict)
     untested: dict[str, str] = field(default_factory=dict)
     held: dict[str, str] = field(default_factory=dict)
     step_result: str = ""
     changed_hosts: set[str] = field(default_factory=set)
     undo_result: str = ""
-    warnings: list[str] = field(default_factory=list)
+    findings: list[Finding] = field(default_factory=list)
     earlier_facts: list[Fact] = field(default_factory=list)
     _state: dict[RunState[Any], Any] = field(default_factory=dict)
     _state_lock: RLock = field(default_factory=RLock)
@@ -88,16 +89,22 @@ class RunContext:
         """Report the progress of work in the background, as that of the step that is running by then."""
         self.say(message)
 
-    def warn(self, message: str) -> None:
-        """Report an error that does not stop the run and that the operator should repair."""
-        if message and message not in self.warnings:
-            self.warnings.append(message)
-            self.say(f"warning: {message}")
+    def warn(self, *findings: Finding | str) -> None:
+        """Keep ``findings``, which do not stop the run, for its result."""
+        for finding in map(as_finding, filter(None, findings)):
+            if finding not in self.findings:
+                self.findings.append(finding)
 
-    def postpone(self, name: str, why: str) -> None:
-        """Report what is left to do for ``name``, which does not stop the run."""
-        reasons = [self.later.get(name, ""), why]
-        self.later[name] = "; ".join(reason for reason in reasons if reason)
+    def postpone(self, name: str, finding: Finding | str) -> None:
+        """Report that work on ``name`` is left undone, which later steps can read in ``postponed``."""
+        left_undone = as_finding(finding).about(name)
+        self.postponed.setdefault(name, []).append(left_undone)
+        self.warn(left_undone)
+
+    def retract(self, name: str) -> None:
+        """Drop the work that was postponed on ``name``, since a later step has made it needless."""
+        needless = self.postponed.pop(name, [])
+        self.findings[:] = [each for each in self.findings if each not in needless]
 
     def is_ours(self, run: str, host: str) -> bool:
         """Return whether this run may undo what ``run`` did on ``host``."""

@@ -18,7 +18,7 @@ from scaler.model.inventory import Connection, Host
 from scaler.model.worker_backends import WorkerBackend
 from scaler.steps.service import backends
 from tests.fakes.context import Fakes
-from tests.messages import naming
+from tests.messages import naming, texts
 from tests.servers.balancers import ADDRESSES, RealBalancer
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ def test_no_request_fails_and_no_download_is_cut(balancer: RealBalancer, program
     balancer.end_of_downloads.set()
     assert {download.read() for download in downloads} == {b"w1", b"w2"}
     assert set(responses) <= set(ADDRESSES)
-    assert context.warnings == [naming("w2", "drain_seconds")]
+    assert texts(context.findings) == [naming("w2", "drain_seconds")]
     assert balancer.file.read_text() == before
 
 

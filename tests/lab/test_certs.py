@@ -131,5 +131,5 @@ def test_a_ca_is_signed_again_and_hosts_join_and_leave_afterwards(site: Site) ->
     line = decoded(DATA.findall(ca)[0][1]).splitlines()[-2]
     wait_until(lambda: line in run([SCALER, *published], env=site.environment).out, "pods get the new CA", timeout=60)
     warnings = [site.does(*argv, "--yes")["warnings"] for argv in (("add-master", "m3"), ("add-node", site.spare))]
-    warnings.append(site.does("remove-node", "n1", "--yes", "--delete-emptydir-data")["warnings"])
+    warnings.append(site.does("remove-node", "n1", "--yes", "--allow-volume-loss")["warnings"])
     assert [each for some in warnings for each in some if "changed" in each] == []

@@ -56,7 +56,7 @@ def test_local_volumes_are_refused_by_their_affinity_with_or_without_a_pod(two: 
     assert "local volume of claim lvm" in message
     assert "volume idle of claim default/idle" in message
     assert "both" not in message
-    assert two.change("remove-node", "n2", "--plan", "--delete-emptydir-data")[0] == 0
+    assert two.change("remove-node", "n2", "--plan", "--allow-volume-loss")[0] == 0
 
 
 def test_budgets_that_never_allow_the_eviction_are_refused(two: Cluster) -> None:

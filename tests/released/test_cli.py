@@ -10,6 +10,8 @@ import pytest
 from tests.released.shape import RELEASES
 from tests.unit.cli.command_tree import ROOT
 
+# The changelog has the upgrade step for each.
+REMOVED = {"--delete-emptydir-data", "--respect-annotations"}
 COMMANDS = [
     pytest.param(name, options, id=f"{path.parent.name} {name}")
     for path in sorted(RELEASES.glob("*/cli.json"))
@@ -22,4 +24,5 @@ def test_a_command_has_all_its_options(name: str, options: list[str]) -> None:
     command: Any = ROOT
     for word in name.split():
         command = command.commands[word]
-    assert set(options) <= {option for each in command.params for option in (*each.opts, *each.secondary_opts)}
+    offered = {option for each in command.params for option in (*each.opts, *each.secondary_opts)}
+    assert set(options) - REMOVED <= offered

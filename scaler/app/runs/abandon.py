@@ -134,7 +134,8 @@ def abandon(session: Runner, prepared: Abandonment, observers: Iterable[Observer
     """Record the end of the run for all machines; its cordons are an operator's from now on."""
     run = new_run_id(session.clock.now())
     context = session.context(prepared.plan, run)
-    context.later.update(prepared.later)
+    for name, advice in prepared.later.items():
+        context.postpone(name, advice)
 
     def act(engine: Engine) -> Outcome:
         _put_back(session, context, prepared)

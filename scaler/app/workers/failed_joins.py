@@ -14,6 +14,7 @@ from pydantic import ValidationError
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import KubeError, SilentServerError, resources
+from scaler.model.findings import Finding
 from scaler.plan.catalog.steps import has_tag
 from scaler.plan.standby import FAILED_JOINS, FailedJoin
 
@@ -91,7 +92,7 @@ class JoinRecorder:
                 _forget(kube, joined)
         except ScalerError as e:
             warning = f"the list of failed joins in ConfigMap {NAMESPACE}/{NAME} is not updated: {e.message}"
-            return replace(outcome, warnings=(*outcome.warnings, warning))
+            return replace(outcome, findings=(*outcome.findings, Finding.note("failed-joins-not-stored", warning)))
         return outcome
 
     def _failures_caused_by_hosts(self, outcome: Outcome) -> dict[str, FailedJoin]:

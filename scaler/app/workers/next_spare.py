@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
 from scaler.plan.standby import FAILED_JOINS, MAX_FAILED_JOINS
 from scaler.steps.power.standby import UNUSABLE
@@ -63,17 +64,18 @@ def _failures_in_a_row(rounds: Sequence[tuple[Plan, Outcome | None]]) -> list[st
 
 
 def as_replaced(outcome: Outcome, following: Plan) -> Outcome:
-    """Return ``outcome`` with a warning and a note instead of the failure of each host that ``following`` replaces."""
+    """Return ``outcome`` with a finding instead of the failure of each host that ``following`` replaces."""
     failed = dict(outcome.failed)
-    later = dict(outcome.later)
-    warnings = list(outcome.warnings)
+    findings = list(outcome.findings)
     for old, new in zip(failed_joins(outcome), following.joining, strict=False):
         why = failed.pop(old)
-        warnings.append(f"{old} is replaced by {new.name}: {why}")
         summary = why.partition("\n")[0]
-        note = f"its join failed, so it is now the last choice: {summary}; see scaler runs show {outcome.run}"
-        later[old] = f"{later[old]}; {note}" if old in later else note
-    return replace(outcome, failed=failed, later=later, warnings=tuple(warnings))
+        last_choice = f"its join failed, so it is now the last choice: {summary}"
+        findings += [
+            Finding.note("host-replaced", f"{old} is replaced by {new.name}: {why}"),
+            Finding.action("join-failed", last_choice, fix=f"see scaler runs show {outcome.run}", subject=old),
+        ]
+    return replace(outcome, failed=failed, findings=tuple(findings))
 
 
 def combine(first: Outcome, second: Outcome) -> Outcome:
@@ -85,8 +87,8 @@ def combine(first: Outcome, second: Outcome) -> Outcome:
         succeeded=(*first.succeeded, *second.succeeded),
         failed=first.failed | second.failed,
         left=first.left | second.left,
-        later=first.later | second.later,
-        warnings=(*first.warnings, *second.warnings),
+        findings=(*first.findings, *second.findings),
+        postponed=first.postponed | second.postponed,
         seconds=seconds,
         measures={**second.measures, FAILED_JOINS: failed_joins(first) + failed_joins(second)},
     )

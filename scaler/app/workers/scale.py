@@ -232,7 +232,7 @@ def removal_candidates(cluster: Cluster, state: ClusterState, pool: str | None) 
 def _plan_shrink(
     session: Session, state: ClusterState, sizing: Sizing, how: WorkerScaleOptions, progress: Callable[[str], None]
 ) -> Plan:
-    cluster, drain = session.cluster, how.drain.model_copy(update={"respect_annotations": True})
+    cluster, drain = session.cluster, how.drain
     progress("reading the pods, to choose the workers that leave")
     minimums = {name: pool.min for name, pool in cluster.settings.pools.items()}
     workload = read_workload(session, state)

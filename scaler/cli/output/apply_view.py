@@ -39,10 +39,8 @@ def show_plan(plan: CombinedPlan, clusters: Sequence[Cluster], *, verbose: bool,
         console.print()
         subject = "settings" if part.kind.effect == "maintenance" else part.change
         plan_view.show(part, cluster, verbose=verbose, title=f"Round {number}: {subject}")
-    if plan.rounds and (plan.warnings or plan.skipped):
+    if plan.rounds and plan.skipped:
         console.print()
-    for warning in plan.warnings:
-        paragraph(console, f"warning: {warning}", "yellow")
     if not (plan.rounds or plan_only):
         # There is nothing to confirm, and the error that follows names the hosts that are left out.
         return

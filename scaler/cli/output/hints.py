@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 # The keys of results whose text can have a command for the user.
 _HINT_KEYS = frozenset(
-    {"hint", "next", "instead", "warnings", "later", "left", "failed", "problems", "error", "reason"}
+    {"hint", "fix", "next", "instead", "warnings", "later", "left", "failed", "problems", "error", "reason"}
 )
 _OTHER_PROGRAMS = ("etcdctl", "journalctl", "systemctl", "ssh-keygen", "chmod", "chown", "sudo", "pip", "pipx", "uv")
 _START_OF_WORD = r"(?<![^\s(])"

@@ -11,7 +11,7 @@ from scaler.app.change_view import view_of
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.history import abandon_hint
 from scaler.errors import PartialError, ScalerError, StepError
-from scaler.model.summaries import as_lines, by_host, by_named_host, host_list, shown, without_name
+from scaler.model.summaries import as_lines, by_host, host_list, shown, without_name
 from scaler.plan.membership import MembershipTable
 
 if TYPE_CHECKING:
@@ -45,9 +45,9 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "seconds": {step: round(duration, 3) for step, duration in seconds.items()},
         # The values that the steps have recorded, such as the path of an etcd snapshot.
         "measures": outcome.measures if outcome else {},
-        # Work left for the operator, because something was unreachable, such as the load balancer on one worker.
-        "later": plan.later | (outcome.later if outcome else {}),
-        "warnings": list(outcome.warnings) if outcome else [],
+        # The report fills these two from the command's findings.
+        "later": {},
+        "warnings": [],
         "changed": bool(succeeded),
         "repaired": [name for name in succeeded if name in plan.present],
     }
@@ -96,7 +96,7 @@ def _failure_reasons(failed: Mapping[str, str], outcome: Outcome | None) -> Iter
 
 
 def show(outcome: Outcome | None, *, verbose: bool = False, lost: Collection[str] = ()) -> None:
-    """Print the hosts that succeeded, the notes of the steps, warnings, and the work that is left for later.
+    """Print the hosts that succeeded, and the notes of the steps.
 
     ``lost`` are the permanently lost hosts in a restore of etcd; they are not listed as done.
     """
@@ -108,14 +108,6 @@ def show(outcome: Outcome | None, *, verbose: bool = False, lost: Collection[str
         seconds = sum(outcome.seconds.values())
         out().print(f"done: {hosts} ({seconds:.1f} s, run {outcome.run})")
     _show_measures(outcome.measures, verbose=verbose)
-    if outcome.warnings:
-        warnings = [f"warning: {warning}" for warning in outcome.warnings]
-        host_names = {*outcome.succeeded, *outcome.failed}
-        grouped_warnings = by_named_host(warnings, host_names)
-        paragraph(out(), shown(grouped_warnings, verbose=verbose), "yellow")
-    # ``later`` is the work that the operator still has to do. It is never shortened: no other command shows it.
-    for name, advice in outcome.later.items():
-        paragraph(out(), f"later: {name}: {without_name(name, advice)}", "yellow")
 
 
 def _show_measures(measures: Mapping[str, Any], *, verbose: bool) -> None:

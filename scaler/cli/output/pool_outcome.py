@@ -47,8 +47,8 @@ def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:
         "failed": _refused(plan) | (outcome.failed if outcome else {}),
         "left": outcome.left if outcome else {},
         "seconds": {step: round(duration, 3) for step, duration in seconds.items()},
-        "later": plan.later | (outcome.later if outcome else {}),
-        "warnings": list(outcome.warnings) if outcome else [],
+        "later": {},
+        "warnings": [],
         # Some nodes may have been added although the run failed.
         "changed": acted or bool(added or removed),
     }

@@ -1,7 +1,8 @@
 """Print the output of one command: text for people, json for one envelope at the end, jsonl for each event at once.
 
 The envelope: ``{"schema": "scaler/v1", "command": …, "ok": …, "exit_code": …, "data": {…}}``, with ``"error": {"kind",
-"message", "hint"}`` if the command failed. Results go to standard output, everything else to standard error.
+"message", "hint"}`` if the command failed, and ``"findings": […]`` if it has any.
+Results go to standard output, everything else to standard error.
 """
 
 from __future__ import annotations
@@ -19,14 +20,15 @@ import typer
 from typer._click.globals import get_current_context
 
 from scaler.cli import typed, unused_options
-from scaler.cli.output import hints, streams
-from scaler.errors import AbortedError, NotNowError, ScalerError
+from scaler.cli.output import findings_view, hints, streams
+from scaler.errors import AbortedError, NotNowError, PartialError, ScalerError
 from scaler.gateways import pins
+from scaler.model.findings import Finding, FindingKind, as_error, as_finding, later_of, of_kind, warnings_of
 from scaler.model.redaction import SECRETS
 from scaler.model.summaries import shown
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
     from rich.console import Console
 
@@ -56,7 +58,9 @@ class Report:
         self.verbose = verbose
         self.pipe_closed = False
         self._prints_file = False
-        self.warnings: list[str] = []
+        self.findings: list[Finding] = []
+        # With --plan nothing is to be done, so no finding changes the exit code.
+        self.is_plan_only = False
         # The hash of the plan; a user passes it to --expect to run only the plan that was reviewed.
         self.digest: PlanDigest | None = None
         # The plan that --expect refused.
@@ -104,11 +108,24 @@ class Report:
             self.err.file.write(f"{one_line}{_CLEAR_TO_END_OF_LINE}\r")
             self.err.file.flush()
 
-    def warn(self, message: str) -> None:
-        """Print a warning at once, and keep it for the JSON result."""
-        self.say("warning: " + message)
-        if message not in self.warnings:
-            self.warnings.append(message)
+    def warn(self, *findings: Finding | str) -> None:
+        """Keep ``findings`` for the result; their kinds decide what ``result`` does with them."""
+        self.findings = list(dict.fromkeys([*self.findings, *map(as_finding, findings)]))
+
+    def retract(self, findings: Collection[Finding]) -> None:
+        """Drop ``findings``, which a later run has made needless."""
+        self.findings = [each for each in self.findings if each not in findings]
+
+    def preview(self, planned: Sequence[Finding]) -> None:
+        """Print the findings so far and the ``planned`` ones, for a person who is about to confirm a change."""
+        self._print_findings([*self.findings, *planned], to_stderr=False)
+
+    def _print_findings(self, findings: Sequence[Finding], *, to_stderr: bool) -> None:
+        # A plan has printed its impact already.
+        others = [each for each in findings if not each.is_impact]
+        for line in findings_view.lines(others, verbose=self.verbose):
+            # Not wrapped, so that commands can be copied.
+            typer.secho(hints.add_cluster_option(line), fg="yellow", err=to_stderr)
 
     def line(self, value: dict[str, Any]) -> None:
         """Write one JSON line."""
@@ -127,13 +144,14 @@ class Report:
     def result(self, data: dict[str, Any], show: Callable[[], None], error: ScalerError | None = None) -> None:
         """Print the result: call ``show`` for text output, or print ``data`` as JSON.
 
-        If there is an ``error``, or if --commit has failed, exit with the code of that failure. If both have happened,
-        ``error`` sets the exit code, and the failure of --commit becomes a warning.
+        The exit code is that of ``error``, else that of a failed --commit, else 2 if a finding says that a part of the
+        request is not done.
         """
         if error and self.commit_error:
-            self.warn(self.commit_error.with_hint)
-        error = error or self.commit_error
+            self.warn(Finding.unmet("commit-failed", self.commit_error.message, fix=self.commit_error.hint))
+        error = error or self.commit_error or self._error_of_findings()
         if error:
+            self.warn(*error.earlier_findings, *error.findings)
             # ``data["run"]`` is the ID of the run, if one was started.
             self._extend_hint(error, has_run=bool(data.get("run")))
         if self.output is Output.text:
@@ -142,6 +160,12 @@ class Report:
             self.line(self.envelope(data, error))
         if error is not None:
             raise typer.Exit(error.exit_code)
+
+    def _error_of_findings(self) -> ScalerError | None:
+        unmet = of_kind(self.findings, FindingKind.loss, FindingKind.unmet)
+        if self.is_plan_only or not unmet:
+            return None
+        return as_error(unmet, PartialError)
 
     def file_result(self, data: dict[str, Any], text: str) -> None:
         """Print a file that the user has requested, like a kubeconfig; it would not work with a placeholder."""
@@ -155,16 +179,25 @@ class Report:
             error.hint += "\nthe rest of the change may have another digest: get it with --plan in place of --expect"
 
     def _print_text(self, show: Callable[[], None], error: ScalerError | None) -> None:
-        """Print the result for people with ``show``, then the error."""
-        try:
+        """Print the result for people with ``show``, then the error, and last the findings."""
+        with self._until_pipe_closes():
             show()
             self._print_ending()
+        if error is not None:
+            self._print_error(error)
+        in_error = set(error.findings) if error else set()
+        with self._until_pipe_closes():
+            others = [each for each in self.findings if each not in in_error]
+            self._print_findings(others, to_stderr=self._prints_file)
+
+    @contextmanager
+    def _until_pipe_closes(self) -> Iterator[None]:
+        try:
+            yield
             sys.stdout.flush()
         except (BrokenPipeError, SystemExit):
             # The reader has closed the pipe; the library rich reports that by raising SystemExit.
             self._discard_further_output()
-        if error is not None:
-            self._print_error(error)
 
     def fail(self, error: ScalerError) -> None:
         """Print only ``error``, and end the command with its exit code."""
@@ -181,6 +214,8 @@ class Report:
         }
         if error is not None:
             envelope["error"] = {"kind": error.kind, "message": error.message, "hint": error.hint}
+        if self.findings:
+            envelope["findings"] = [each.to_json() for each in self.findings]
         return {key: hints.in_data(value, key=key) for key, value in envelope.items()}
 
     def _complete_data(self, result: dict[str, Any]) -> dict[str, Any]:
@@ -192,14 +227,23 @@ class Report:
         if data:
             if self.digest:
                 data["digest"] = self.digest.value
-            if self.warnings or "warnings" in data:
-                data["warnings"] = [*self.warnings, *data.get("warnings", ())]
+            data |= self._texts_of_findings(data)
         if self._reports_commit:
             data["commit"] = self.commit_id or None
         if self.installer_update:
             data["later"] = {**data.get("later", {}), **self._installer_advice()}
             data["installer"] = hints.in_data(self.installer_update.model_dump(), key="later")
         return data
+
+    def _texts_of_findings(self, data: dict[str, Any]) -> dict[str, Any]:
+        """Return ``warnings`` and ``later`` for the result ``data``; a warning that its plan has is not repeated."""
+        texts: dict[str, Any] = {}
+        in_plan = set((data.get("plan") or {}).get("warnings", ()))
+        if warnings := [text for text in warnings_of(self.findings) if text not in in_plan]:
+            texts["warnings"] = list(dict.fromkeys([*warnings, *data.get("warnings", ())]))
+        if later := later_of(self.findings):
+            texts["later"] = {**data.get("later", {}), **later}
+        return texts
 
     def _print_ending(self) -> None:
         """Print the last lines of a result: the plan's digest, the commit, and the advice about the installer."""

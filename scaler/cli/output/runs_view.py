@@ -194,7 +194,7 @@ def rollback_data(prepared: PreparedRollback, outcome: Outcome | None) -> dict[s
         "rolls_back": prepared.run.name,
         "taken_back": list(outcome.succeeded) if outcome else [],
         "left": dict(outcome.left if outcome else prepared.keeps),
-        "later": outcome.later if outcome else {},
+        "later": {},
         "waiting": [] if outcome else [host.name for host in prepared.rolled_back],
         "changed": bool(outcome and outcome.succeeded),
     }
@@ -215,10 +215,8 @@ def rollback_error(run: Run, known: History, outcome: Outcome | None) -> ScalerE
 
 def show_rolled_back(outcome: Outcome | None) -> None:
     """Print the hosts that were rolled back."""
-    if outcome:
-        if outcome.succeeded or not outcome.left:
-            out().print(f"done: rolled back on {shown(host_list(outcome.succeeded)) or 'no host'} (run {outcome.run})")
-        _show_later(outcome.later)
+    if outcome and (outcome.succeeded or not outcome.left):
+        out().print(f"done: rolled back on {shown(host_list(outcome.succeeded)) or 'no host'} (run {outcome.run})")
 
 
 def _show_later(later: Mapping[str, str]) -> None:

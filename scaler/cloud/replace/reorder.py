@@ -57,12 +57,11 @@ def run_in_any_order(
 
 
 def _combine(earlier: Outcome, last: Outcome) -> Outcome:
-    """Return the outcome of the ``last`` run, with the times, warnings and later work of the ``earlier`` one."""
+    """Return the outcome of the ``last`` run, with the times and findings of the ``earlier`` one."""
     seconds = dict(earlier.seconds)
     for step, duration in last.seconds.items():
         seconds[step] = seconds.get(step, 0) + duration
-    warnings = tuple(dict.fromkeys((*earlier.warnings, *last.warnings)))
-    return replace(last, seconds=seconds, later=earlier.later | last.later, warnings=warnings)
+    return replace(last, seconds=seconds, findings=(*earlier.findings, *last.findings))
 
 
 def _position(plan: PoolPlan, name: str) -> int:

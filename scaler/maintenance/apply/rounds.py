@@ -144,8 +144,6 @@ class Applier:
             result.skipped = current.plan.skipped | result.skipped
             if not current.plan.empty:
                 outcome = self.change.run_round(current.session, current.plan, committer)
-                if current.plan.removes_from == "masters":
-                    _drop_postponed_work(result, removed=outcome.succeeded)
                 result.runs.append((current.plan, outcome))
                 result.skipped |= still_unhealthy(current.plan, outcome)
             self._update_cluster(current)
@@ -174,13 +172,6 @@ class Applier:
                 listed = with_endpoint(cluster.listed, move.new).model_copy(update={"hosts_digest": digest})
                 cluster = with_groups(listed, names_by_group(cluster))
         self.session.use(cluster_after(cluster, finished.plan))
-
-
-def _drop_postponed_work(result: CombinedResult, removed: Sequence[str]) -> None:
-    """Drop what the earlier rounds have left to the operator on masters that are now ``removed``, such as a restart."""
-    for _, outcome in result.runs:
-        for name in removed:
-            outcome.later.pop(name, None)
 
 
 def _unconfirmed_changes(current: PlannedRound, confirmed: PlannedRound) -> Iterator[str]:

@@ -8,7 +8,7 @@ from scaler.app.change_view import ChangeView, section
 from scaler.model.certificates import HERE, DueCertificate, Renewal
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Host
@@ -39,7 +39,7 @@ class RenewalView(ChangeView):
     def details(self) -> Iterator[str]:
         """Yield the certificates that are renewed."""
         if self.plan.empty:
-            yield "no certificate is renewed" if self.hosts_in_warnings() else "no certificate is due: nothing to do"
+            yield "no certificate is renewed" if self._is_left_out else "no certificate is due: nothing to do"
         elif not self._renewal.due:
             yield "Certificates: all are in place"
         else:
@@ -61,10 +61,10 @@ class RenewalView(ChangeView):
         if len(rows) > len(listed):
             yield f"and {len(rows) - len(listed)} more lines; --verbose lists them"
 
-    def hosts_in_warnings(self) -> Collection[str]:
-        """Return the hosts that are left out, restart their runtime, or keep a certificate that is due."""
-        not_renewed = [certificate.host for certificate in self._renewal.left]
-        return {*self._renewal.away, *self._renewal.runtime_restarts, *not_renewed}
+    @property
+    def _is_left_out(self) -> bool:
+        """Return whether a host is left out, or keeps a certificate that is due."""
+        return bool(self._renewal.away or self._renewal.left)
 
     def phases(self) -> Iterator[str]:
         """Yield a line for each step, with all its hosts."""
@@ -95,7 +95,7 @@ class RenewalView(ChangeView):
         """Return the certificates that the run has renewed, and the certificates and hosts that it has left out."""
         finished: set[str] = set()
         if outcome and outcome.succeeded:
-            finished = {HERE, *outcome.succeeded} - outcome.later.keys()
+            finished = {HERE, *outcome.succeeded} - outcome.postponed.keys()
         renewed = [certificate for certificate in self._renewal.due if certificate.host in finished]
         return {
             "renewed": [certificate.model_dump(mode="json", exclude={"reason"}) for certificate in renewed],

@@ -12,7 +12,7 @@ from scaler.maintenance.settings import recipe
 from scaler.maintenance.settings.steps.files import settings_in
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Host
@@ -57,10 +57,6 @@ class SettingsView(ChangeView):
                 lines.append("CoreDNS: change the name servers in its Corefile")
                 lines += [f"  -{change.dns.before or '(none)'}", f"  +{change.dns.after or '(none)'}"]
         return section("Settings:", lines)
-
-    def hosts_in_warnings(self) -> Collection[str]:
-        """Return the skipped hosts too."""
-        return {*super().hosts_in_warnings(), *self.plan.skipped}
 
     def order_before_batches(self) -> tuple[list[str], Sequence[StepSpec]]:
         """Return a line for each step of the control plane, and the steps of the nodes."""
@@ -158,7 +154,7 @@ class SettingsRecoveryView(ChangeView):
 
 def still_unhealthy(plan: Plan, outcome: Outcome) -> dict[str, str]:
     """Return the hosts that were down before the run, and that it has not brought up to date, with the reasons."""
-    return {name: outcome.later[name] for name in plan.hosts_of("configures-unhealthy") if name in outcome.later}
+    return {name: outcome.later[name] for name in plan.hosts_of("configures-unhealthy") if name in outcome.postponed}
 
 
 def _describe_restarts(change: HostChange, group: ServiceGroup) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, TypeVar
 
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
@@ -43,5 +44,5 @@ def add_to_plan(plan: P, pool: str, nodes: Collection[Node]) -> P:
     names = sorted(node.name for node in nodes if node.spec.unschedulable)
     if not names:
         return plan
-    note = f"{describe(names, len(nodes))}; see scaler status"
-    return plan.model_copy(update={"warnings": (*plan.warnings, f"{pool}: {note}"), "later": {pool: note}})
+    cordoned = Finding.action("nodes-cordoned", describe(names, len(nodes)), fix="see scaler status", subject=pool)
+    return plan.model_copy(update={"warnings": (*plan.warnings, cordoned)})

@@ -61,10 +61,10 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
     warnings = [text for name in sorted(names) if (text := describe_finalizers(workload.by_name[name]))]
     for claim, node in idle.items():
         volume = f"volume {workload.by_claim[claim].metadata.name} of claim {claim}"
-        if claim in local and not drain.delete_emptydir_data:
+        if claim in local and not drain.allow_volume_loss:
             found.append(Obstacle(node, Cause.data, volume))
         warnings.append(f"{node}: no node that stays can use {volume}")
-    # A pod that loses a local volume needs only --delete-emptydir-data, not --allow-pending too. A pod that is already
+    # A pod that loses a local volume needs only --allow-volume-loss, not --allow-pending too. A pod that is already
     # down does not block the replacement of its node.
     missing = [pod for pod in leaving if pod.pending and local.isdisjoint(pods[pod.key].claims)]
     for pod in (pod for pod in missing if pods[pod.key].working or not joining):

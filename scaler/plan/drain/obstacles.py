@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 # The maximum number of pods that a message lists for one node and cause.
 _MAX_LISTED = 20
 # The options that another one includes.
-_INCLUDED_IN = {"--allow-emptydir-loss": "--delete-emptydir-data", "--allow-pending": "--ignore-budgets"}
+_INCLUDED_IN = {"--allow-emptydir-loss": "--allow-volume-loss", "--allow-pending": "--ignore-budgets"}
 
 
 class Cause(Enum):
@@ -27,7 +27,7 @@ class Cause(Enum):
     once = ("these pods run once, and their work is lost", "--force")
     daemon = ("these pods belong to a DaemonSet and stop with the node", "--ignore-daemonsets")
     empty_dir = ("these pods lose the data in their emptyDirs", "--allow-emptydir-loss")
-    data = ("these pods or volumes lose data that is on the node", "--delete-emptydir-data")
+    data = ("these pods or volumes lose data that is on the node", "--allow-volume-loss")
     room = ("these pods fit on no node that stays", "--allow-pending")
     down = ("these pods fit on no other node, and are down while their node is drained", "--allow-pending")
     no_return = ("these pods fit on no other node, and do not return to their node", "")
@@ -73,7 +73,7 @@ def loss_obstacles(pod: Leaving, empty_dirs: Collection[str], drain: Drain) -> I
         yield Obstacle(pod.node, Cause.once, f"{pod.key} ({pod.reason})", "wait until they have finished")
     if pod.fate is Fate.daemon and not drain.ignore_daemonsets:
         yield Obstacle(pod.node, Cause.daemon, pod.key)
-    if pod.loses and not pod.stays and not drain.delete_emptydir_data:
+    if pod.loses and not pod.stays and not drain.allow_volume_loss:
         subject = f"{pod.key} ({', '.join(pod.loses)})"
         if any(loss not in empty_dirs for loss in pod.loses):
             yield Obstacle(pod.node, Cause.data, subject)

@@ -69,7 +69,7 @@ def inspect(
 def _read_etcd_servers(context: StepContext, masters: Iterable[Host]) -> Mapping[str, Iterable[str]]:
     """Return the ``--etcd-servers`` of each master by name, except for masters whose work the run has postponed."""
     # A master whose restart is left to the operator still runs with its old list; that is not an inconsistency.
-    postponed_names = context.later.keys()
+    postponed_names = context.postponed
     masters_to_query = hosts_except(masters, postponed_names)
     return {master.name: running.read_flags(context.ssh, master).etcd_servers for master in masters_to_query}
 

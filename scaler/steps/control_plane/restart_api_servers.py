@@ -104,8 +104,7 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
             hint=f"restart it by hand first, which is an outage: systemctl restart {APISERVER}",
         )
     installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=False)
-    postponed_work_by_host = context.later
-    postponed_work_by_host[master.name] = POSTPONED_RESTART
+    context.postpone(master.name, POSTPONED_RESTART)
 
 
 def _has_no_balancer_yet(context: StepContext) -> bool:

@@ -13,7 +13,6 @@ from scaler.model.journal_facts import DeleteMasterLeaseIntent
 from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS
-from scaler.steps.control_plane.restart_api_servers import POSTPONED_RESTART
 from scaler.steps.units import start, stop
 
 if TYPE_CHECKING:
@@ -53,8 +52,7 @@ class ControlPlaneStopped:
             context.installer.masters.prepare_stop(context.ssh, host)
             stop(context, host, APISERVER)
             # The first half of a replacement may have left a restart of this API server to the operator.
-            if context.later.get(host.name) == POSTPONED_RESTART:
-                del context.later[host.name]
+            context.retract(host.name)
 
         failures = failures_on(hosts, stop_units)
         stopped = hosts_except(hosts, failures)

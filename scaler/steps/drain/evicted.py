@@ -258,7 +258,7 @@ def _report_pods_down(context: RunContext) -> None:
         for name, message in evicted.still_down():
             context.postpone(name, message)
     except ScalerError as e:
-        context.warnings.append(f"whether the evicted pods run again was not checked: {e.message}")
+        context.warn(f"whether the evicted pods run again was not checked: {e.message}")
 
 
 EVICTED = RunState(lambda context: EvictedWorkloads(context.kube, context.plan), finish=_report_pods_down)

@@ -33,7 +33,7 @@ def _report(context: RunContext) -> None:
     # This is only advice.
     with suppress(ScalerError):
         if context[_HAS_GROWN]:
-            context.warnings += _warnings(context.kube)
+            context.warn(*_warnings(context.kube))
 
 
 def _warnings(kube: Kube) -> list[str]:

@@ -68,7 +68,7 @@ def _untaint_all(context: RunContext) -> None:
         untaint(context.kube, each_node(context.kube))
     except ScalerError as e:
         remedy = f"scaler kubectl -- taint nodes --all {WAITING_TAINT}-"
-        context.warnings.append(f"nodes may still have the taint {WAITING_TAINT}: {e.message}; to remove it: {remedy}")
+        context.warn(f"nodes may still have the taint {WAITING_TAINT}: {e.message}; to remove it: {remedy}")
 
 
 WAITING_NODES = RunState(WaitingNodes, finish=_untaint_all)

@@ -67,7 +67,8 @@ def _update(context: StepContext, leaving: Sequence[Host]) -> None:
             EtcdEndpointsChanged(etcd_endpoints=sorted(urls), etcd_endpoints_before=sorted(etcd_list.copies[0]))
         )
         driver.set_etcd_list(clients, etcd_list, urls)
-    context.later[etcd_list.tool] = etcd_list.tool_update(urls)
+    context.retract(etcd_list.tool)
+    context.postpone(etcd_list.tool, etcd_list.tool_update(urls))
     ClientPods(context, _restart_for(context.kube, etcd_list)).restart(everywhere=changed)
 
 

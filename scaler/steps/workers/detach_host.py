@@ -146,7 +146,7 @@ def _outermost(paths: Iterable[str]) -> tuple[str, ...]:
 
 def report_leftovers(context: StepContext, name: str, found: Detached, run: HostRun, etcd_advice: str) -> None:
     """Report what the operator has to delete or stop on host ``name``: one task per line, the most urgent first."""
-    context.later.pop(name, None)
+    context.retract(name)
     left, ca_keys = found.credentials.others, found.credentials.ca_keys
     reported = [result for result in run.results.values() if "leftovers" in result]
     output: Mapping[str, Any] = reported[0] if reported else {"leftovers": [], "routes": []}

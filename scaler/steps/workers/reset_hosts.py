@@ -70,7 +70,7 @@ class ResetHosts(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Verify that each host is the one in the plan, then reset it; permanently lost hosts are not contacted."""
         plan = context.plan
-        context.later.update({host.name: _left_on_lost_host(plan) for host in hosts if host.name in plan.dead})
+        _report_lost_hosts(context, hosts)
         existing = plan.reachable(hosts)
         if not existing:
             context.step_result = "Hosts not reset (permanently lost)"
@@ -151,7 +151,16 @@ def _fill_caches(context: StepContext, hosts: Sequence[Host]) -> None:
     settings = context.cluster.settings
     complete = on_each(hosts, lambda host: workers.is_prefetched(context.ssh, context.store, settings, host))
     failures = prefetch(context, "workers", [host for host in hosts if complete[host.name] is not True])
-    context.later |= {name: f"it joins again with all its files sent: {why}" for name, why in failures.items()}
+    for name, why in failures.items():
+        context.postpone(name, f"it joins again with all its files sent: {why}")
+
+
+def _report_lost_hosts(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Report what stays on those of ``hosts`` that are permanently lost."""
+    for host in hosts:
+        if host.name in context.plan.dead:
+            context.retract(host.name)
+            context.postpone(host.name, _left_on_lost_host(context.plan))
 
 
 def _refusal(context: StepContext, host: Host) -> str:
@@ -163,9 +172,10 @@ def _refusal(context: StepContext, host: Host) -> str:
         return f"it is another machine than was planned for (machine-id {found.machine_id}, not {known})"
     wrong = other_owner(found, host, context.cluster.name)
     if not wrong and found.claim is None and (found.files or _data_left(context)):
-        context.later[host.name] = (
+        context.postpone(
+            host.name,
             "scaler did not install it and does not know which files to remove: they stay, with "
-            f"{_HOLDS[group]}; its units are stopped and disabled"
+            f"{_HOLDS[group]}; its units are stopped and disabled",
         )
     return wrong
 

@@ -11,6 +11,7 @@ from scaler.engine.pod_evictions import check_drain
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.kube import Kube, KubeError, nodes, pods, resources
 from scaler.gateways.local.process import run
+from scaler.model.findings import later_of
 from scaler.model.state import ClusterState
 from scaler.plan.plan import Drain, RecordedIdentity, StepSpec
 from scaler.plan.pool_plan import PoolPlan, PoolUnit, Wants
@@ -18,6 +19,7 @@ from scaler.steps.context import RunContext
 from scaler.steps.drain.cordon import CORDON_NODES
 from scaler.steps.drain.drain_nodes import DRAIN_NODES
 from tests.contract.drain.objects import ZONE, Json, manifest
+from tests.messages import texts
 from tests.unit.workloads import HOSTNAME
 
 if TYPE_CHECKING:
@@ -157,8 +159,8 @@ class Site:
             for name in (unit.name for unit in batch if unit.name not in failures):
                 self._delete_node(name)
         context.finish()
-        self.warnings = context.warnings
-        return context.later | failures
+        self.warnings = texts(context.findings)
+        return later_of(context.findings) | failures
 
     def remove_with_kubectl(self, names: Sequence[str], seconds: int) -> bool:
         """Cordon, drain and delete the nodes with kubectl; return whether each drain succeeded."""
@@ -166,7 +168,7 @@ class Site:
         self.operate()
         kubectl = [str(self.server.kubectl), f"--kubeconfig={self.server.kubeconfig}"]
         for name in names:
-            drain = ["drain", name, "--ignore-daemonsets", "--delete-emptydir-data", f"--timeout={seconds}s"]
+            drain = ["drain", name, "--ignore-daemonsets", "--allow-volume-loss", f"--timeout={seconds}s"]
             if run([*kubectl, *drain], check=False).status:
                 return False
             self._delete_node(name)

@@ -42,7 +42,7 @@ class Server:
             "prod",
             self.groups,
             clients,
-            DrainOptions("60", delete_emptydir_data=True),
+            DrainOptions("60", allow_volume_loss=True),
             say=self.output.append,
             count_run=lambda verb, code, _: self.ran.append((verb, code)),
         )

@@ -56,12 +56,11 @@ def test_requests_run_add_node_and_remove_node(start: Callable[[Fleet], Server])
     server.run_begins()
     how = [
         "--to-standby",
-        "--respect-annotations",
         "--max-unavailable",
         "2",
         "--timeout",
         "60",
-        "--delete-emptydir-data",
+        "--allow-volume-loss",
     ]
     assert server.processes.started[1] == ["remove-node", "web-2", "web-3", *how, *common]
     server.run_ends()

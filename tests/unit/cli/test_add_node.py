@@ -208,7 +208,7 @@ def test_a_plan_mentions_the_run_that_changes_the_cluster_now(live: FakeSession)
     Lease(live.fakes.kube, live.fakes.clock, "prod", holder, 60).take(lambda _: False)
     result = invoke_cli("n1", "--plan")
     assert result.exit_code == 0
-    assert result.stderr == naming("warning:", "prod", "ops", "ctl2")
+    assert result.stdout == naming("later:", "prod", "ops", "ctl2")
     [warning] = json.loads(invoke_cli("n1", "--plan", "--output", "json").stdout)["data"]["warnings"]
     assert "add-node n2" in warning
 

@@ -105,10 +105,10 @@ def test_another_process_with_another_checkout_gets_the_same_digests(tmp_path_fa
 @pytest.mark.parametrize(
     ("line", "additions"),
     [
-        ("remove-node w2", "w3,w3 --max-unavailable 2,--force,--delete-emptydir-data,--allow-pending,--to-standby"),
+        ("remove-node w2", "w3,w3 --max-unavailable 2,--force,--allow-volume-loss,--allow-pending,--to-standby"),
         ("scale --workers 1", "--max-unavailable 2,--force"),
         ("reboot w2 w3", "--run true,--run false,--max-unavailable 2,--allow-untested"),
-        ("repair", "--force,--delete-emptydir-data,--prepare,--max-unhealthy 3"),
+        ("repair", "--force,--allow-volume-loss,--prepare,--max-unhealthy 3"),
     ],
 )
 def test_each_option_gives_another_digest(fleet: FakeReboots, line: str, additions: str) -> None:
@@ -222,7 +222,7 @@ def test_a_digest_is_no_confirmation_and_does_not_match_once_nothing_is_left() -
 
 @pytest.mark.usefixtures("fleet")
 @pytest.mark.parametrize(
-    "option", ["--force", "--delete-emptydir-data", "--allow-pending", "--allow-untested", "--surge-for-budgets"]
+    "option", ["--force", "--allow-volume-loss", "--allow-pending", "--allow-untested", "--surge-for-budgets"]
 )
 def test_the_plan_shows_a_risky_option_that_no_pod_needs(option: str) -> None:
     assert "Options:" not in invoke_cli("replace-node", "w1", "--plan").stdout

@@ -15,7 +15,7 @@ from scaler.model.state import STARTUP_TAINT
 from scaler.plan.recipes import together
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
 from tests.fakes.kube import all_well
-from tests.messages import naming
+from tests.messages import naming, texts
 from tests.unit.cli.admission import ADD, VERIFY, Site, site
 from tests.unit.cli.pools import change, fleet
 from tests.unit.install.reference.new_hosts import joining
@@ -168,7 +168,7 @@ def test_an_address_that_only_workers_reach_fails_no_master(site: Site) -> None:
     site.kube.add_node("n3", labels={"node-role.kubernetes.io/control-plane": ""})
     context = site.live.fakes.context
     assert RUN_SMOKE_TESTS.apply(context, site.live.cluster.standby) == {}
-    assert naming("n3", DATABASE) in context.warnings
+    assert naming("n3", DATABASE) in texts(context.findings)
 
 
 @pytest.mark.parametrize("cordoned", [True, False])

@@ -100,7 +100,7 @@ def test_an_annotated_node_stays_unless_it_is_named(live: FakeSession, key: str)
     live.fakes.kube.of("Node")["n3"]["metadata"]["annotations"][key] = "true"
     assert leaving("2") == ["n2"]
     assert run("remove-node", "n3", "--plan")[0] == 0
-    assert run("remove-node", "n3", "--respect-annotations", "--plan")[0] == 4
+    assert run("remove-node", "n3", "--plan")[0] == 4
 
 
 @pytest.mark.parametrize(
@@ -112,7 +112,7 @@ def test_a_pod_that_is_not_disrupted_protects_nothing(live: FakeSession, more: d
     assert leaving("2") == ["n3"]
 
 
-@pytest.mark.parametrize("options", [(), ("--force", "--delete-emptydir-data")])
+@pytest.mark.parametrize("options", [(), ("--force", "--allow-volume-loss")])
 @pytest.mark.parametrize("more", [{"owner": ""}, {"volumes": SCRATCH}, {"owner": "Job/once", "restartPolicy": "Never"}])
 def test_a_node_whose_drain_loses_something_is_chosen_last(
     live: FakeSession, more: dict[str, Any], options: tuple[str, ...]
@@ -139,7 +139,7 @@ def test_annotations_accept_the_loss_of_a_pod_or_its_emptydirs(
     assert (code, envelope["data"].get("removed")) == (0, [expected]), envelope["error"]
 
 
-@pytest.mark.parametrize("options", [(), ("--delete-emptydir-data",)])
+@pytest.mark.parametrize("options", [(), ("--allow-volume-loss",)])
 def test_a_node_with_a_local_volume_and_no_pod_is_not_the_cheapest(live: FakeSession, options: tuple[str, ...]) -> None:
     busy(live)
     live.fakes.kube.of("Node")["n3"]["metadata"]["labels"]["lvm/node"] = "third"

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 HOST = "--name --user --port --key --ssh-config --node-ip"
 PROMOTION = (
-    "--timeout --force --delete-emptydir-data --allow-emptydir-loss --allow-pending --no-outage --surge-for-budgets "
+    "--timeout --force --allow-volume-loss --allow-emptydir-loss --allow-pending --no-outage --surge-for-budgets "
     "--ignore-budgets"
 )
 DRAIN = f"{PROMOTION} --ignore-daemonsets"
@@ -42,22 +42,22 @@ OPTIONS = {
         SERVER,
     ),
     ("own", "remove-node w1"): (
-        f"{DRAIN} --respect-annotations --keep-cordon --max-unavailable --dead --keep-binaries --commit",
+        f"{DRAIN} --keep-cordon --max-unavailable --dead --keep-binaries --commit",
         "--autoscaler",
         "--keep-instances",
     ),
     ("cloud", "remove-node web-1"): (
-        f"{DRAIN} --respect-annotations --keep-cordon --max-unavailable --autoscaler --keep-instances",
+        f"{DRAIN} --keep-cordon --max-unavailable --autoscaler --keep-instances",
         "--commit",
         "--dead --keep-binaries",
     ),
     ("own", "replace-node w1"): (
-        f"{DRAIN} {NEW} --respect-annotations --outdated --pool --dead --no-inherit",
+        f"{DRAIN} {NEW} --outdated --pool --dead --no-inherit",
         "--verify",
         "--autoscaler",
     ),
     ("cloud", "replace-node web-1"): (
-        f"{DRAIN} --respect-annotations --verify --autoscaler",
+        f"{DRAIN} --verify --autoscaler",
         f"{NEW} --no-inherit",
         "--outdated --pool --dead",
     ),

@@ -14,6 +14,7 @@ from scaler import steps
 from scaler.engine.run import Engine, Outcome
 from scaler.errors import AbortedError, LockedError, ScalerError, UnreachableError
 from scaler.gateways.ssh import SshResult
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import Intent, MemberAdded
 from scaler.plan.plan import StepSpec
 from scaler.steps.base import NoUndo
@@ -444,7 +445,7 @@ def test_hosts_that_finish_before_another_fails_have_succeeded(
 def test_what_is_left_for_later_is_in_the_outcome(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail)}
-    verbs["a"].meanwhile = lambda context: context.later.update({"w1": "not reached"})
+    verbs["a"].meanwhile = lambda context: context.postpone("w1", Finding.unmet("down", "not reached"))
     outcome = set_up(["n1"], trail, verbs).run()
     assert (outcome.succeeded, outcome.later) == (("n1",), {"w1": "not reached"})
 

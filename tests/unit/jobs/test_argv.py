@@ -49,8 +49,8 @@ ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
         "repair --allow-untested --cluster prod --yes --output json",
     ),
     "remove": (
-        {"do": "remove-node", "hosts": ["n1"], "delete_emptydir_data": True},
-        "remove-node n1 --delete-emptydir-data --cluster prod --yes --output json",
+        {"do": "remove-node", "hosts": ["n1"], "allow_volume_loss": True},
+        "remove-node n1 --allow-volume-loss --cluster prod --yes --output json",
     ),
     "reboot": (
         {"do": "reboot", "hosts": ["n1"], "if_required": True, "run": "-x;y", "boot_timeout": "5m", "force": True},

@@ -12,6 +12,7 @@ from scaler.install.workers import TOKEN_IDS
 from scaler.model.journal_facts import BootstrapTokens, MemberAdded
 from scaler.model.run_state import RunState
 from tests.fakes.context import Fakes
+from tests.messages import texts
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -52,4 +53,4 @@ def test_only_the_values_that_a_run_has_used_are_finished(tmp_path: Path) -> Non
     replace(used)[key].append("n1")
     used.finish()
     unused.finish()
-    assert (used.warnings, unused.warnings) == (["finished"], [])
+    assert (texts(used.findings), unused.findings) == (["finished"], [])

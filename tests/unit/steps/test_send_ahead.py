@@ -13,6 +13,7 @@ from scaler.steps.workers.install_worker import INSTALL_WORKER
 from scaler.steps.workers.issue_credentials import ISSUE_CREDENTIALS
 from scaler.steps.workers.register_nodes import REGISTER_NODES
 from tests.fakes.context import Fakes, hosts
+from tests.messages import texts
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -47,7 +48,7 @@ def test_binaries_are_sent_while_credentials_are_issued_and_before_the_installat
     binaries = worker_binaries(fakes.context.cluster.settings)
     sent = [f"sha-of-{each.name} to {name}" for name in ("n1", "n2") for each in binaries]
     assert done == [*sent, "worker_install.yml", "worker_install.yml"]
-    assert fakes.context.warnings == ["it was slow"]
+    assert texts(fakes.context.findings) == ["it was slow"]
 
 
 def test_a_failure_to_send_ahead_fails_no_host(fakes: Fakes) -> None:
@@ -93,6 +94,6 @@ def test_undo_deletes_the_archive_and_only_warns_about_an_unreachable_host(fakes
         REGISTER_NODES.undo(fakes.context, each)
     assert ARCHIVE not in fakes.ssh.machines["n1"].files
     assert fakes.kube.of("Node") == {}
-    (warning,) = fakes.context.warnings
+    (warning,) = texts(fakes.context.findings)
     assert warning.startswith("n2 ")
     assert SENT_AHEAD in warning

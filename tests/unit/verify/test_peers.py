@@ -9,7 +9,7 @@ from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS as STEP
 from scaler.verify.peers import candidates, choose_peers
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.kubelets import serving_spec
-from tests.messages import naming
+from tests.messages import naming, texts
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -36,7 +36,7 @@ def test_a_node_whose_kubelet_does_not_answer_is_no_peer_and_is_named_with_the_n
     fakes.kube.submit("csr-old1", **serving_spec("old1", "10.0.0.1"))
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert peers(fakes) == {"old2", "old3"}
-    (warning,) = fakes.context.warnings
+    (warning,) = texts(fakes.context.findings)
     assert warning == naming("exec", "logs", "old1")
     assert "scaler kubectl -- certificate approve csr-old1" in warning
 
@@ -45,8 +45,8 @@ def test_the_approval_of_a_request_for_another_address_is_not_advised(fakes: Fak
     fakes.kube.kubelet_fails = lambda node: TLS if node == "old1" else ""
     fakes.kube.submit("csr-old1", **serving_spec("old1", "10.0.0.99"))
     STEP.apply(fakes.context, fakes.hosts)
-    assert fakes.context.warnings[0] == naming("journalctl -u kubelet", "old1")
-    assert "approve" not in fakes.context.warnings[0]
+    assert texts(fakes.context.findings)[0] == naming("journalctl -u kubelet", "old1")
+    assert "approve" not in texts(fakes.context.findings)[0]
 
 
 def test_another_node_is_found_where_the_first_three_do_not_answer(fakes: Fakes) -> None:
@@ -64,7 +64,7 @@ def test_where_no_other_node_answers_the_new_one_is_not_blamed(fakes: Fakes) -> 
 def test_a_kubeconfig_without_access_to_kubelets_excludes_no_peer(fakes: Fakes) -> None:
     fakes.kube.refuse = lambda request: "no access to nodes/proxy" if request.subresource == "proxy/healthz" else None
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    assert fakes.context.warnings == []
+    assert texts(fakes.context.findings) == []
 
 
 @pytest.mark.parametrize("count", [1, 3, 5])

@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING
 
 from scaler import steps
 from scaler.app.change_view import section, view_of
+from scaler.cli.output import findings_view
 from scaler.cli.output.console import out, paragraph
 from scaler.cli.output.plan_view import notes, phases, result, rollback
 from scaler.cli.output.plan_view.edits import planned_edits
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
-from scaler.model.summaries import by_host, by_named_host, shown
+from scaler.model.summaries import by_host, shown
 from scaler.plan import candidates
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
@@ -39,7 +40,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     if not plan.empty:
         _show_heading(view, cluster, title)
     _print(view.details())
-    _show_warnings(view)
+    _print(section("Impact:", findings_view.impact(plan.findings, verbose=verbose)), "yellow")
     if plan.empty:
         return
 
@@ -87,16 +88,6 @@ def _show_heading(view: ChangeView, cluster: Cluster | CloudCluster, title: str)
     _print(result.host_lines(view))
 
 
-def _show_warnings(view: ChangeView) -> None:
-    """Print the plan's warnings; without --verbose, similar warnings about many hosts are printed once."""
-    warnings = [f"warning: {warning}" for warning in view.plan.warnings]
-    host_names = view.hosts_in_warnings()
-    grouped_warnings = by_named_host(warnings, host_names)
-    # The grouped text has a full and a summarized form; ``shown`` picks one.
-    text = shown(grouped_warnings, verbose=view.verbose)
-    _print(text.splitlines(), style="yellow")
-
-
 def _show_unchanged_and_later_changes(plan: AnyPlan) -> None:
     """Print the things that the run leaves unchanged, and the changes that later runs of the command may make."""
     # Some commands need several runs; the candidates are the hosts that the later runs may change.
@@ -118,8 +109,7 @@ def show_rollback(prepared: PreparedRollback, cluster: Cluster, *, verbose: bool
     kept = by_host((name, f"host {name} is not changed: {why}") for name, why in prepared.keeps.items())
     for line in shown(kept, verbose=verbose).splitlines():
         paragraph(out(), f"  {line}", "yellow")
-    for warning in prepared.plan.warnings:
-        paragraph(out(), f"warning: {warning}", "yellow")
+    _print(section("Impact:", findings_view.impact(prepared.plan.findings, verbose=verbose)), "yellow")
     edits = planned_edits(prepared.undone_plan, _undone_steps(prepared), cluster)
     _print(section("Changes on existing hosts that are undone:", _edit_lines(view, edits)))
 

@@ -44,7 +44,7 @@ def risks(view: ChangeView) -> Iterator[str]:
 
 def _risky_options(plan: AnyPlan) -> list[str]:
     """Return the options with which the user accepts a loss, as on the command line."""
-    values = plan.drain.model_dump() if plan.drain else {}
+    values = plan.drain.model_dump(by_alias=False) if plan.drain else {}
     values["allow_untested"] = plan.allow_untested
     enabled = [name for name in _RISKY_OPTIONS if values.get(name)]
     return ["--" + name.replace("_", "-") for name in enabled]

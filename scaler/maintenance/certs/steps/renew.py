@@ -110,7 +110,7 @@ class DeletePrevious(FixedDescription, NoUndo):
         if ends := [each.ends for each in due if each.kind == "ca"]:
             context.postpone("CA", f"before {min(ends):%Y-%m-%d}, {_COPIES}")
         files.forget(context, None, of_all_runs=True)
-        reached = hosts_except(hosts, context.later)
+        reached = hosts_except(hosts, context.postponed)
         return on_reachable(context, reached, lambda host: files.forget(context, host, of_all_runs=True))
 
 

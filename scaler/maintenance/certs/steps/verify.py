@@ -31,7 +31,7 @@ class VerifyRenewal(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait for a node whose kubelet answers, and run the pod there."""
-        renewed = [host.name for host in hosts_except(context.plan.hosts, context.later)]
+        renewed = [host.name for host in hosts_except(context.plan.hosts, context.postponed)]
         advice = " (if the network plugin has an expired copy of a certificate, restart its pods)"
         failure = start_pod(context, renewed, "the renewal").failure
         return {hosts[0].name: failure + advice} if failure else {}

@@ -36,7 +36,7 @@ class FinishMove(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Report, and delete the records."""
-        change, reached = edits.change_in(context.plan), hosts_except(hosts, context.later)
+        change, reached = edits.change_in(context.plan), hosts_except(hosts, context.postponed)
         for name in change.away:
             context.postpone(name, f"it was left out; as soon as it runs: {change.command}")
         for name in change.former_balancers:

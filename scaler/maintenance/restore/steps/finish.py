@@ -58,7 +58,7 @@ class VerifyRestore(FixedDescription, NoUndo):
             workers = []
         traffic.wait_for_repaired(context)
         # An unchanged node shows whether a failure is that of the whole cluster.
-        suspect = {*context[REPAIRED], *context.later}
+        suspect = {*context[REPAIRED], *context.postponed}
         workers = [name for name in workers if name not in suspect]
         # The namespace of a rebuilt master's smoke tests may still be terminating.
         own = replace(context, run=f"{context.run}-pod")
@@ -124,7 +124,7 @@ def _node_differences(context: StepContext) -> Iterator[tuple[str, str]]:
         yield host.name, f"it is a master, but the data has no Node for it: scaler add-master {host.name}"
     listed = {host.name for host in (*cluster.masters, *cluster.workers)}
     for name, node in nodes.items():
-        if name in context.later:
+        if name in context.postponed:
             continue
         if name not in listed:
             yield name, f"the data has its Node, but it is not in the cluster: scaler kubectl -- delete node {name}"

@@ -60,7 +60,7 @@ def send_traffic(context: StepContext, sample: str) -> str:
 
 def _test(context: StepContext, names: Sequence[str], suffix: str) -> Failures:
     masters = [master.name for master in context.cluster.masters]
-    peers = [node for node in candidates(context.kube, names, masters) if node.name not in context.later]
+    peers = [node for node in candidates(context.kube, names, masters) if node.name not in context.postponed]
     # The namespace of an earlier test may still be terminating.
     own = replace(context, run=f"{context.run}-{suffix}")
     return run_smoke_tests(own, names, peers, masters, context.cluster.hosts())

@@ -99,7 +99,7 @@ class FinishSettings(FixedDescription, NoUndo):
             marks = context.plan.marks_changes.get(host.name)
             if marks and marks.is_record_only:
                 pool_marks.update(context, host.name, marks)
-            if host.name in annotations and host.name not in context.later:
+            if host.name in annotations and host.name not in context.postponed:
                 context.kube.annotate([host.name], {settings_record.ANNOTATION: annotations[host.name]})
 
         for name, error in failures_on(hosts, finish).items():

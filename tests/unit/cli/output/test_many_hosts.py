@@ -15,6 +15,7 @@ from scaler.cli.output.report import Output, Report
 from scaler.engine.events import Event
 from scaler.engine.run import Outcome
 from scaler.errors import PreflightError
+from scaler.model import findings
 from scaler.plan.plan import Plan, StepSpec
 from scaler.preflight import Finding, as_text
 from tests.declared_plans import ADD_NODE_STEPS
@@ -36,7 +37,9 @@ def plan(report: Report) -> None:
         cluster="prod",
         hosts=tuple(host(name, number) for number, name in enumerate(NAMES, 20)),
         steps=tuple(StepSpec(step=step, hosts=NAMES) for step in ADD_NODE_STEPS),
-        warnings=tuple(f"{name}: {why}" for name, why in REASONS.items()),
+        warnings=tuple(
+            findings.Finding.impact("down", f"{why} on {name}", subject=name) for name, why in REASONS.items()
+        ),
     )
     plan_view.show(wanted, cluster(), verbose=report.verbose)
 
@@ -73,8 +76,10 @@ def failures(report: Report) -> None:
 
 
 def warnings(report: Report) -> None:
-    run = Outcome("r", NAMES, warnings=tuple(f"{name}: {why}" for name, why in REASONS.items()))
-    outcome.show(run, verbose=report.verbose)
+    report.warn(
+        *(findings.Finding.action("broken", why, fix=f"fix {name}", subject=name) for name, why in REASONS.items())
+    )
+    report.result({}, lambda: None)
 
 
 @pytest.mark.parametrize("show", [plan, preflight, progress, failures, warnings])

@@ -91,10 +91,9 @@ def test_refuses_a_budget_that_never_allows_an_eviction(managed: Managed) -> Non
     assert managed.cloud.writes == []
 
 
-def test_annotations_protect_a_node_on_request(managed: Managed) -> None:
+def test_annotations_protect_a_node_by_default(managed: Managed) -> None:
     with_pods(managed, pod={"annotations": {"karpenter.sh/do-not-disrupt": "true"}})
-    managed.scaler(*REPLACE, "--respect-annotations", exit_code=4)
-    managed.scaler(*REPLACE)
+    managed.scaler(*REPLACE, exit_code=4)
 
 
 def test_no_node_is_drained_if_the_pods_do_not_fit_on_the_new_machines(managed: Managed) -> None:

@@ -320,7 +320,7 @@ def test_a_local_volume_is_not_lost_and_its_pod_is_ready_before_the_next_node(fl
     fleet.kube.add("StatefulSet", "db", "default", apiVersion="apps/v1", spec={"replicas": 1})
     fleet.kube.of("StatefulSet")["db"]["metadata"]["uid"] = "uid-db"
     hint = reboot("--all")["error"]["hint"]
-    assert (hint, "--delete-emptydir-data" in hint) == (naming("--allow-pending"), False)
+    assert (hint, "--allow-volume-loss" in hint) == (naming("--allow-pending"), False)
     fleet.heard = lambda _: fleet.kube.of("Pod")["db-0"]["spec"].update(nodeName="")
     ended = reboot("--all", "--allow-pending", "--timeout", "10")
     assert (ended["data"]["failed"], fleet.log, fleet.cordoned()) == ({"w1": naming("default/db")}, ["w1"], set())

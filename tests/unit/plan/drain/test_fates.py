@@ -42,7 +42,7 @@ def test_the_refusal_names_the_pods_and_the_options_that_they_need() -> None:
         naming("n1", "DaemonSet", "a/daemon"),
     ]
     assert "use --force --allow-emptydir-loss --ignore-daemonsets;" in error.value.hint
-    assert refused(predict(*pods, force=True, delete_emptydir_data=True)) == []
+    assert refused(predict(*pods, force=True, allow_volume_loss=True)) == []
 
 
 def test_the_emptydir_of_a_daemonsets_or_a_finished_pod_needs_no_option() -> None:
@@ -94,8 +94,8 @@ def test_a_volume_that_only_the_node_can_use_is_lost_with_it(key: str) -> None:
     running = pod("db-0", "StatefulSet/db", volumes=claimed("data"))
     assert refused(predict(*objects, running)) == [("data", naming("a/db-0", "claim data"))]
     assert refused(predict(*objects)) == [("data", naming("pv-data", "a/data"))]
-    assert refused(predict(*objects, running, delete_emptydir_data=True)) == []
-    assert predict(*objects, delete_emptydir_data=True).warnings == (naming("n1", "pv-data", "a/data"),)
+    assert refused(predict(*objects, running, allow_volume_loss=True)) == []
+    assert predict(*objects, allow_volume_loss=True).warnings == (naming("n1", "pv-data", "a/data"),)
 
 
 def test_a_volume_of_two_nodes_is_lost_only_with_both() -> None:
@@ -137,4 +137,4 @@ def test_the_loss_of_empty_dirs_can_be_accepted_without_that_of_persistent_volum
     pods = [pod("cache", volumes=SCRATCH), pod("db-0", "StatefulSet/db", volumes=[*SCRATCH, *claimed("data")])]
     objects = [*pods, volume("data", HOSTNAME, "n1")]
     assert refused(predict(*objects, allow_emptydir_loss=True)) == [("data", naming("a/db-0", "claim data"))]
-    assert refused(predict(*objects, delete_emptydir_data=True)) == []
+    assert refused(predict(*objects, allow_volume_loss=True)) == []

@@ -6,6 +6,7 @@ import pytest
 
 from scaler.errors import StepError
 from scaler.gateways.ssh import SshResult
+from scaler.model.findings import later_of
 from scaler.steps.control_plane.restart_api_servers import RESTART_API_SERVERS as STEP
 from scaler.steps.load_balancers import backends
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
@@ -64,7 +65,7 @@ def test_the_only_api_server_gets_the_list_and_its_restart_is_left_for_later(tmp
     assert plane.events == []
     assert plane.lists() == {"m1": ["10.0.0.31"]}
     assert plane.machines["m1"].files["/etc/kubernetes/kube-apiserver.env"].count("https://") == 2
-    assert "systemctl restart kube-apiserver.service" in plane.context.later["m1"]
+    assert "systemctl restart kube-apiserver.service" in later_of(plane.context.findings)["m1"]
 
 
 def test_the_order_of_the_list_does_not_matter(plane: FakeControlPlane) -> None:

@@ -7,6 +7,7 @@ import pytest
 from scaler.errors import ScalerError, StepError
 from scaler.steps.drain.check_pod_start import CHECK_POD_START as STEP
 from tests.fakes.leaving import fail_image_pulls, leaving
+from tests.messages import texts
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -28,7 +29,7 @@ def test_a_pod_starts_on_a_node_that_stays_and_nothing_is_left(tmp_path: Path) -
         required = pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
         assert required["nodeSelectorTerms"] == [{"matchFields": [excluded]}]
     assert namespaces(fakes) == set()
-    assert fakes.context.warnings == []
+    assert texts(fakes.context.findings) == []
 
 
 def test_where_no_pod_starts_nothing_is_evicted_and_the_cause_is_named(tmp_path: Path) -> None:
@@ -69,7 +70,7 @@ def test_a_kubeconfig_that_may_not_create_namespaces_is_a_warning(tmp_path: Path
     fakes = leaving(tmp_path, "n1")
     fakes.kube.refuse = lambda request: "forbidden" if request[:2] == ("create", "Namespace") else None
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    assert "was not checked" in fakes.context.warnings[0]
+    assert "was not checked" in texts(fakes.context.findings)[0]
 
 
 def test_an_api_service_without_a_backend_is_named_if_the_namespace_stays(tmp_path: Path) -> None:
@@ -78,5 +79,5 @@ def test_an_api_service_without_a_backend_is_named_if_the_namespace_stays(tmp_pa
     away = {"conditions": [{"type": "Available", "status": "False"}]}
     fakes.kube.add("APIService", "v1beta1.metrics.k8s.io", status=away)
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    (warning,) = fakes.context.warnings
+    (warning,) = texts(fakes.context.findings)
     assert "scaler kubectl -- delete apiservice v1beta1.metrics.k8s.io" in warning

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from tests.fakes.context import Fakes
 
-ANY = Drain(timeout=30, force=True, delete_emptydir_data=True)
+ANY = Drain(timeout=30, force=True, allow_volume_loss=True)
 
 
 def drained(fakes: Fakes) -> dict[str, str]:

@@ -10,7 +10,7 @@ from scaler.plan.plan import Drain
 from scaler.plan.pods import wanted_replicas
 from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
 from tests.fakes.leaving import leaving
-from tests.messages import naming
+from tests.messages import naming, texts
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -111,7 +111,7 @@ def test_a_job_that_fails_after_the_eviction_is_reported(tmp_path: Path) -> None
     failed = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded"}
     controller(fakes, "Job", "sum", spec={}, status={"conditions": [failed]})
     assert drained(fakes) == {}
-    assert fakes.context.warnings == [naming("Job default/sum", "DeadlineExceeded")]
+    assert texts(fakes.context.findings) == [naming("Job default/sum", "DeadlineExceeded")]
 
 
 def test_a_custom_resources_pod_that_runs_once_is_not_waited_for(tmp_path: Path) -> None:

@@ -15,6 +15,7 @@ from scaler.gateways.ansible.playbooks import HostRun
 from scaler.gateways.ssh import SshResult
 from scaler.install.installer import choose
 from scaler.install.reference import stored
+from scaler.model.findings import later_of
 from scaler.pki.certificates import new_ca
 from scaler.plan.plan import NodeEntries
 from scaler.steps.workers import reset_hosts, stop_kubelets
@@ -102,7 +103,7 @@ def test_what_is_left_is_reported_with_the_next_step(tmp_path: Path, monkeypatch
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
     assert given[0]["scaler_detach"]["credentials"] == [KUBECONFIG]
     assert fakes.context.measures["credentials_left"] == {"n1": [{"path": LEFT, "gives": "a private key"}]}
-    text = fakes.context.later["n1"]
+    text = later_of(fakes.context.findings)["n1"]
     assert f"delete {LEFT} (a private key)" in text
     assert "before you add n1 again, remove: /etc/kubernetes, route 10.244.3.0/24" in text
 
@@ -112,7 +113,7 @@ def test_keeps_files_if_cluster_membership_is_unverified(tmp_path: Path, monkeyp
     given = played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
     assert "scaler_detach" not in given[0]
-    assert "did not install it" in fakes.context.later["n1"]
+    assert "did not install it" in later_of(fakes.context.findings)["n1"]
 
 
 def test_the_plan_promises_only_what_is_done(tmp_path: Path) -> None:
@@ -149,7 +150,7 @@ def test_the_local_load_balancer_is_stopped_or_listed(
     played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
     assert fakes.ssh.machines["n1"].running == ({"ssh.service"} if stopped else {"kube-lb.service", "ssh.service"})
-    assert ("kube-lb.service" in fakes.context.later["n1"]) is not stopped
+    assert ("kube-lb.service" in later_of(fakes.context.findings)["n1"]) is not stopped
 
 
 def adopted(fakes: Fakes, directory: Path, **plan: object) -> None:
@@ -170,7 +171,7 @@ def test_the_other_services_of_the_node_are_listed(tmp_path: Path, monkeypatch: 
     fakes.ssh.machines["n1"].running = {"containerd.service", "flanneld.service", "ssh.service"}
     played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
-    assert "needs them: containerd.service, flanneld.service;" in fakes.context.later["n1"]
+    assert "needs them: containerd.service, flanneld.service;" in later_of(fakes.context.findings)["n1"]
 
 
 @pytest.mark.parametrize("ran_etcd", [True, False])
@@ -187,7 +188,7 @@ def test_a_removed_master_reports_its_ca_key_first_and_each_task_on_a_line(
     fakes.ssh.programs.insert(0, lambda _host, argv, _: found if argv[-1] == "credentials.read" else None)
     played(fakes, monkeypatch, "/etc/kubernetes")
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
-    assert fakes.context.later["n1"].splitlines() == [
+    assert later_of(fakes.context.findings)["n1"].splitlines() == [
         naming("CA key", LEFT),
         naming("another installer"),
         *([naming("etcd", "Secrets")] if ran_etcd else []),
@@ -241,4 +242,6 @@ def test_what_keeps_an_etcd_member_from_joining_again_is_listed(
     )
     played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
-    assert fakes.context.later["n1"].endswith("add n1 again, remove: /data/member, /etc/etcd, /opt/ssl/etcd.pem")
+    assert later_of(fakes.context.findings)["n1"].endswith(
+        "add n1 again, remove: /data/member, /etc/etcd, /opt/ssl/etcd.pem"
+    )

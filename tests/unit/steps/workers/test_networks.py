@@ -9,6 +9,7 @@ import pytest
 from scaler.drivers import cni
 from scaler.drivers.cni import CniClients, Lacking
 from scaler.errors import UnreachableError
+from scaler.model.findings import Finding, later_of
 from scaler.plan.plan import InheritedSettings, NodeEntries
 from scaler.plan.recipes import add_master, add_node, init, remove_master, remove_node
 from scaler.steps.workers import network
@@ -129,10 +130,10 @@ def test_undo_deletes_the_created_objects(tmp_path: Path, own: Own) -> None:
 
 def test_objects_that_stay_of_a_removed_node_are_reported_at_the_end(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
-    fakes.context.later["n1"] = "it is dead"
+    fakes.context.postpone("n1", Finding.unmet("lost", "it is dead"))
     own.kept = {"n1": "a block stays"}
     assert network.LEAVE_NETWORK.apply(fakes.context, fakes.hosts) == {}
-    assert fakes.context.later["n1"] == "it is dead; a block stays"
+    assert later_of(fakes.context.findings)["n1"] == "it is dead; a block stays"
 
 
 WORKING = InheritedSettings(needs_join_step=True, inherited_variables={"kube_proxy_mode": "ipvs"})

@@ -19,7 +19,7 @@ from scaler.steps.workers.register_nodes import REGISTER_NODES
 from tests.fakes.clock import BEGIN
 from tests.fakes.kube import Status
 from tests.fakes.leaving import leaving
-from tests.messages import naming
+from tests.messages import naming, texts
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -144,4 +144,4 @@ def test_a_refused_policy_is_a_warning_and_the_removal_continues(tmp_path: Path)
     fakes = cluster(tmp_path, "1.37.0", own=True)
     fakes.kube.refuse = lambda each: "not for you" if each.kind == POLICY else None
     assert DELETE_NODES.apply(fakes.context, fakes.hosts) == {}
-    assert fakes.context.warnings == [naming("n1", "not for you")]
+    assert texts(fakes.context.findings) == [naming("n1", "not for you")]

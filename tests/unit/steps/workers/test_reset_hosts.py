@@ -7,6 +7,7 @@ import pytest
 
 from scaler.gateways.ansible.payload import SENT_AHEAD
 from scaler.gateways.ssh import SshResult
+from scaler.model.findings import later_of
 from scaler.steps.workers.reset_hosts import RESET_HOSTS as STEP
 from tests.fakes.leaving import leaving
 from tests.fakes.playbooks import Placed
@@ -95,7 +96,7 @@ def test_a_lost_host_is_not_contacted_and_its_credentials_are_reported(tmp_path:
     fakes = installed(leaving(tmp_path, "n1", dead=("n1",)))
     del fakes.ssh.machines["n1"]
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    assert "client certificate" in fakes.context.later["n1"]
+    assert "client certificate" in later_of(fakes.context.findings)["n1"]
     assert "n1" in fakes.playbooks.hosts
 
 
@@ -103,7 +104,7 @@ def test_a_host_that_scaler_did_not_install_keeps_its_files_which_is_reported(tm
     fakes = leaving(tmp_path, "n1")
     del fakes.ssh.machines["n1"].files["/var/lib/scaler/worker.json"]
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    assert "did not install it" in fakes.context.later["n1"]
+    assert "did not install it" in later_of(fakes.context.findings)["n1"]
 
 
 @pytest.mark.parametrize("more", [[], ["loadbalancer"]])
@@ -150,4 +151,4 @@ def test_a_host_whose_cache_cannot_be_filled_is_reset_and_reported(tmp_path: Pat
     fakes.playbooks.fails["prefetch.yml", "n1"] = "no space left"
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert "n1" not in fakes.playbooks.hosts
-    assert fakes.context.later == {"n1": naming("no space left")}
+    assert later_of(fakes.context.findings) == {"n1": naming("no space left")}

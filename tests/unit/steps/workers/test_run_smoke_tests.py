@@ -13,7 +13,7 @@ from scaler.verify.objects import verification_namespace
 from tests.fakes.context import RUN, Fakes, hosts
 from tests.fakes.kube import Request, all_well
 from tests.fakes.leaving import fail_image_pulls
-from tests.messages import naming
+from tests.messages import naming, texts
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -213,7 +213,7 @@ def test_checks_are_left_for_later_without_an_existing_node_that_runs_pods(fakes
     fail_image_pulls(fakes)
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert fakes.context.untested.keys() == {"n1", "n2"}
-    assert naming("old1", "no such image") in fakes.context.warnings
+    assert naming("old1", "no such image") in texts(fakes.context.findings)
     assert namespaces(fakes) == set()
 
 

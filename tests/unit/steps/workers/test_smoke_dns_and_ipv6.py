@@ -10,7 +10,7 @@ from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS as STEP
 from scaler.verify import facts
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.kube import all_well
-from tests.messages import naming
+from tests.messages import naming, texts
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -66,17 +66,17 @@ def test_a_node_whose_pods_resolve_nothing_fails(fakes: Fakes) -> None:
 @pytest.mark.parametrize("broken", [ALL, ALL[1:]], ids=["everywhere", "but on the node of the DNS pod"])
 def test_dns_that_fails_on_old_nodes_too_is_a_warning(fakes: Fakes, broken: tuple[str, ...]) -> None:
     cut(fakes, "nslookup", *broken)
-    assert (join(fakes), fakes.context.warnings) == ({}, [naming("DNS", "no answer", "scaler verify n1")])
+    assert (join(fakes), texts(fakes.context.findings)) == ({}, [naming("DNS", "no answer", "scaler verify n1")])
 
 
 def test_dns_without_a_ready_pod_is_a_warning(fakes: Fakes) -> None:
     fakes.kube.add("Endpoints", "kube-dns", SYSTEM)
-    assert (join(fakes), fakes.context.warnings) == ({}, [naming("kube-system/kube-dns")])
+    assert (join(fakes), texts(fakes.context.findings)) == ({}, [naming("kube-system/kube-dns")])
 
 
 def test_a_cluster_without_dns_grows_with_a_warning(fakes: Fakes) -> None:
     del fakes.kube.objects["Service", SYSTEM, "kube-dns"]
-    assert (join(fakes), fakes.context.warnings) == ({}, [naming("no DNS Service")])
+    assert (join(fakes), texts(fakes.context.findings)) == ({}, [naming("no DNS Service")])
 
 
 @pytest.mark.parametrize("broken", [("n2",), (), ALL], ids=["link-local", "at the Service's address", "DNS is down"])
@@ -95,14 +95,14 @@ def test_a_ready_cache_that_does_not_answer_is_named(fakes: Fakes) -> None:
 def test_a_cache_that_is_still_starting_is_awaited(fakes: Fakes) -> None:
     add_cache(fakes, "n1", "n2")
     fakes.kube.pod_starts = lambda node: node != "n2" or fakes.clock.monotonic() > 100
-    assert (join(fakes), fakes.context.warnings) == ({}, [])
+    assert (join(fakes), texts(fakes.context.findings)) == ({}, [])
 
 
 def test_a_cache_that_starts_on_no_node_is_a_warning(fakes: Fakes) -> None:
     for pod in add_cache(fakes, "n1", "n2", ready=0).values():
         crash(pod)
     cut(fakes, "nslookup", *ALL)
-    assert (join(fakes), fakes.context.warnings) == ({}, [naming("resolver-n1")])
+    assert (join(fakes), texts(fakes.context.findings)) == ({}, [naming("resolver-n1")])
 
 
 def test_a_cache_that_only_scalers_taint_keeps_off_fails_no_node(fakes: Fakes) -> None:
@@ -111,12 +111,12 @@ def test_a_cache_that_only_scalers_taint_keeps_off_fails_no_node(fakes: Fakes) -
         fakes.kube.of("Node")[name]["spec"]["taints"] = [{"key": key, "effect": "NoSchedule"} for key in keys]
     cut(fakes, "nslookup", "n1", "n2")
     assert join(fakes) == {"n2": naming("kube-system/resolver", "gpu")}
-    assert fakes.context.warnings == [naming("n1", STARTUP_TAINT)]
+    assert texts(fakes.context.findings) == [naming("n1", STARTUP_TAINT)]
 
 
 def test_a_cache_for_other_nodes_is_not_required(fakes: Fakes) -> None:
     add_cache(fakes, nodeSelector={"cache": "on"})
-    assert (join(fakes), fakes.context.warnings) == ({}, [])
+    assert (join(fakes), texts(fakes.context.findings)) == ({}, [])
 
 
 def test_verify_finds_the_dns_service_behind_a_link_local_cache(fakes: Fakes) -> None:
@@ -153,7 +153,7 @@ def test_a_node_with_broken_ipv6_fails(fakes: Fakes, traffic: str, failed: str, 
 def test_ipv6_that_fails_on_old_nodes_too_is_a_warning(fakes: Fakes, traffic: str) -> None:
     dual_stack(fakes)
     cut(fakes, traffic, *ALL)
-    assert (join(fakes), fakes.context.warnings) == ({}, [naming("IP family", "no answer")])
+    assert (join(fakes), texts(fakes.context.findings)) == ({}, [naming("IP family", "no answer")])
 
 
 @pytest.mark.parametrize(("broken", "failed"), [(("n1", "n2"), {"n1", "n2"}), (ALL, set())])
@@ -170,10 +170,10 @@ def test_a_single_old_node_shows_by_the_service_that_its_ipv6_works(
 def test_dual_stack_services_with_an_ipv4_network_are_a_warning(fakes: Fakes) -> None:
     dual_stack(fakes, *ALL)
     cut(fakes, "fd00:", *ALL)
-    assert (join(fakes), fakes.context.warnings) == ({}, [naming("IP family")])
+    assert (join(fakes), texts(fakes.context.findings)) == ({}, [naming("IP family")])
 
 
 def test_an_old_node_without_any_network_fails_no_new_node(fakes: Fakes) -> None:
     dual_stack(fakes)
     cut(fakes, "nslookup|nc -w", "old1")
-    assert (join(fakes), fakes.context.warnings) == ({}, [naming("old1")])
+    assert (join(fakes), texts(fakes.context.findings)) == ({}, [naming("old1")])

@@ -17,6 +17,7 @@ from scaler.gateways.local.process import run
 from scaler.host import disk
 from scaler.install.reference import stored
 from scaler.maintenance.endpoint.steps.local_files import WRITE_ENDPOINT, changed_files
+from scaler.model.findings import later_of
 from scaler.plan.endpoint_change import EndpointChange
 from tests.fakes.context import Fakes
 from tests.messages import naming
@@ -179,7 +180,7 @@ def test_files_in_utf16_keep_their_encoding(tmp_path: Path) -> None:
 def test_the_kubeconfig_moves_unless_it_names_a_tunnel(tmp_path: Path, before: str, after: str) -> None:
     finish(context := create(tmp_path, {"admin.kubeconfig": KUBECONFIG.replace("HERE", before)}))
     assert (tmp_path / "admin.kubeconfig").read_text() == KUBECONFIG.replace("HERE", after)
-    assert context.later == ({} if after == NEW else {"admin.kubeconfig": naming(before, NEW)})
+    assert later_of(context.findings) == ({} if after == NEW else {"admin.kubeconfig": naming(before, NEW)})
 
 
 @pytest.mark.parametrize(
@@ -195,7 +196,7 @@ def test_the_variables_of_other_tools_are_only_named(
         "cni.yml": "KUBERNETES_SERVICE_HOST: 10.0.0.5\n",
     }
     finish(context := create(tmp_path, files))
-    assert list(context.later.values()) == [naming(variable, "10.0.0.100"), naming("cni.yml", NEW)]
+    assert list(later_of(context.findings).values()) == [naming(variable, "10.0.0.100"), naming("cni.yml", NEW)]
     assert (tmp_path / ALL).read_text() == f"api_endpoint: {OLD}\n"
 
 

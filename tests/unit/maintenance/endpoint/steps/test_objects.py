@@ -11,6 +11,7 @@ import pytest
 
 from scaler.errors import StepError
 from scaler.maintenance.endpoint.steps.objects import MOVE_OBJECTS, find_objects
+from scaler.model.findings import later_of
 from scaler.plan.endpoint_change import EndpointChange
 from tests.fakes.context import Fakes, host
 from tests.messages import naming
@@ -209,7 +210,7 @@ def test_a_concurrent_edit_and_an_object_outside_the_plan_are_kept(system: Syste
     system.kube.refuse = edit
     MOVE_OBJECTS.apply(system.context, ())
     assert (planned["data"], late["data"]) == (MOVED | {"mtu": "1400"}, PAIR)
-    assert system.context.later == {"ConfigMap kube-system/late": naming(NEW, "edit configmap late")}
+    assert later_of(system.context.findings) == {"ConfigMap kube-system/late": naming(NEW, "edit configmap late")}
 
 
 def test_objects_that_need_the_operator_get_a_warning(system: System) -> None:
