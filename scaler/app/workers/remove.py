@@ -66,6 +66,8 @@ def prepare(  # noqa: PLR0913 - all but two are named
         state = kube.inspect(session.kube)
     hosts = choose(cluster, state, names, dead=dead)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
+    unlisted = [name for name in absent if name not in cluster.hosts()]
+    unknown_names.must_be_known(session, unlisted, "workers", [host.name for host in cluster.workers])
     whose = "its" if len(names) == 1 else "their"
     progress("reading " + host_list(names) + f" and {whose} pods")
     ca_key_warnings: list[str] = []
@@ -80,8 +82,6 @@ def prepare(  # noqa: PLR0913 - all but two are named
     leaving = [host.name for host in hosts]
     forecast = check_drain(session, state, leaving, drain, dead=dead, joining=joining, workload=workload)
     entries = session.installer.workers.entries_to_remove(cluster, state, hosts)
-    unlisted = [name for name in absent if name not in cluster.hosts()]
-    unknown = unknown_names.warnings(cluster.name, unlisted, "workers", [host.name for host in cluster.workers])
     plan = remove_node.plan(
         cluster,
         RequestedHosts(hosts, tuple(host.name for host in hosts) if dead else (), absent, off),
@@ -90,7 +90,6 @@ def prepare(  # noqa: PLR0913 - all but two are named
         drain=drain,
         max_unavailable=max_unavailable,
         warnings=[
-            *unknown,
             *wrong_bmcs,
             *ca_key_warnings,
             *forecast.warnings,

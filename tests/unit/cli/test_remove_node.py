@@ -1,13 +1,18 @@
 from __future__ import annotations
 
 import json
+import shutil
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.cli.options import DrainFlags
+from scaler.engine import journal
+from scaler.engine.shared import last_changes
 from scaler.errors import InputError
 from scaler.gateways.inventory import digest
+from scaler.gateways.kube import applied, journals, resources
 from tests.messages import naming
 from tests.unit.cli.workers import WORKERS, invoke_cli, live
 
@@ -69,28 +74,26 @@ def test_a_missing_option_ends_before_anything_is_touched(live: FakeSession) -> 
     assert not live.fakes.kube.of("Node")["n1"]["spec"].get("unschedulable")
 
 
-def test_a_node_that_is_removed_already_is_reported(live: FakeSession) -> None:
-    result = invoke_cli("n9", "--yes")
-    assert result.exit_code == 0, result.output
-    assert result.stdout == naming("n9", "absent")
+def test_an_unknown_name_is_refused_with_the_closest_name_and_the_workers(live: FakeSession) -> None:
+    result = invoke_cli("n1", "n22", "--yes")
+    assert result.exit_code == 4, result.output
+    assert result.stderr == naming("did you mean n2", "n1, n2, w1")
     assert len(live.fakes.kube.of("Node")) == 4
 
 
-def test_an_unknown_name_gets_the_closest_name_and_the_workers() -> None:
-    warning = (
-        "n22 is unknown: it is not in the cluster, its inventory or this machine's journals. Did you mean n2? "
-        "The workers are: n1, n2, w1"
-    )
-    result = invoke_cli("n22", "--yes")
-    assert (result.exit_code, result.stdout.splitlines()[-1]) == (0, f"warning: {warning}")
-    assert json.loads(invoke_cli("n22", "--yes", "-o", "json").stdout)["data"]["plan"]["warnings"] == [warning]
-
-
-def test_a_node_that_a_run_removed_is_not_unknown(live: FakeSession) -> None:
+@pytest.mark.parametrize("kept", ["local journal", "shared journal", "record"])
+def test_a_node_that_a_run_removed_is_not_unknown(live: FakeSession, kept: str) -> None:
     assert invoke_cli("n1", "--yes").exit_code == 0
     others = {"workers": WORKERS[1:], "standby": ()}
     live.cluster = live.cluster.model_copy(update={**others, "hosts_digest": digest(live.cluster.hosts_file)})
-    assert invoke_cli("n1", "--yes").stdout.splitlines() == [naming("n1", "absent")]
+    if kept != "local journal":
+        shutil.rmtree(journal.state_dir() / live.name)
+    if kept == "record":
+        stored = journals.list_stored(live.kube)
+        applied.update(live.kube, partial(last_changes.merge, stored=stored))
+        live.kube.delete(resources.SECRETS, map(journals.name_of, stored), namespace=journals.NAMESPACE)
+    result = invoke_cli("n1", "--yes")
+    assert (result.exit_code, result.stdout.splitlines()) == (0, [naming("n1", "absent")])
 
 
 def test_the_same_command_finishes_what_failed_after_the_node_was_deleted(live: FakeSession) -> None:
