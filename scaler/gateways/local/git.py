@@ -23,6 +23,12 @@ _MAX_COMMITS = 50
 _UNFINISHED = ("MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "rebase-merge", "rebase-apply")
 
 
+def is_in_work_tree(path: Path) -> bool:
+    """Return whether a repository contains ``path``, which need not exist."""
+    path = path.resolve()
+    return any((folder / ".git").exists() for folder in (path, *path.parents))
+
+
 class WorkTree:
     """The work tree that has ``file``; raises InputError if git cannot commit the file there."""
 
@@ -92,7 +98,7 @@ class FileHistory:
         file = file.resolve()
         self._directory = file if file.is_dir() else file.parent
         self._name = "." if file.is_dir() else file.name
-        self._has_repository = any((folder / ".git").exists() for folder in (file, *file.parents))
+        self._has_repository = is_in_work_tree(file)
         self._read = cache(self._run)
 
     def head(self) -> GitCommit | None:
@@ -148,6 +154,12 @@ class FileHistory:
     def tracked_files(self) -> set[Path]:
         """Return all files that the repository tracks."""
         return self._list_files("ls-files", "-z") or set()
+
+    def files_with(self, pattern: str, *, is_staged: bool) -> set[Path]:
+        """Return the text files here with a line that matches: in the index, or else among those that git would add."""
+        source = "--cached" if is_staged else "--untracked"
+        path = self._directory / self._name
+        return self._list_files("grep", source, "-lzIE", "-e", pattern, "--", str(path)) or set()
 
     def files_changed_since(self, commit: str) -> set[Path] | None:
         """Return the repository's files that differ between ``commit`` and the disk; None if it lacks the commit."""
