@@ -6,15 +6,24 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import ConfigDict
 
+from scaler import preflight
 from scaler.app.control_plane.balancer_files import changes_balancers
 from scaler.drivers import lb
 from scaler.drivers.lb.on_hosts import KEEPALIVED_FILES, UNIT_FILES
-from scaler.errors import PreflightError, ScalerError, UnreachableError
+from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.model.facts import SystemFacts
 from scaler.plan.recipes import prepare_hosts
-from scaler.preflight import NEXT_STEP, Finding, as_text, components, firewall, selinux, system
+from scaler.preflight import (
+    HostFinding,
+    components,
+    firewall,
+    of_error,
+    on_host,
+    selinux,
+    system,
+)
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
@@ -32,7 +41,7 @@ class _Facts(SystemFacts):
 
 
 class _Result(NamedTuple):
-    findings: list[Finding]
+    findings: list[HostFinding]
     balancer_was_edited: bool
 
 
@@ -71,18 +80,18 @@ def check_and_find_edited_balancers(ssh: Ssh, cluster: Cluster, plan: Plan, chec
         if isinstance(result, UnreachableError):
             continue
         if isinstance(result, ScalerError):
-            failures.append(Finding(check="system", host=name, message=result.message, remedy=result.hint))
+            failures.append(of_error(name, "system", result))
         else:
-            failures += [finding for finding in result.findings if not finding.warning]
+            failures += [finding for finding in result.findings if finding.fails]
             if result.balancer_was_edited:
                 edited_balancers.append(name)
     if failures:
-        raise PreflightError(as_text(failures), hint=NEXT_STEP)
+        raise preflight.error(failures)
     checked.update(host.name for host in hosts)
     return edited_balancers
 
 
-def missing_balancers(ssh: Ssh, cluster: Cluster, plan: Plan) -> list[Finding]:
+def missing_balancers(ssh: Ssh, cluster: Cluster, plan: Plan) -> list[HostFinding]:
     """Return the findings about programs of load balancers that scaler can install on the hosts of ``plan``."""
     if not _changes_control_plane(plan):
         return []
@@ -103,7 +112,7 @@ def _changes_control_plane(plan: Plan) -> bool:
 def _check_host(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: bool) -> _Result:
     """Check the Python of ``host``, and the programs and ports of its load balancer, if ``plan`` configures one.
 
-    With ``prepare``, a problem that scaler can fix on a new host is only a warning.
+    With ``prepare``, a problem that scaler can fix on a new host does not fail the check.
     """
     programs = _balancer_programs(cluster, plan, host)
     configures_balancer = bool(programs)
@@ -118,9 +127,8 @@ def _check_host(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: 
     balancer_violations = list(components.balancer_violations(variables, facts))
     if is_new_balancer:
         balancer_violations += components.wrong_nginx_paths(variables, facts)
-    if host not in plan.joining:
-        # scaler installs no packages on hosts that are in service: drop the automatic fix of each violation.
-        balancer_violations = [violation._replace(preparation=None) for violation in balancer_violations]
+    # scaler installs no packages on hosts that are in service.
+    may_prepare = prepare if host in plan.joining else None
     python_violations = list(system.old_python(variables, facts))
     violations_by_check = {"system": python_violations, "balancer": balancer_violations}
     if is_new_balancer:
@@ -132,7 +140,7 @@ def _check_host(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: 
 
     findings = []
     for check, violations in violations_by_check.items():
-        findings += [violation.as_finding(check, host.name, prepare=prepare) for violation in violations]
+        findings += [on_host(host.name, check, violation, prepare=may_prepare) for violation in violations]
     return _Result(findings, balancer_was_edited=facts.edited)
 
 

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import Plan
-    from scaler.preflight import Finding
+    from scaler.preflight import HostFinding
 
 _NEXT = (
     "nothing was changed. init only builds new clusters: use hosts on which no other cluster runs. "
@@ -115,7 +115,7 @@ def _put_on_standby(session: Session, later: Sequence[Host]) -> None:
     session.use(cluster.model_copy(update={"masters": masters, "etcd": members, "standby": standby}))
 
 
-def _run_preflight(session: Session, own: Collection[str]) -> list[Finding]:
+def _run_preflight(session: Session, own: Collection[str]) -> list[HostFinding]:
     """Return the findings about the new master and member of etcd, except hosts in ``own``, which are set up."""
     cluster = session.cluster
     read_network = partial(networks.expected, cluster.settings)

@@ -14,10 +14,10 @@ if TYPE_CHECKING:
 
     from scaler.errors import ScalerError
     from scaler.model.inventory import Host
-    from scaler.preflight import Finding
+    from scaler.preflight import HostFinding
 
-    Recheck = Callable[[], Sequence[Finding]]
-    PostponedPreflight = Callable[[Sequence[Host]], Sequence[Finding]]
+    Recheck = Callable[[], Sequence[HostFinding]]
+    PostponedPreflight = Callable[[Sequence[Host]], Sequence[HostFinding]]
 
 
 @dataclass

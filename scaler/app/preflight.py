@@ -12,7 +12,7 @@ from scaler.app import addresses, host_checks, returned_hosts
 from scaler.app.joining import node_samples
 from scaler.app.load_balancers import former
 from scaler.app.networks import NetworkSnapshot
-from scaler.errors import PreflightError, ScalerError
+from scaler.errors import ScalerError
 from scaler.facts.routes import site_routes
 from scaler.gateways.inventory import fenced
 from scaler.gateways.parallel import Threads
@@ -23,12 +23,20 @@ from scaler.install.reference import binaries
 from scaler.install.workers import node_ca
 from scaler.model import versions
 from scaler.plan.recipes import prepare_hosts
-from scaler.preflight import NEXT_STEP, Finding, NewHost, probe, resolv_conf, routes
+from scaler.preflight import (
+    HostFinding,
+    NewHost,
+    of_error,
+    probe,
+    resolv_conf,
+    routes,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Host
     from scaler.model.proxy import ExistingProxy
     from scaler.model.state import ClusterState
@@ -41,11 +49,9 @@ if TYPE_CHECKING:
 _SAMPLED_PER_GROUP = 2
 
 
-def system_findings(errors: Mapping[str, ScalerError]) -> list[Finding]:
+def system_findings(errors: Mapping[str, ScalerError]) -> list[HostFinding]:
     """Return the ``errors`` of hosts as findings of the check "system"."""
-    return [
-        Finding(check="system", host=name, message=error.message, remedy=error.hint) for name, error in errors.items()
-    ]
+    return [of_error(name, "system", error) for name, error in errors.items()]
 
 
 # Checks whose findings are ignored on a host that already runs components of the cluster.
@@ -66,7 +72,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
     read_network: Callable[[], NetworkSnapshot] = NetworkSnapshot,
     model: WorkerModel | None = None,
     leftovers: Sequence[str] = (),
-) -> list[Finding]:
+) -> list[HostFinding]:
     """Probe ``hosts`` and return all findings about all of them, for the group that they join (``becomes``).
 
     ``read_network`` returns the state of the pod network and kube-proxy; it is called after the hosts were probed.
@@ -141,7 +147,7 @@ def _sampling_running_nodes(
 
 def _check_and_record(
     session: Session, new_host: NewHost, probe_host: Callable[[Host], probe.Probed], *, is_fenced: bool
-) -> list[Finding]:
+) -> list[HostFinding]:
     """Run all checks on ``new_host``, record the results for the plan, and return the findings.
 
     ``is_fenced`` means that the masters drop the host's connections since an earlier restore.
@@ -160,14 +166,14 @@ def _check_and_record(
 
 def _split_results(
     hosts: Sequence[Host], results: Mapping[str, probe.Probed | ScalerError]
-) -> tuple[dict[str, probe.Probed], list[Finding]]:
+) -> tuple[dict[str, probe.Probed], list[HostFinding]]:
     """Return the successful probes by host, and a finding for each host whose probe failed."""
     probed = {}
     findings = []
     for host in hosts:
         result = results[host.name]
         if isinstance(result, ScalerError):
-            findings.append(Finding(check=result.kind, host=host.name, message=result.message, remedy=result.hint))
+            findings.append(of_error(host.name, result.kind, result))
         else:
             probed[host.name] = result
     return probed, findings
@@ -185,7 +191,7 @@ def _may_have_node_installed(new_host: NewHost) -> bool:
 
 
 def _schedule_rechecks(
-    session: Session, new_host: NewHost, findings: Sequence[Finding], probe_host: Callable[[Host], probe.Probed]
+    session: Session, new_host: NewHost, findings: Sequence[HostFinding], probe_host: Callable[[Host], probe.Probed]
 ) -> None:
     """If scaler will prepare the host to fix some ``findings``, record the checks to repeat afterwards."""
     checks_to_repeat = {finding.check for finding in findings if finding.preparation}
@@ -199,7 +205,7 @@ def _schedule_rechecks(
 
 def _repeat_checks(
     new_host: NewHost, checks: Collection[str], probe_host: Callable[[Host], probe.Probed]
-) -> list[Finding]:
+) -> list[HostFinding]:
     """Probe the host of ``new_host`` again, and return the findings of ``checks``."""
     facts, clock = probe_host(new_host.host)
     findings = preflight.examine(new_host._replace(facts=facts, clock=clock), prepare=True)
@@ -286,10 +292,10 @@ def _glibc_of_runtime(session: Session, host: Host, becomes: Group) -> dict[str,
     return glibc_by_component
 
 
-def warnings_or_raise(findings: Sequence[Finding]) -> list[str]:
-    """Return the warnings in ``findings``; raise PreflightError if a host fails preflight."""
-    if any(not finding.warning for finding in findings):
-        raise PreflightError(preflight.as_text(findings), hint=NEXT_STEP)
+def warnings_or_raise(findings: Sequence[HostFinding]) -> list[Finding]:
+    """Return the actions and notes in ``findings``; raise PreflightError if a host fails preflight."""
+    if any(finding.fails for finding in findings):
+        raise preflight.error(findings)
     return preflight.warnings_in(findings)
 
 
@@ -302,7 +308,9 @@ def with_fence(session: Session, plan: Plan) -> Plan:
     return prepare_hosts.add_fence_step(plan, fenced.read(session.cluster))
 
 
-def with_preparation(session: Session, plan: Plan, findings: Iterable[Finding], to_boot: Collection[str] = ()) -> Plan:
+def with_preparation(
+    session: Session, plan: Plan, findings: Iterable[HostFinding], to_boot: Collection[str] = ()
+) -> Plan:
     """Return ``plan`` with the steps that prepare its hosts.
 
     One step updates the addresses that an earlier restore has blocked (the fence). If scaler may prepare hosts,

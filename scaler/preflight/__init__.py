@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, fields, replace
 from typing import Any, Literal, NamedTuple
 
 from scaler.discovery import find_modules
+from scaler.errors import PreflightError, ScalerError
 from scaler.model import systems
-from scaler.model.base import Value
 from scaler.model.facts import HostFacts, NodeSetup
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.inventory import Cluster, Host
 from scaler.model.network import Network
 from scaler.model.node_features import RESERVE
@@ -32,18 +34,46 @@ _MAP_FLAGS = {
 _BOOLEAN_FLAGS = {"fail-swap-on": "failSwapOn", "fail-cgroupv1": "failCgroupV1"}
 
 
-class Finding(Value):
-    """A problem on a host, and what to do about it; a warning does not fail preflight.
+class Shortfall(NamedTuple):
+    """The ``amount`` of a ``resource`` that a host lacks."""
 
-    With a ``preparation``, scaler solves the problem itself: it neither fails preflight, nor is it shown as a warning.
+    resource: str
+    amount: float
+
+
+@dataclass(frozen=True)
+class HostFinding(Finding):
+    """A finding with the name of its ``check``; one that is unmet fails preflight.
+
+    ``preparation`` is the fix, if scaler can apply it. Once ``on_host`` has decided that scaler does, the finding
+    neither fails preflight nor is shown.
     """
 
-    check: str
-    host: str
-    message: str
-    remedy: str = ""
-    warning: bool = False
+    check: str = ""
     preparation: Preparation | None = None
+    shortfall: Shortfall | None = None
+
+    @property
+    def fails(self) -> bool:
+        """Return whether the host is refused."""
+        return self.kind is FindingKind.unmet and not self.preparation
+
+    def is_no_worse_than(self, other: HostFinding) -> bool:
+        """Return whether ``other`` is the same problem, and at least as large."""
+        if self.shortfall and other.shortfall:
+            return (
+                self.shortfall.resource == other.shortfall.resource and self.shortfall.amount <= other.shortfall.amount
+            )
+        return self.message == other.message
+
+    # TRANSITION: the former names.
+    host = property(lambda self: self.subject)
+    remedy = property(lambda self: self.fix)
+    warning = property(lambda self: not self.fails)
+
+    def model_copy(self, update: dict[str, Any]) -> HostFinding:
+        """Return a changed copy."""
+        return replace(self, **update)
 
 
 class NewHost(NamedTuple):
@@ -131,93 +161,98 @@ class NewHost(NamedTuple):
         return claim.get("node") == self.host.name and claim.get("ca") == self.ca_digest
 
 
-class Shortfall(NamedTuple):
-    """The ``amount`` of a ``resource`` that a host lacks."""
-
-    resource: str
-    amount: float
-
-
-class Violation(NamedTuple):
-    """A finding as a check returns it; the caller adds the host and the check's name."""
-
-    message: str
-    remedy: str = ""
-    warning: bool = False
-    # The remedy, if scaler can apply it.
-    preparation: Preparation | None = None
-    shortfall: Shortfall | None = None
-
-    def is_no_worse_than(self, other: Violation) -> bool:
-        """Return whether ``other`` is the same problem, and at least as large."""
-        if self.shortfall and other.shortfall:
-            return (
-                self.shortfall.resource == other.shortfall.resource and self.shortfall.amount <= other.shortfall.amount
-            )
-        return self.message == other.message
-
-    def as_finding(self, check: str, host: str, *, prepare: bool) -> Finding:
-        """Return the finding about ``host``; with ``prepare``, scaler may apply the remedy."""
-        fields = self._asdict()
-        del fields["shortfall"]
-        if self.preparation and prepare:
-            fields["warning"] = True
-        elif self.preparation:
-            condition = ", if the host reaches a package repository" if self.preparation.packages else ""
-            fields |= {"preparation": None, "message": f"{self.message} ({_OFFER}{condition})"}
-        return Finding(check=check, host=host, **fields)
-
-
 class Check(NamedTuple):
     """A check of one host; ``of_nodes`` means that it does not apply to hosts without a kubelet."""
 
     name: str
-    inspect: Callable[[NewHost], Iterable[Violation]]
+    inspect: Callable[[NewHost], Iterable[Finding]]
     of_nodes: bool = False
 
 
-def examine(subject: NewHost, *, prepare: bool = False) -> list[Finding]:
+def unmet_unless(is_tolerable: bool, kind: FindingKind) -> FindingKind:  # noqa: FBT001 - the name says what it is
+    """Return ``kind`` for a problem that a host can join with, or else the kind that fails preflight."""
+    return kind if is_tolerable else FindingKind.unmet
+
+
+def on_host(host: str, check: str, finding: Finding, *, prepare: bool | None = None) -> HostFinding:
+    """Return ``finding`` as the result of ``check`` on ``host``.
+
+    ``prepare`` says whether scaler applies the fix if it can; None means that --prepare does not apply to the host.
+    """
+    result = HostFinding(**vars(finding) | {"subject": host, "check": check})
+    if prepare or not result.preparation:
+        return result
+    condition = ", if the host reaches a package repository" if result.preparation.packages else ""
+    offer = "" if prepare is None else f" ({_OFFER}{condition})"
+    return replace(result, message=result.message + offer, preparation=None)
+
+
+def of_error(host: str, check: str, error: ScalerError) -> HostFinding:
+    """Return the failure of a ``check`` that ended with ``error``."""
+    return on_host(host, check, Finding(FindingKind.unmet, error.kind, error.message, error.hint))
+
+
+def examine(subject: NewHost, *, prepare: bool | None = False, without: Collection[str] = ()) -> list[HostFinding]:
     """Return the findings about ``subject`` of the ``CHECKS`` of all modules, by the name of their check."""
-    return [violation.as_finding(name, subject.host.name, prepare=prepare) for name, violation in run_checks(subject)]
-
-
-def run_checks(subject: NewHost, without: Collection[str] = ()) -> Iterator[tuple[str, Violation]]:
-    """Yield each violation with the name of its check."""
     checks = [check for checks in find_modules(__name__, "CHECKS").values() for check in checks]
+    findings = []
     for check in sorted(checks, key=lambda check: check.name):
         if check.name not in without and (subject.is_node or not check.of_nodes):
-            for violation in check.inspect(subject):
-                yield check.name, violation
+            findings += [
+                on_host(subject.host.name, check.name, each, prepare=prepare) for each in check.inspect(subject)
+            ]
+    return findings
 
 
-def refusals(findings: Iterable[Finding]) -> dict[str, str]:
+# TRANSITION
+def run_checks(subject: NewHost, without: Collection[str] = ()) -> list[tuple[str, HostFinding]]:
+    """Return each finding with the name of its check."""
+    return [(each.check, each) for each in examine(subject, prepare=None, without=without)]
+
+
+def refusals(findings: Iterable[HostFinding]) -> dict[str, str]:
     """Return why each host fails preflight."""
     found: dict[str, str] = {}
-    for each in (each for each in findings if not each.warning):
-        found[each.host] = "; ".join(filter(None, [found.get(each.host), f"{each.check}: {each.message}"]))
+    for each in (each for each in findings if each.fails):
+        found[each.subject] = "; ".join(filter(None, [found.get(each.subject), f"{each.check}: {each.message}"]))
     return found
 
 
-def warnings_in(findings: Iterable[Finding]) -> list[str]:
-    """Return the warnings among ``findings`` as a plan shows them."""
-    return [f"{each.host}: {each.message}" for each in findings if each.warning and not each.preparation]
+def warnings_in(findings: Iterable[HostFinding]) -> list[Finding]:
+    """Return the actions and notes among ``findings``, for a plan."""
+    return [_plain(each) for each in findings if not each.fails and not each.preparation]
 
 
-def preparations(findings: Iterable[Finding]) -> dict[str, Preparation]:
+def error(findings: Sequence[HostFinding], hint: str = NEXT_STEP) -> PreflightError:
+    """Return the error for ``findings``, of which some fail preflight."""
+    failure = PreflightError(as_text(findings), hint=hint)
+    failure.findings = tuple(_plain(each) for each in findings if _is_listed(each))
+    return failure
+
+
+def _plain(finding: HostFinding) -> Finding:
+    return Finding(**{field.name: getattr(finding, field.name) for field in fields(Finding)})
+
+
+def _is_listed(finding: HostFinding) -> bool:
+    return finding.kind is not FindingKind.note and not finding.preparation
+
+
+def preparations(findings: Iterable[HostFinding]) -> dict[str, Preparation]:
     """Return the preparation of each host that needs one."""
     found: dict[str, Preparation] = {}
     for each in findings:
         if each.preparation:
-            found[each.host] = found.get(each.host, Preparation()) | each.preparation
+            found[each.subject] = found.get(each.subject, Preparation()) | each.preparation
     return found
 
 
-def as_text(findings: Iterable[Finding]) -> str:
-    """Return the findings as text, one line for each; its summary folds those that many hosts have."""
+def as_text(findings: Iterable[HostFinding]) -> str:
+    """Return the failures and actions as text, one line for each; its summary folds those that many hosts have."""
     lines = []
-    for finding in (each for each in findings if not each.preparation):
-        mark = "warning" if finding.warning else "refused"
-        remedy = f" → {finding.remedy}" if finding.remedy else ""
-        message = without_name(finding.host, finding.message)
-        lines.append((finding.host, f"{finding.host}: {mark}: {finding.check}: {message}{remedy}"))
+    for finding in filter(_is_listed, findings):
+        mark = "refused" if finding.fails else "warning"
+        fix = f" → {finding.fix}" if finding.fix else ""
+        message = without_name(finding.subject, finding.message)
+        lines.append((finding.subject, f"{finding.subject}: {mark}: {finding.check}: {message}{fix}"))
     return by_host(lines)

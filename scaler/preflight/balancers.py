@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import lb
 from scaler.model import backend_lines
+from scaler.model.findings import Finding
 from scaler.model.iptables import VRRP, Packet, dropped_by
-from scaler.preflight import Violation, components, firewall
+from scaler.preflight import HostFinding, components, firewall
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -45,13 +46,17 @@ def default_maxconn(cluster: Cluster, facts: BalancerFacts) -> int:
     return min(possible, _DEFAULT_MAXCONN) if enough else _DEFAULT_MAXCONN
 
 
-def violations(cluster: Cluster, target: Cluster, host: Host, facts: BalancerFacts) -> Iterator[Violation]:
+def violations(cluster: Cluster, target: Cluster, host: Host, facts: BalancerFacts) -> Iterator[Finding]:
     """Yield each reason why ``host`` cannot be a load balancer of ``target``, which is ``cluster`` after the change."""
     settings, program, member = target.settings, lb.own_program(target.settings), host in cluster.loadbalancers
     port, own_ports = settings.api_port, facts.ports_of(program)
     if why := why_foreign(target.model_copy(update={"loadbalancers": cluster.loadbalancers}), host, facts):
         same_endpoint = member and settings.api_endpoint == cluster.settings.api_endpoint
-        yield Violation(why, BY_HAND if same_endpoint else f"{_OTHER_HOST}, or disable that service if it is unused")
+        yield Finding.unmet(
+            "foreign-balancer",
+            why,
+            fix=BY_HAND if same_endpoint else f"{_OTHER_HOST}, or disable that service if it is unused",
+        )
         return
     yield from components.balancer_violations(target.variables_of(host), facts)
     if not own_ports:
@@ -59,28 +64,38 @@ def violations(cluster: Cluster, target: Cluster, host: Host, facts: BalancerFac
     keepalived = facts.files.get("keepalived", "")
     other_vip = "scaler-check-api" in keepalived and f" {settings.vip}/" not in keepalived
     if not member and (other_vip or (own_ports and port not in own_ports)):
-        yield Violation("it still serves a former endpoint", f"reset it first: scaler remove-loadbalancer {host.name}")
+        yield Finding.unmet(
+            "former-endpoint",
+            "it still serves a former endpoint",
+            fix=f"reset it first: scaler remove-loadbalancer {host.name}",
+        )
     if port in facts.ports.keys() - own_ports:
-        yield Violation(f"port {port} is in use by {facts.ports[port] or 'another program'}", _OTHER_HOST)
+        yield Finding.unmet(
+            "port-in-use", f"port {port} is in use by {facts.ports[port] or 'another program'}", fix=_OTHER_HOST
+        )
     elif port == settings.api_server_port and host in target.masters:
-        yield Violation(f"port {port} of a master belongs to its API server", _OTHER_HOST)
+        yield Finding.unmet("port-in-use", f"port {port} of a master belongs to its API server", fix=_OTHER_HOST)
     if settings.vip and "nginx" in facts.running and f"listen {host.address}:{port};" in facts.files["nginx"]:
-        yield Violation(f"nginx listens only at {host.address}, and a reload cannot add the VIP", _OTHER_HOST)
+        yield Finding.unmet(
+            "nginx-without-vip",
+            f"nginx listens only at {host.address}, and a reload cannot add the VIP",
+            fix=_OTHER_HOST,
+        )
     if program == "haproxy" and not own_ports:
         wanted = int(str(target.variables_of(host).get("haproxy_maxconn", default_maxconn(target, facts))))
         yield from maxconn_violations(facts, "haproxy_maxconn", wanted)
     yield from _closed_ports(target, host, facts)
 
 
-def maxconn_violations(facts: BalancerFacts, variable: str, wanted: int) -> Iterator[Violation]:
+def maxconn_violations(facts: BalancerFacts, variable: str, wanted: int) -> Iterator[Finding]:
     """Yield a violation if HAProxy cannot open enough files for the ``wanted`` value of ``variable``."""
     possible = facts.open_files // 2 - _SPARE_CONNECTIONS
     if wanted > possible:
         message = f"HAProxy cannot have {wanted} connections with the host's limit of {facts.open_files} open files"
-        yield Violation(message, f"set {variable}: {possible} in the inventory")
+        yield HostFinding.unmet("too-few-open-files", message, fix=f"set {variable}: {possible} in the inventory")
 
 
-def _closed_ports(target: Cluster, host: Host, facts: BalancerFacts) -> Iterator[Violation]:
+def _closed_ports(target: Cluster, host: Host, facts: BalancerFacts) -> Iterator[Finding]:
     settings, interface = target.settings, facts.interface_with(host.address)
     clients = [each.address for each in (*target.masters, *target.workers) if each.name != host.name]
     peers = [each.address for each in target.loadbalancers if each.name != host.name and settings.vip]
@@ -97,6 +112,8 @@ def _closed_ports(target: Cluster, host: Host, facts: BalancerFacts) -> Iterator
     for name, packets in traffic.items():
         verdicts = ((each, dropped_by(rules, "INPUT", each)) for each in packets for rules in facts.rules.values())
         if dropped := next((f"from {packet.source}: {rule}" for packet, rule in verdicts if rule), ""):
-            yield Violation(
-                f"its firewall drops {name} {dropped}", "accept it, also in the rules that are loaded at boot"
+            yield Finding.unmet(
+                "port-closed",
+                f"its firewall drops {name} {dropped}",
+                fix="accept it, also in the rules that are loaded at boot",
             )

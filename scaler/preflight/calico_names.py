@@ -8,17 +8,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers.cni.calico.objects import Calico
-from scaler.preflight import NewHost, Violation
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
     from scaler.model.facts import HostFacts
+    from scaler.preflight import NewHost
 
 _NAME_FILE = "/var/lib/calico/nodename"
 
 
-def violations(subject: NewHost) -> Iterator[Violation]:
+def violations(subject: NewHost) -> Iterator[Finding]:
     """Refuse a host that calico-node would give the name of a node, or of another new host."""
     network, facts = subject.network, subject.facts
     if not isinstance(network, Calico) or not network.uses_host_names:
@@ -27,13 +28,16 @@ def violations(subject: NewHost) -> Iterator[Violation]:
     taken = {each: owner for each, owner in _owners(subject, network).items() if owner != subject.host.name}
     naming = f"Calico would name it {name}, after {_NAME_FILE if facts.calico_name else 'its host name'}"
     if name in taken:
-        yield Violation(
+        yield Finding.unmet(
+            "calico-name-taken",
             f"{naming}; {taken[name]} has that name too, so the pods of one of them would be unreachable",
-            f"run on {subject.host.name}: {_rename_command(subject, taken)}",
+            fix=f"run on {subject.host.name}: {_rename_command(subject, taken)}",
         )
     elif network.node_names is None and name != subject.host.name:
         command = _rename_command(subject, {*taken, name})
-        yield Violation(f"{naming}; if `calicoctl get nodes` lists that name, first run there: {command}", warning=True)
+        yield Finding.action(
+            "calico-name-unknown", naming, fix=f"if `calicoctl get nodes` lists that name, first run there: {command}"
+        )
 
 
 def _name_of(facts: HostFacts) -> str:

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
 from scaler.model import systems
-from scaler.preflight import Check, NewHost, Violation
+from scaler.model.findings import Finding, FindingKind
+from scaler.preflight import Check, HostFinding, NewHost
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -28,7 +29,7 @@ def directory_of(cluster: Cluster, host: Host) -> str:
     return str(cluster.variables_of(host).get("cni_bin_dir", DEFAULT))
 
 
-def _check(subject: NewHost) -> Iterator[Violation]:
+def _check(subject: NewHost) -> Iterator[Finding]:
     settings, present = subject.cluster.settings, subject.facts.files
     plugins = cni.driver_for(settings.cni).plugins
     directory = directory_of(subject.cluster, subject.host)
@@ -42,8 +43,12 @@ def _check(subject: NewHost) -> Iterator[Violation]:
         install = system.install_command("cni_plugins")
         remedy = f"set cni_plugins_version, or {install} and set cni_bin_dir: {system.cni_dir}"
     preparation = system.installation("cni_plugins") if directory == system.cni_dir else None
-    yield Violation(
-        f"{directory} has no CNI plugin {', '.join(missing)}: pods could not start", remedy, preparation=preparation
+    yield HostFinding(
+        FindingKind.unmet,
+        "cni-plugins-missing",
+        f"{directory} has no CNI plugin {', '.join(missing)}: pods could not start",
+        remedy,
+        preparation=preparation,
     )
 
 

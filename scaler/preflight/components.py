@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model import systems, versions
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.preparation import Preparation
 from scaler.model.worker_model import NodeValues
 from scaler.plan import skew
-from scaler.preflight import Check, NewHost, Violation
+from scaler.preflight import Check, HostFinding, NewHost
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -29,36 +30,40 @@ def balancer_programs(cluster: Cluster, host: Host, *, worker: bool) -> list[str
     return []
 
 
-def balancer_violations(variables: Mapping[str, object], facts: SystemFacts) -> Iterator[Violation]:
+def balancer_violations(variables: Mapping[str, object], facts: SystemFacts) -> Iterator[Finding]:
     """Yield a violation for each program that is missing or too old."""
     for name, version in facts.balancers.items():
         if not version:
             system = systems.of_host(variables, facts)
-            yield Violation(
+            yield HostFinding(
+                FindingKind.unmet,
+                "program-missing",
                 f"/usr/sbin/{name} is not installed, or does not run",
                 system.install_command(name),
                 preparation=system.installation(name),
             )
         elif versions.parts(version) < versions.parts(_OLDEST_BALANCERS[name]):
-            yield Violation(
+            yield HostFinding.unmet(
+                "program-too-old",
                 f"has {name} {version}, {_OLDEST_BALANCERS[name]} or newer is needed",
-                f"install a newer one as /usr/sbin/{name}, or set loadbalancer: external",
+                fix=f"install a newer one as /usr/sbin/{name}, or set loadbalancer: external",
             )
 
 
-def wrong_nginx_paths(variables: Mapping[str, object], facts: SystemFacts) -> Iterator[Violation]:
+def wrong_nginx_paths(variables: Mapping[str, object], facts: SystemFacts) -> Iterator[Finding]:
     """Yield a violation if a new nginx would get Debian's user, which its host lacks."""
     if "nginx" not in facts.balancers or facts.has_www_data or variables.keys() & {"operating_system", "nginx_user"}:
         return
     family = systems.of_host(variables, facts).family
     if family not in {"", systems.DEFAULT}:
-        yield Violation(
+        yield HostFinding.unmet(
+            "wrong-operating-system",
             f"runs {facts.os_id}, but nginx would get Debian's user and modules",
-            f"set operating_system: {family} for it",
+            fix=f"set operating_system: {family} for it",
         )
 
 
-def _check_model(subject: NewHost) -> Iterator[Violation]:
+def _check_model(subject: NewHost) -> Iterator[Finding]:
     """Check that the host has what the worker model needs and does not bring."""
     model, facts, host = subject.model, subject.facts, subject.host
     if model is None:
@@ -66,37 +71,41 @@ def _check_model(subject: NewHost) -> Iterator[Violation]:
     for path, package in model.packages.items():
         if path not in facts.files:
             installable = subject.system.family and package[:1].isalnum()
-            yield Violation(
+            yield HostFinding(
+                FindingKind.unmet,
+                "package-missing",
                 f"{path} is missing, which {model.reference} uses",
                 f"install the package {package}",
                 preparation=Preparation(packages=(package,)) if installable else None,
             )
     if model.kubelet.uses_hostname and facts.hostname.lower() != host.name:
-        yield Violation(
+        yield Finding.unmet(
+            "wrong-host-name",
             f"its host name is {facts.hostname}, and this cluster's kubelets register with their host name",
-            f"hostnamectl set-hostname {host.name}, or add it as {facts.hostname.lower()}",
+            fix=f"hostnamectl set-hostname {host.name}, or add it as {facts.hostname.lower()}",
         )
     # The files of an earlier installation are reported as leftovers.
     is_new = not (subject.ours or facts.leftovers)
     replaced = [path for path in model.paths_on(NodeValues(host.name, host.address)) if path in facts.files]
     if is_new and replaced:
-        yield Violation(
+        yield Finding.note(
+            "files-replaced",
             f"has files that the worker model replaces: {', '.join(replaced)}; those that differ are kept in "
             "/var/lib/scaler/worker.kept until the node is removed",
-            "add the settings that you need to the worker model",
-            warning=True,
         )
 
 
-def _check_skew(subject: NewHost) -> Iterator[Violation]:
+def _check_skew(subject: NewHost) -> Iterator[Finding]:
     """Check that the host's version is supported by every API server that may answer it, also during an upgrade."""
     wanted = subject.cluster.settings.kubernetes_version
     servers = [reach.version for reach in subject.facts.reach if reach.version]
     for message in skew.beside_apiservers("kubelet", wanted, servers):
-        yield Violation(message, "finish the upgrade of the masters first, or correct kubernetes_version")
+        yield Finding.unmet(
+            "version-skew", message, fix="finish the upgrade of the masters first, or correct kubernetes_version"
+        )
     if subject.becomes == "masters":
         for message in skew.of_apiservers([wanted, *servers]):
-            yield Violation(message, "finish the upgrade of the masters first")
+            yield Finding.unmet("version-skew", message, fix="finish the upgrade of the masters first")
 
 
 CHECKS = [

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.model import containerd_config, reservations
 from scaler.model.docker import docker_of
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.resources import ONE
-from scaler.preflight import Check, NewHost, Shortfall, Violation, cni_plugins
+from scaler.preflight import Check, HostFinding, NewHost, Shortfall, cni_plugins, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -69,7 +70,7 @@ def _runtime_root(cluster: Cluster, variables: dict[str, Any], model: WorkerMode
     return root[1] if root else containerd_config.root_of(variables)
 
 
-def _check(subject: NewHost) -> Iterator[Violation]:
+def _check(subject: NewHost) -> Iterator[Finding]:
     """Yield the mounts with noexec, and the violations of each directory that the host will fill."""
     node_directories = _node_directories(subject.cluster, subject.variables, subject.model)
     program_directories = _program_directories(subject.cluster, subject.host, subject.model)
@@ -89,7 +90,7 @@ def _check(subject: NewHost) -> Iterator[Violation]:
         yield from _eviction(subject, space, file_system)
 
 
-def _noexec(subject: NewHost, node_directories: dict[str, str], program_directories: list[str]) -> Iterator[Violation]:
+def _noexec(subject: NewHost, node_directories: dict[str, str], program_directories: list[str]) -> Iterator[Finding]:
     """Yield one violation for each file system from which programs or containers could not start."""
     effects = {subject.cluster.settings.bin_dir: "no component could start"}
     volumes = {path for path, name in node_directories.items() if name == "nodefs"}
@@ -101,43 +102,57 @@ def _noexec(subject: NewHost, node_directories: dict[str, str], program_director
         if space.noexec and space.path in effects:
             mounts.setdefault(space.mount_point or space.path, space.path)
     for mount, path in mounts.items():
-        yield Violation(
+        yield Finding(
+            unmet_unless(path in volumes, FindingKind.action),
+            "noexec",
             f"{path} is mounted noexec: {effects[path]}",
             f"remove noexec from /etc/fstab, and run: mount -o remount,bind,exec {shlex.quote(mount)}",
-            warning=path in volumes,
         )
 
 
-def _free_space(space: Space, name: str) -> Iterator[Violation]:
+def _free_space(space: Space, name: str) -> Iterator[Finding]:
     needed = NEEDED.get(space.path, NEEDED["/var/lib/kubelet" if name else "/usr/local/bin"])
     if space.dangling:
-        yield Violation(
-            f"{space.dangling}: the link's target does not exist", "mount its disk, or create that directory"
+        yield Finding.unmet(
+            "dangling-link",
+            f"{space.dangling}: the link's target does not exist",
+            fix="mount its disk, or create that directory",
         )
     if not space.writable:
-        yield Violation(f"{space.path} is on a read-only file system", "remount it read-write")
+        yield Finding.unmet(
+            "read-only-disk", f"{space.path} is on a read-only file system", fix="remount it read-write"
+        )
     if space.free < needed:
-        yield Violation(
-            f"{space.path} has {space.free // MIB} MiB free, {needed // MIB} MiB are needed", "free or add space"
+        yield Finding.unmet(
+            "disk-full",
+            f"{space.path} has {space.free // MIB} MiB free, {needed // MIB} MiB are needed",
+            fix="free or add space",
         )
     if space.inodes and space.free_inodes < _INODES:
-        yield Violation(
-            f"{space.path} has {space.free_inodes} free inodes, {_INODES} are needed", "delete files there (df -i)"
+        yield Finding.unmet(
+            "inodes-exhausted",
+            f"{space.path} has {space.free_inodes} free inodes, {_INODES} are needed",
+            fix="delete files there (df -i)",
         )
 
 
-def _access(subject: NewHost, space: Space, name: str) -> Iterator[Violation]:
+def _access(subject: NewHost, space: Space, name: str) -> Iterator[Finding]:
     if space.closed and subject.has_member and not name:
-        yield Violation(
-            f"the user etcd needs {space.path}, and cannot enter {space.closed}", f"chmod o+x {space.closed}"
+        yield Finding.unmet(
+            "directory-closed",
+            f"the user etcd needs {space.path}, and cannot enter {space.closed}",
+            fix=f"chmod o+x {space.closed}",
         )
     if space.volatile and name != "imagefs":
-        yield Violation(
-            f"{space.path} is in memory: a reboot empties it", "put it on a disk", warning=space.path != _DATA
+        yield Finding(
+            unmet_unless(space.path != _DATA, FindingKind.action),
+            "directory-in-memory",
+            f"{space.path} is in memory: a reboot empties it",
+            "put it on a disk",
         )
 
 
-def _eviction(subject: NewHost, space: Space, name: str) -> Iterator[Violation]:
+def _eviction(subject: NewHost, space: Space, name: str) -> Iterator[Finding]:
     own = subject.kubelet_config.get("evictionHard")
     merged = not isinstance(own, dict) or subject.kubelet_config.get("mergeDefaultEvictionSettings")
     hard = (_EVICTION if merged else {}) | (own if isinstance(own, dict) else {})
@@ -151,7 +166,9 @@ def _eviction(subject: NewHost, space: Space, name: str) -> Iterator[Violation]:
             limit = str(limits.get(signal))
             lacking = reservations.threshold(limit, total * ONE) - free * ONE
             if total and lacking > 0:
-                yield Violation(
+                yield HostFinding(
+                    FindingKind.unmet,
+                    "below-eviction-threshold",
                     f"{space.path} has {100 * free // total}% of its {what} free: "
                     f"the kubelet evicts pods below {limit}",
                     f"free or add {what}, or lower {signal} in the kubelet's {field}",

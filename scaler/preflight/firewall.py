@@ -5,8 +5,9 @@ from __future__ import annotations
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.iptables import Packet, dropped_by
-from scaler.preflight import Check, NewHost, Violation
+from scaler.preflight import Check, NewHost, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -20,19 +21,20 @@ _TUNNELS = {"ipip": "4", "vxlan": "8472/udp", "geneve": "6081/udp", "wireguard":
 _OWN_TUNNELS = {"calico": {"vxlan": "4789/udp"}, "cilium": {"wireguard": "51871/udp"}}
 
 
-def _check_firewall(subject: NewHost) -> Iterator[Violation]:
+def _check_firewall(subject: NewHost) -> Iterator[Finding]:
     """Check that the host's own packet filter lets pods talk to each other, and API servers to the kubelet."""
     firewall, pods = subject.facts.firewall, " and ".join(subject.cluster.settings.pod_networks)
     yield from _iptables(subject)
     for chain, has_rules in firewall.dropping.items():
-        yield Violation(
+        yield Finding(
+            unmet_unless(has_rules, FindingKind.action),
+            "forwarding-dropped",
             f"nftables drops forwarded packets, like those of pods: chain {chain} has the policy drop",
             f"accept packets from and to {pods} in that chain",
-            warning=has_rules,
         )
 
 
-def _iptables(subject: NewHost) -> Iterator[Violation]:
+def _iptables(subject: NewHost) -> Iterator[Finding]:
     settings, host, model = subject.cluster.settings, subject.host, subject.model
     link, pods = subject.facts.link_of(host.address), settings.pod_networks[0]
     if link is None or ":" in host.address:
@@ -49,25 +51,27 @@ def _iptables(subject: NewHost) -> Iterator[Violation]:
         ufw = _UFW in rules
         who = "ufw" if ufw else who
         if bridged and (rule := dropped_by(rules, "FORWARD", Packet(pods, pods, link.name))):
-            yield Violation(
+            yield Finding.unmet(
+                "forwarding-dropped",
                 f"{who} drops the packets of pods: {rule}",
-                f"ufw route allow from {pods} && ufw route allow to {pods}"
+                fix=f"ufw route allow from {pods} && ufw route allow to {pods}"
                 if ufw
                 else f"add -I FORWARD -s {pods} -j ACCEPT and the same with -d, also to the rules that are loaded "
                 "at boot",
             )
         for master in masters:
             if rule := dropped_by(rules, "INPUT", Packet(master.address, host.address, link.name, _KUBELET_PORT)):
-                yield Violation(
+                yield Finding.unmet(
+                    "port-closed",
                     f"{who} blocks the API server on {master.name} from the kubelet's port {_KUBELET_PORT}: {rule}",
-                    _ufw_allow((each.address for each in masters), _KUBELET_PORT)
+                    fix=_ufw_allow((each.address for each in masters), _KUBELET_PORT)
                     if ufw
                     else "accept that TCP port from the masters, also in the rules that are loaded at boot",
                 )
                 break
 
 
-def closed_ports(firewalld: Firewalld, interface: str, ports: Mapping[str, Sequence[str]]) -> Iterator[Violation]:
+def closed_ports(firewalld: Firewalld, interface: str, ports: Mapping[str, Sequence[str]]) -> Iterator[Finding]:
     """Yield a violation for each zone that rejects some of ``ports``, which has the clients of each port."""
     lacking: dict[tuple[str, str, bool], dict[str, None]] = {}
     for port, clients in ports.items():
@@ -79,15 +83,12 @@ def closed_ports(firewalld: Firewalld, interface: str, ports: Mapping[str, Seque
     for (name, kind, unsure), wanted in lacking.items():
         options = " ".join(f"--add-{kind}={each}" for each in wanted)
         message = f"firewalld's zone {name} does not open the {kind}{'s' * (len(wanted) > 1)} {', '.join(wanted)}"
-        yield _violation(message, firewalld.command(name, options), warning=unsure)
+        yield Finding(
+            unmet_unless(unsure, FindingKind.action), "port-closed", message, firewalld.command(name, options)
+        )
 
 
-def _violation(message: str, command: str, *, warning: bool) -> Violation:
-    # A plan shows only the message of a warning.
-    return Violation(f"{message}; to allow it: {command}", warning=True) if warning else Violation(message, command)
-
-
-def _check_ufw(subject: NewHost) -> Iterator[Violation]:
+def _check_ufw(subject: NewHost) -> Iterator[Finding]:
     """Check that ufw lets other hosts reach the ports that the check ``firewall`` does not cover."""
     address, link = subject.host.address, subject.facts.link_of(subject.host.address)
     rules = next((each for each in subject.facts.firewall.rules.values() if _UFW in each), "")
@@ -97,20 +98,26 @@ def _check_ufw(subject: NewHost) -> Iterator[Violation]:
         port = int(name.removesuffix("/tcp"))
         others = (each for each in dict.fromkeys(clients) if each != address and port != _KUBELET_PORT)
         if dropped := [each for each in others if dropped_by(rules, "INPUT", Packet(each, address, link.name, port))]:
-            yield Violation(f"ufw drops connections of the cluster to port {port}", _ufw_allow(dropped, port))
+            yield Finding.unmet(
+                "port-closed", f"ufw drops connections of the cluster to port {port}", fix=_ufw_allow(dropped, port)
+            )
 
 
 def _ufw_allow(clients: Iterable[str], port: int) -> str:
     return " && ".join(f"ufw allow proto tcp from {client} to any port {port}" for client in clients)
 
 
-def _check_firewalld(subject: NewHost) -> Iterator[Violation]:
+def _check_firewalld(subject: NewHost) -> Iterator[Finding]:
     """Check that firewalld lets other hosts reach the host's components, and forwards the packets of pods."""
     firewalld, link = subject.facts.firewalld, subject.facts.link_of(subject.host.address)
     if firewalld is None:
         return
     if not firewalld.runtime and not firewalld.permanent:
-        yield Violation("firewalld is enabled, and its zones cannot be read: it may reject packets", warning=True)
+        yield Finding.action(
+            "firewalld-unreadable",
+            "firewalld is enabled, and its zones cannot be read: it may reject packets",
+            fix="check them there: firewall-cmd --list-all-zones",
+        )
         return
     interface, cluster = link.name if link else "", subject.cluster
     yield from closed_ports(firewalld, interface, _clients_by_port(subject))
@@ -142,30 +149,32 @@ def _addresses(addresses: Iterable[str], own: str) -> list[str]:
     return [address for address in addresses if address != own] or [own]
 
 
-def _of_pods(subject: NewHost, firewalld: Firewalld, interface: str, nodes: Sequence[str]) -> Iterator[Violation]:
+def _of_pods(subject: NewHost, firewalld: Firewalld, interface: str, nodes: Sequence[str]) -> Iterator[Finding]:
     settings, network = subject.cluster.settings, subject.network
     # With the backend iptables, the rules of a network's daemon come before those of firewalld.
     overruled = not firewalld.nftables and settings.cni != "routed"
     trusts_interfaces = any(zone.accepts and zone.interfaces for zone in firewalld.permanent)
     for pods in network.cidrs or settings.pod_networks:
         if zone := next((zone for zone in firewalld.zones_of(pods, interface) if not zone.accepts), None):
-            yield _violation(
+            is_unsure = overruled or trusts_interfaces or firewalld.may_accept_more(zone)
+            yield Finding(
+                unmet_unless(is_unsure, FindingKind.action),
+                "forwarding-dropped",
                 f"firewalld's zone {zone.name} rejects the packets of pods ({pods})",
                 firewalld.command("trusted", f"--change-source={pods}"),
-                warning=overruled or trusts_interfaces or firewalld.may_accept_more(zone),
             )
     known = _TUNNELS | _OWN_TUNNELS.get(settings.cni, {})
     tunnels = {known[module]: nodes for module in network.needs.modules if module in known}
     # Their ports can be configured.
     for each in closed_ports(firewalld, interface, tunnels):
-        yield each if each.warning else _violation(f"{each.message} for tunnels", each.remedy, warning=True)
+        yield Finding.action("tunnel-port-closed", f"{each.message} for tunnels", fix=each.fix)
     rejected = any(not zone.accepts for node in nodes for zone in firewalld.zones_of(node, interface))
     if rejected and network.tunnels != "always" and not overruled:
         subnet = ip_network(subject.facts.with_prefix(subject.host.address), strict=False)
-        yield _violation(
+        yield Finding.action(
+            "pods-unreachable",
             "firewalld may reject connections from other nodes to its pods, like those of API servers to webhooks",
-            firewalld.command("trusted", f"--change-source={subnet}"),
-            warning=True,
+            fix=firewalld.command("trusted", f"--change-source={subnet}"),
         )
 
 

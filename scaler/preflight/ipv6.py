@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model.endpoints import first_ipv6, routable_ipv6
-from scaler.preflight import Check, NewHost, Violation
+from scaler.model.findings import Finding, FindingKind
+from scaler.preflight import Check, NewHost, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-def _check_ipv6(subject: NewHost) -> Iterator[Violation]:
+def _check_ipv6(subject: NewHost) -> Iterator[Finding]:
     """Refuse a host without IPv6 if its files need the address; otherwise warn, and let the smoke tests decide."""
     host, facts, model = subject.host, subject.facts, subject.model
     dual_stack = subject.cluster.settings.dual_stack
@@ -29,7 +30,12 @@ def _check_ipv6(subject: NewHost) -> Iterator[Violation]:
         remedy = "add one, or set node_ip6 in the inventory to the address of another interface"
     else:
         return
-    yield Violation(f"the cluster is dual-stack, and {fault}", remedy, warning=not required)
+    yield Finding(
+        unmet_unless(not required, FindingKind.action),
+        "ipv6-missing",
+        f"the cluster is dual-stack, and {fault}",
+        remedy,
+    )
 
 
 CHECKS = [Check("ipv6", _check_ipv6, of_nodes=True)]

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from scaler.model.endpoints import is_loopback
-from scaler.preflight import Check, NewHost, Violation
+from scaler.model.findings import Finding, FindingKind
+from scaler.preflight import Check, NewHost, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -30,24 +31,26 @@ ETCD_PORTS = {2379: "etcd's clients", 2380: "etcd's members", 2381: "etcd's metr
 _OURS = {"kubelet", "kube-proxy", "kube-apiserver", "kube-controller", "kube-scheduler", "etcd"}
 
 
-def _check_leftovers(subject: NewHost) -> Iterator[Violation]:
+def _check_leftovers(subject: NewHost) -> Iterator[Finding]:
     """Check that a new host has no files of another cluster, or of an earlier installation for this one."""
     facts = subject.facts
     if subject.ours:
         return
     if facts.ca_digest and facts.ca_digest != subject.ca_digest:
-        yield Violation(
+        yield Finding.unmet(
+            "other-cluster",
             "belongs to another cluster: /etc/kubernetes/pki/ca.crt is another CA's",
-            "take it out of that cluster first, or reinstall it",
+            fix="take it out of that cluster first, or reinstall it",
         )
     elif facts.leftovers:
-        yield Violation(
+        yield Finding.unmet(
+            "leftovers",
             f"has leftovers of an earlier installation: {', '.join(facts.leftovers)}",
-            "check them, then remove them (scaler never deletes what it did not write)",
+            fix="check them, then remove them (scaler never deletes what it did not write)",
         )
 
 
-def _check_units(subject: NewHost) -> Iterator[Violation]:
+def _check_units(subject: NewHost) -> Iterator[Finding]:
     """Check that no mask or drop-in on the host keeps a new unit from running as it is written."""
     model, units = subject.model, subject.facts.units
     installed = {*(unit.name for unit in units), *((*model.files, *model.programs) if model else ())}
@@ -55,7 +58,7 @@ def _check_units(subject: NewHost) -> Iterator[Violation]:
     for unit in units:
         if unit.mask:
             runtime = "--runtime " if unit.mask.startswith("/run/") else ""
-            yield Violation(f"{unit.name} is masked", f"systemctl unmask {runtime}{unit.name}")
+            yield Finding.unmet("unit-masked", f"{unit.name} is masked", fix=f"systemctl unmask {runtime}{unit.name}")
         for each in unit.drop_ins:
             if each.path in installed:
                 continue
@@ -63,16 +66,26 @@ def _check_units(subject: NewHost) -> Iterator[Violation]:
             if "ExecStart" in each.keys:
                 # The distribution's containerd is the operator's to configure.
                 own = packaged and unit.name == "containerd.service"
-                yield Violation(f"{each.path} replaces the command of {unit.name}", remedy, warning=own)
+                yield Finding(
+                    unmet_unless(own, FindingKind.note),
+                    "drop-in-replaces-command",
+                    f"{each.path} replaces the command of {unit.name}",
+                    remedy,
+                )
             elif missing := [name for name in each.missing if name not in installed]:
                 # These may exist by the time the unit starts.
                 later = all(
                     name.startswith(("/etc/kubernetes/", "/etc/etcd/", "/var/lib/kube", "/run/")) for name in missing
                 )
-                yield Violation(f"{each.path} makes {unit.name} need {', '.join(missing)}: not found", remedy, later)
+                yield Finding(
+                    unmet_unless(later, FindingKind.note),
+                    "drop-in-needs-file",
+                    f"{each.path} makes {unit.name} need {', '.join(missing)}: not found",
+                    remedy,
+                )
 
 
-def _check_ports(subject: NewHost) -> Iterator[Violation]:
+def _check_ports(subject: NewHost) -> Iterator[Finding]:
     """Check that the ports of the components that will run on the host are free."""
     proxied = (subject.cluster.settings.kube_proxy_mode or subject.existing.mode) != "none"
     wanted = {
@@ -85,17 +98,20 @@ def _check_ports(subject: NewHost) -> Iterator[Violation]:
         wanted[balancer_port] = "local load balancer"
     for listener in subject.facts.listeners:
         if listener.port in wanted and not _is_installed_by_scaler(subject, listener):
-            yield Violation(
+            yield Finding.unmet(
+                "port-in-use",
                 f"port {listener.port} ({wanted[listener.port]}) is taken by {listener.process}",
-                f"stop {listener.process} there",
+                fix=f"stop {listener.process} there",
             )
     if subject.becomes == "workers":
         yield from _check_former_roles(subject)
     # A Node stays Ready for most of a minute, and the plan would not install a kubelet for it.
     node, listening = subject.state.node(subject.host.name), {each.port for each in subject.facts.listeners}
     if subject.becomes == "masters" and node and node.ready and not subject.ours and listening.isdisjoint(PORTS):
-        yield Violation(
-            "its Node is still Ready, but no kubelet listens there", f"scaler kubectl -- delete node {node.name}"
+        yield Finding.unmet(
+            "kubelet-not-listening",
+            "its Node is still Ready, but no kubelet listens there",
+            fix=f"scaler kubectl -- delete node {node.name}",
         )
 
 
@@ -124,7 +140,7 @@ def _is_installed_by_scaler(subject: NewHost, listener: Listener) -> bool:
     return is_in_pod or bool(model.path_of(listener.process))
 
 
-def _check_former_roles(subject: NewHost) -> Iterator[Violation]:
+def _check_former_roles(subject: NewHost) -> Iterator[Finding]:
     """Warn of a future worker that serves a control plane; refuse one that waits on standby for ``apply --prune``."""
     settings = subject.cluster.settings
     is_spare = not subject.cluster.listed and any(host.name == subject.host.name for host in subject.cluster.waiting())
@@ -133,11 +149,12 @@ def _check_former_roles(subject: NewHost) -> Iterator[Violation]:
         services |= {(settings.api_port, "haproxy"), (settings.api_port, "nginx")}
     for listener in subject.facts.listeners:
         if (listener.port, listener.process) in services:
-            yield Violation(
+            yield Finding(
+                # The check "balancer" reads whose load balancer it is.
+                unmet_unless(not is_spare or listener.process in {"haproxy", "nginx"}, FindingKind.action),
+                "former-role",
                 f"{listener.process} listens at port {listener.port}",
                 "if the host is still in the control plane, remove it first: scaler apply --prune --plan",
-                # The check "balancer" reads whose load balancer it is.
-                warning=not is_spare or listener.process in {"haproxy", "nginx"},
             )
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model import reservations
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.resources import ONE, amount, quantity
-from scaler.preflight import Check, NewHost, Shortfall, Violation
+from scaler.preflight import Check, HostFinding, NewHost, Shortfall
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -15,14 +16,16 @@ if TYPE_CHECKING:
 _FOR_PODS = "140Mi"
 
 
-def _check(subject: NewHost) -> Iterator[Violation]:
+def _check(subject: NewHost) -> Iterator[Finding]:
     memory = subject.facts.memory_bytes * ONE
     if not (subject.gets_own_files and memory):
         return
     own = reservations.defaults(master=subject.becomes == "masters") if subject.reserves else {}
     reserved = reservations.total(subject.kubelet_config, own, memory)["memory"]
     if memory - reserved < amount(_FOR_PODS):
-        yield Violation(
+        yield HostFinding(
+            FindingKind.unmet,
+            "too-little-memory",
             f"it has {quantity('memory', memory)} of memory, and its kubelet would reserve "
             f"{quantity('memory', reserved)}: too little is left for pods",
             "add memory, lower kubeReserved or systemReserved in kubelet_config, or set reserve_resources: false",

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import ipaddress
+from dataclasses import replace
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
 from scaler.model import proxy, versions
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.network import ExpectedNetwork, on_one_subnet, overlapping
-from scaler.preflight import Check, NewHost, Violation, calico_names, kernel
+from scaler.preflight import Check, HostFinding, NewHost, calico_names, kernel, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -31,62 +33,57 @@ _INTERFACES = {
 _BACKPORTED = {"rhel", "openeuler", "kylin"}
 
 
-def _check_network(subject: NewHost) -> Iterator[Violation]:
+def _check_network(subject: NewHost) -> Iterator[Finding]:
     """Check that the host can join the cluster's network: kernel, subnet, MTU, and what the CNI driver requires."""
     network, nodes = subject.network, subject.state.nodes
     if isinstance(network, ExpectedNetwork):
         yield from _expected_needs(subject, network.needs)
         return
     for why in network.refusals:
-        yield Violation(why, "correct the inventory, or the CNI's configuration")
+        yield Finding.unmet("network-unusable", why, fix="correct the inventory, or the CNI's configuration")
     yield from _unmet_needs(subject, network.needs)
     driver = cni.driver_for(subject.cluster.settings.cni)
-    for item in driver.violations(network, subject.host, subject.facts, nodes):
-        yield Violation(item.message, item.remedy, item.warning)
+    yield from driver.violations(network, subject.host, subject.facts, nodes)
     yield from calico_names.violations(subject)
     yield from _pools(subject)
     yield from _subnets(subject)
     yield from _mtu(subject)
 
 
-def _expected_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:
-    """Check a cluster's first node; a missing module is only a warning, since the manifests may choose another mode."""
+def _expected_needs(subject: NewHost, needs: Needs) -> Iterator[Finding]:
+    """Check a cluster's first node; it may lack a module, since the manifests may choose another mode."""
     yield from _unmet_needs(subject, needs.model_copy(update={"modules": {}}))
     for module, what in needs.modules.items():
         if subject.facts.modules.get(module) == "absent":
             message = f"its kernel has no {module}, which {what} needs by default"
-            yield kernel.missing_module(subject, module, message)._replace(warning=True)
+            yield replace(kernel.missing_module(subject, module, message), kind=FindingKind.action)
 
 
-def _pools(subject: NewHost) -> Iterator[Violation]:
+def _pools(subject: NewHost) -> Iterator[Finding]:
     """Warn where pods may get addresses that are in use; the check ``routes`` refuses routes inside pod_cidr."""
     settings, cidrs = subject.cluster.settings, subject.network.cidrs
     for cidr in (cidr for services in settings.service_networks for cidr in overlapping(cidrs, services)):
-        yield Violation(
+        yield Finding.action(
+            "pod-network-overlaps",
             f"the CNI's pod network {cidr} overlaps service_cidr {settings.service_cidr}",
-            "move one of the two networks to another address range",
-            warning=True,
+            fix="move one of the two networks to another address range",
         )
     for cidr in cidrs:
         # The inventory of a dual-stack cluster may have only the IPv4 network.
         of_family = [pods for pods in settings.pod_networks if (":" in pods) == (":" in cidr)]
         if of_family and not overlapping(of_family, cidr):
-            yield Violation(
+            yield Finding.action(
+                "pod-network-outside-cidr",
                 f"the CNI's pod network {cidr} is outside pod_cidr {settings.pod_cidr}, kube-proxy's clusterCIDR",
-                "correct pod_cidr",
-                warning=True,
+                fix="correct pod_cidr",
             )
         if subject.ours or cidr in settings.pod_networks:
             continue
         for route in subject.facts.routes:
             if "/" in route and cidr in overlapping([cidr], route) and ipaddress.ip_network(route).prefixlen:
-                # Only a warning, since the existing nodes may have this route, too: for example 10.0.0.0/8 for a whole
+                # Only a note, since the existing nodes may have this route, too: for example 10.0.0.0/8 for a whole
                 # site, with the pods' range in it.
-                yield Violation(
-                    f"its route {route} overlaps the CNI's pod network {cidr}",
-                    "remove the route, or change one of the two address ranges",
-                    warning=True,
-                )
+                yield Finding.note("route-overlaps", f"its route {route} overlaps the CNI's pod network {cidr}")
 
 
 def _nodes_by_subnet(subject: NewHost) -> tuple[list[str], list[str]]:
@@ -100,32 +97,34 @@ def _nodes_by_subnet(subject: NewHost) -> tuple[list[str], list[str]]:
     return on_one_subnet(own, addresses)
 
 
-def _subnets(subject: NewHost) -> Iterator[Violation]:
+def _subnets(subject: NewHost) -> Iterator[Finding]:
     network, own = subject.network, subject.facts.with_prefix(subject.host.address)
     inside, outside = _nodes_by_subnet(subject)
     if network.needs_one_subnet and outside:
-        yield Violation(
+        yield Finding.unmet(
+            "other-subnet",
             f"{_are(outside)} not in its subnet {own}, "
             f"and the CNI ({network.description}) needs all nodes in one subnet",
-            "choose a host in the nodes' subnet, or use a CNI mode with tunnels",
+            fix="choose a host in the nodes' subnet, or use a CNI mode with tunnels",
         )
     elif network.tunnels == "across subnets" and outside:
-        yield Violation(
+        yield Finding.note(
+            "tunnel-to-other-subnet",
             f"pod traffic will use a tunnel to {_named(outside)}, outside the subnet {own}, "
             f"and direct routes to the {len(inside)} nodes inside",
-            warning=True,
         )
 
 
-def _mtu(subject: NewHost) -> Iterator[Violation]:
+def _mtu(subject: NewHost) -> Iterator[Finding]:
     network, link = subject.network, subject.facts.link_of(subject.host.address)
     tunnels = network.tunnels != "across subnets" or _nodes_by_subnet(subject)[1]
     overhead = network.overhead if tunnels else 0
     if link and network.mtu and network.mtu + overhead > link.mtu:
         tunnel = f" plus {overhead} bytes of tunnel headers" if overhead else ""
-        yield Violation(
+        yield Finding.unmet(
+            "mtu-too-small",
             f"pods have an MTU of {network.mtu}{tunnel}, and {link.name} has {link.mtu}: full packets would be lost",
-            f"raise the MTU of {link.name}, or lower the CNI's MTU",
+            fix=f"raise the MTU of {link.name}, or lower the CNI's MTU",
         )
 
 
@@ -137,7 +136,7 @@ def _are(names: list[str]) -> str:
     return f"{_named(names)} {'is' if len(names) == 1 else 'are'}"
 
 
-def _check_network_manager(subject: NewHost) -> Iterator[Violation]:
+def _check_network_manager(subject: NewHost) -> Iterator[Finding]:
     """Check that NetworkManager leaves the interfaces of the pod network alone."""
     manager, cni = subject.facts.network_manager, subject.cluster.settings.cni
     wanted = _INTERFACES.get(cni, ())
@@ -149,21 +148,17 @@ def _check_network_manager(subject: NewHost) -> Iterator[Violation]:
     command += " && systemctl reload NetworkManager" if manager.running else ""
     message = f"NetworkManager may take over {', '.join(managed)} and remove the routes to pods"
     # Only Calico requires it: NetworkManager usually leaves alone what others have set up.
-    yield (
-        Violation(message, command)
-        if cni == "calico"
-        else Violation(f"{message}; to prevent it: {command}", warning=True)
-    )
+    yield Finding(unmet_unless(cni != "calico", FindingKind.action), "network-manager-interferes", message, command)
 
 
-def _check_networkd(subject: NewHost) -> Iterator[Violation]:
+def _check_networkd(subject: NewHost) -> Iterator[Finding]:
     """Warn if systemd-networkd would delete the static routes of an adopted cluster, which interrupts pods' traffic."""
     if subject.facts.networkd_deletes_routes and subject.model and subject.model.uses("peer_ip"):
         write = f"printf '[Network]\\nManageForeignRoutes=no\\n' > {_NETWORKD_DIRECTORY}/90-pod-routes.conf"
-        yield Violation(
-            "systemd-networkd deletes the routes to other nodes' pods whenever it restarts; "
-            f"to prevent it: mkdir -p {_NETWORKD_DIRECTORY} && {write}",
-            warning=True,
+        yield Finding.action(
+            "networkd-deletes-routes",
+            "systemd-networkd deletes the routes to other nodes' pods whenever it restarts",
+            fix=f"mkdir -p {_NETWORKD_DIRECTORY} && {write}",
         )
 
 
@@ -175,39 +170,42 @@ def _is_unmanaged(name: str, devices: Sequence[str]) -> bool:
     return only_exceptions or any(fnmatchcase(example, pattern) for pattern in patterns)
 
 
-def _check_proxy(subject: NewHost) -> Iterator[Violation]:
+def _check_proxy(subject: NewHost) -> Iterator[Finding]:
     """Check that the host can forward Services in the same mode as the existing nodes, and has what the mode needs."""
     settings, existing = subject.cluster.settings, subject.existing
     mode = settings.kube_proxy_mode or existing.mode or proxy.DEFAULT_MODE
     if existing.why:
         remedy = f"check that they use {mode}" if settings.kube_proxy_mode else "set kube_proxy_mode in the inventory"
-        yield Violation(
+        yield Finding.action(
+            "proxy-mode-unknown",
             f"the kube-proxy mode of the existing nodes is unknown ({existing.why}): the new node gets {mode}",
-            remedy,
-            warning=True,
+            fix=remedy,
         )
     if existing.mode and existing.mode != mode:
-        yield Violation(
+        yield Finding.unmet(
+            "proxy-mode-differs",
             f"kube_proxy_mode is {mode} in the inventory, and {existing.mode} on {existing.host}",
-            "correct the inventory, or leave kube_proxy_mode out: a new node then gets the mode of the others",
+            fix="correct the inventory, or leave kube_proxy_mode out: a new node then gets the mode of the others",
         )
     scheduler = settings.kube_proxy_ipvs_scheduler or existing.scheduler
     if mode == "ipvs" and existing.scheduler and scheduler != existing.scheduler:
-        yield Violation(
+        yield Finding.unmet(
+            "proxy-scheduler-differs",
             f"kube_proxy_ipvs_scheduler is {scheduler} in the inventory, and {existing.scheduler} on {existing.host}",
-            "correct the inventory, or leave kube_proxy_ipvs_scheduler out",
+            fix="correct the inventory, or leave kube_proxy_ipvs_scheduler out",
         )
     if mode == "none" and subject.network.description and not subject.network.replaces_proxy and not existing.in_pods:
-        yield Violation(
+        yield Finding.action(
+            "no-service-proxy",
             f"Services may not work: the node gets no kube-proxy, "
             f"and no replacement was found in the CNI ({subject.network.description})",
-            "check that another component implements Services on the node",
-            warning=True,
+            fix="check that another component implements Services on the node",
         )
     if mode not in {"none", existing.mode} and subject.network.replaces_proxy:
-        yield Violation(
+        yield Finding.unmet(
+            "proxy-replaced",
             f"kube_proxy_mode is {mode}, but the CNI ({subject.network.description}) replaces kube-proxy",
-            "set kube_proxy_mode: none",
+            fix="set kube_proxy_mode: none",
         )
     own = subject.cluster.variables_of(subject.host).get("kube_proxy_config")
     if isinstance(own, dict) and subject.gets_own_files and mode != "none":
@@ -215,25 +213,29 @@ def _check_proxy(subject: NewHost) -> Iterator[Violation]:
     yield from _proxy_needs(subject, mode, scheduler)
 
 
-def _proxy_needs(subject: NewHost, mode: str, scheduler: str) -> Iterator[Violation]:
+def _proxy_needs(subject: NewHost, mode: str, scheduler: str) -> Iterator[Finding]:
     """Yield a violation for everything that kube-proxy lacks on the host in ``mode``."""
     version = subject.cluster.settings.kubernetes_version
     if why := proxy.refusal(mode, version):
-        yield Violation(why, "choose another kube_proxy_mode")
+        yield Finding.unmet("proxy-mode-unsupported", why, fix="choose another kube_proxy_mode")
     if why := proxy.misreads(mode, version, subject.facts.nft):
-        yield Violation(why, "set kubernetes_version to a newer patch, or use mode iptables")
+        yield Finding.unmet(
+            "proxy-mode-unsupported", why, fix="set kubernetes_version to a newer patch, or use mode iptables"
+        )
     if why := proxy.warning(mode, version):
-        yield Violation(why, warning=True)
+        yield Finding.note("proxy-mode-unstable", why)
     needs = proxy.needs(mode, scheduler)
     yield from _unmet_needs(subject, needs)
     if "iptables" in needs.programs:
         yield from kernel.uninstalled_modules(subject, kernel.IPTABLES_MODULES, "iptables needs")
     if proxy.wants_conntrack(mode, version):
         why = "which kube-proxy before 1.32 needs to remove connections to deleted UDP endpoints"
-        yield from _missing_program(subject, "conntrack", why, warning=True)
+        yield from _missing_program(subject, "conntrack", why, FindingKind.action)
 
 
-def _missing_program(subject: NewHost, program: str, why: str, *, warning: bool = False) -> Iterator[Violation]:
+def _missing_program(
+    subject: NewHost, program: str, why: str, kind: FindingKind = FindingKind.unmet
+) -> Iterator[Finding]:
     """Yield a violation if ``program`` is not installed, with the command that installs its package.
 
     Yield nothing if the probe did not check for programs.
@@ -243,10 +245,16 @@ def _missing_program(subject: NewHost, program: str, why: str, *, warning: bool 
         system = subject.system
         purpose = "bird" if program == "birdc" else program
         remedy = system.install_command(purpose) if purpose in system.packages else "install the distribution's package"
-        yield Violation(f"{program} is not installed, {why}", remedy, warning, system.installation(purpose))
+        yield HostFinding(
+            kind,
+            "program-missing",
+            f"{program} is not installed, {why}",
+            remedy,
+            preparation=system.installation(purpose),
+        )
 
 
-def _unmet_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:
+def _unmet_needs(subject: NewHost, needs: Needs) -> Iterator[Finding]:
     """Yield a violation for everything in ``needs`` that the host does not have."""
     facts = subject.facts
     for module, what in needs.modules.items():
@@ -254,27 +262,27 @@ def _unmet_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:
             case "absent":
                 yield kernel.missing_module(subject, module, f"its kernel has no {module}, which {what} needs")
             case "unknown":
-                yield Violation(
-                    f"cannot check for the kernel module {module}, which {what} needs",
-                    f"try modprobe {module} there",
-                    warning=True,
-                )
+                yield Finding.note("module-unknown", f"cannot check for the kernel module {module}, which {what} needs")
     for program, what in needs.programs.items():
         yield from _missing_program(subject, program, f"which {what} needs")
     if needs.kernel and versions.parts(facts.kernel) < versions.parts(needs.kernel):
-        yield Violation(
+        yield Finding(
+            unmet_unless(subject.system.family in _BACKPORTED and facts.os_id != "fedora", FindingKind.note),
+            "kernel-too-old",
             f"its kernel is {facts.kernel}, {needs.kernel} is needed by {needs.kernel_for}",
             "boot a newer kernel",
-            warning=subject.system.family in _BACKPORTED and facts.os_id != "fedora",
         )
     for unit, what in needs.conflicting_units.items():
         if unit in facts.active:
-            yield Violation(f"{unit} runs there: {what}", f"systemctl disable --now {unit} there")
+            yield Finding.unmet(
+                "conflicting-unit", f"{unit} runs there: {what}", fix=f"systemctl disable --now {unit} there"
+            )
     for listener in facts.listeners:
         if listener.port in needs.ports and not (subject.ours and listener.process == "bird"):
-            yield Violation(
+            yield Finding.unmet(
+                "port-in-use",
                 f"port {listener.port} ({needs.ports[listener.port]}) is taken by {listener.process}",
-                f"stop {listener.process} there",
+                fix=f"stop {listener.process} there",
             )
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers.lb.on_hosts import FIRST_PRIORITY, MAX_PRIORITY
-from scaler.preflight import Finding
+from scaler.model.findings import Finding, FindingKind
+from scaler.preflight import HostFinding, on_host, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -28,20 +29,19 @@ def of_new_cluster(cluster: Cluster) -> dict[str, int]:
     return {host.name: FIRST_PRIORITY - rank for rank, host in enumerate(hosts)} | of_inventory(cluster, hosts)
 
 
-def findings(before: Mapping[str, int], after: Mapping[str, int]) -> list[Finding]:
-    """Return the finding about the priorities ``after`` a change; a warning if they were no better ``before``."""
+def findings(before: Mapping[str, int], after: Mapping[str, int]) -> list[HostFinding]:
+    """Return the finding about the priorities ``after`` a change; an action if they were no better ``before``."""
     if _excess(after) <= 0:
         return []
     lowest, *_, highest = sorted(after, key=after.__getitem__)
     finding = Finding(
-        check="balancer",
-        host=highest,
-        message=f"keepalived_priority is {after[highest]} on {highest} and {after[lowest]} on {lowest}: "
+        unmet_unless(_excess(after) <= _excess(before), FindingKind.action),
+        "vip-would-not-move",
+        f"keepalived_priority is {after[highest]} on {highest} and {after[lowest]} on {lowest}: "
         f"the VIP would not move to {lowest} if the load balancer on {highest} fails",
-        remedy=f"choose priorities from {WEIGHT + 1} to {MAX_PRIORITY} that differ by less than {WEIGHT}",
-        warning=_excess(after) <= _excess(before),
+        f"choose priorities from {WEIGHT + 1} to {MAX_PRIORITY} that differ by less than {WEIGHT}",
     )
-    return [finding]
+    return [on_host(highest, "balancer", finding)]
 
 
 def _excess(priorities: Mapping[str, int]) -> int:

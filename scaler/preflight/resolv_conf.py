@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from scaler.host.unit_files import parse_unit
 from scaler.model.endpoints import is_loopback
-from scaler.preflight import Check, NewHost, Violation
+from scaler.model.findings import Finding, FindingKind
+from scaler.preflight import Check, NewHost, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -69,7 +70,7 @@ def _loopback_servers(subject: NewHost, setup: NodeSetup) -> tuple[str, list[str
     return path, list(filter(is_loopback, setup.name_servers.get(path, ())))
 
 
-def _check(subject: NewHost) -> Iterator[Violation]:
+def _check(subject: NewHost) -> Iterator[Finding]:
     """Check that no name server is a loopback address, which in a pod is the pod itself."""
     path, servers = _loopback_servers(subject, subject.facts.setup)
     if not servers:
@@ -86,7 +87,7 @@ def _check(subject: NewHost) -> Iterator[Violation]:
     # A cluster whose nodes all have such a file has a DNS that does not use it.
     usual = bool(subject.running) and all(_loopback_servers(subject, each)[1] for each in subject.running.values())
     forwards_elsewhere = DEFAULT not in subject.cluster.settings.coredns_forward
-    yield Violation(message, remedy, warning=usual or forwards_elsewhere)
+    yield Finding(unmet_unless(usual or forwards_elsewhere, FindingKind.note), "loopback-name-server", message, remedy)
 
 
 CHECKS = [Check("name_servers", _check, of_nodes=True)]

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from scaler.model.endpoints import is_loopback
-from scaler.preflight import Check, NewHost, Violation
+from scaler.model.findings import Finding, FindingKind
+from scaler.preflight import Check, NewHost, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
 _NETWORK = "check routes and firewalls between the host and the API servers"
 
 
-def _check_routes(subject: NewHost) -> Iterator[Violation]:
+def _check_routes(subject: NewHost) -> Iterator[Finding]:
     """Check that no route of the host overlaps the pod network or the Service network, unless nodes have it too."""
     if subject.ours:
         return
@@ -26,10 +27,11 @@ def _check_routes(subject: NewHost) -> Iterator[Violation]:
     for text, network in overlapping(subject.facts.routes, subject.cluster.settings):
         node = "" if text in pod_cidrs else subject.site_routes.get(text)
         shared = f", as on node {node}: addresses in that route may be unreachable" if node else ""
-        yield Violation(
+        yield Finding(
+            unmet_unless(bool(node), FindingKind.note),
+            "route-overlaps",
             f"its route {text} overlaps the {network}{shared}",
             "remove the route, or change one of the two address ranges",
-            warning=bool(node),
         )
 
 
@@ -59,29 +61,33 @@ def _network(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
         return None
 
 
-def _check_reach(subject: NewHost) -> Iterator[Violation]:
+def _check_reach(subject: NewHost) -> Iterator[Finding]:
     """Check that the host reaches the API with the cluster's CA: at a master, and through the load balancer."""
     endpoint = subject.cluster.settings.api_endpoint
     is_needed = _needs_endpoint(subject)
     direct = [reach for reach in subject.facts.reach if reach.endpoint != endpoint or not is_needed]
     for reach in {reach.endpoint: reach for reach in subject.facts.reach if reach.error}.values():
         if reach.endpoint == endpoint or reach.endpoint in _model_servers(subject):
-            yield Violation(
+            yield Finding(
+                unmet_unless(not is_needed, FindingKind.note),
+                "endpoint-unreachable",
                 f"cannot reach the API through {reach.endpoint}: {reach.error}",
                 _remedy(subject, reach) if is_needed else "the node uses its own load balancer instead",
-                warning=not is_needed,
             )
     for each in subject.facts.proxied:
         effect = f"that fails: {each.error}" if each.error else "the node would depend on the proxy"
-        yield Violation(
+        yield Finding(
+            unmet_unless(not each.error, FindingKind.action),
+            "api-behind-proxy",
             f"its services connect to {each.target} through the proxy {each.proxy} ({each.source}); {effect}",
             f"add {each.target.rpartition(':')[0]} and the masters to NO_PROXY there, then systemctl daemon-reexec",
-            warning=not each.error,
         )
     if direct and all(reach.error for reach in direct):
         remedies = {f"{reach.endpoint}: {reach.error}": reach.remedy or _NETWORK for reach in direct}
-        yield Violation(
-            f"cannot reach any master directly: {'; '.join(remedies)}", "; ".join(dict.fromkeys(remedies.values()))
+        yield Finding.unmet(
+            "masters-unreachable",
+            f"cannot reach any master directly: {'; '.join(remedies)}",
+            fix="; ".join(dict.fromkeys(remedies.values())),
         )
 
 

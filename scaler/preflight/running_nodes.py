@@ -12,9 +12,10 @@ from urllib.parse import urlsplit
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import node_inputs
+from scaler.model.findings import Finding
 from scaler.model.redaction import redact
 from scaler.model.registries import PASSWORDS_PATH
-from scaler.preflight import Check, NewHost, Violation
+from scaler.preflight import Check, NewHost
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -39,14 +40,15 @@ _CRI_PLUGINS = ("cri", "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.images
 _MAX_LISTED = 12
 
 
-def _check(subject: NewHost) -> Iterator[Violation]:
+def _check(subject: NewHost) -> Iterator[Finding]:
     node_by_difference: dict[tuple[str, str], str] = {}
     for name, node in subject.running.items():
         for difference in _differences(subject, node):
             node_by_difference.setdefault(difference, name)
     for (what, remedy), name in node_by_difference.items():
-        # A plan shows only the message of a warning.
-        yield Violation(f"will lack what {name} has: {what}; if pods need that, {remedy}", warning=True)
+        yield Finding.action(
+            "unlike-running-nodes", f"will lack what {name} has: {what}", fix=f"if pods need that, {remedy}"
+        )
 
 
 def _differences(subject: NewHost, node: NodeSetup) -> Iterator[tuple[str, str]]:

@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.host.read.balancers.selinux import BOOLEANS
-from scaler.preflight import Check, Violation
+from scaler.preflight import Check, HostFinding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from scaler.model.facts import Selinux, SystemFacts
+    from scaler.model.findings import Finding
 
 # The ports of RHEL's policy count on a host without semanage.
 _DEFAULT_PORTS = {
@@ -19,7 +20,7 @@ _DEFAULT_PORTS = {
 }
 
 
-def violations(facts: SystemFacts, port: int) -> Iterator[Violation]:
+def violations(facts: SystemFacts, port: int) -> Iterator[Finding]:
     """Yield one violation with all that SELinux denies a load balancer at ``port``; its remedy is one command line."""
     policy = facts.selinux
     if policy is None:
@@ -39,7 +40,7 @@ def violations(facts: SystemFacts, port: int) -> Iterator[Violation]:
         denials.append(f"nginx from listening at port {port}")
         commands.append(_labelling_command(policy, port))
     if denials:
-        yield Violation(f"SELinux keeps {', and '.join(denials)}", " && ".join(commands))
+        yield HostFinding.unmet("selinux-denies", f"SELinux keeps {', and '.join(denials)}", fix=" && ".join(commands))
 
 
 def _has_type(policy: Selinux, port: int, port_type: str) -> bool:

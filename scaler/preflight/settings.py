@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.drivers import cni
 from scaler.model.endpoints import join_host_port
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.profiles import KUBELET_KUBECONFIGS
-from scaler.preflight import Check, NewHost, Violation
+from scaler.preflight import Check, HostFinding, NewHost, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
@@ -46,13 +47,14 @@ class _Own(NamedTuple):
         return any(set(str(own).lower().split(",")) <= set(given) for own in self.values)
 
 
-def _check(subject: NewHost) -> Iterator[Violation]:
+def _check(subject: NewHost) -> Iterator[Finding]:
     host = subject.host
     variables = subject.variables
     if host.variables.get("node_name", host.name) != host.name:
-        yield Violation(
+        yield Finding.unmet(
+            "wrong-node-name",
             f"node_name is {host.variables['node_name']}, but its Node gets the name {host.name}",
-            "rename the host in the inventory, or set k8s_nodename in place of node_name",
+            fix="rename the host in the inventory, or set k8s_nodename in place of node_name",
         )
     for variable, own in _own_settings(subject).items():
         given = variables.get(variable)
@@ -61,17 +63,19 @@ def _check(subject: NewHost) -> Iterator[Violation]:
         if subject.gets_own_files:
             yield from _contradictions(variable, given, own)
         else:
-            yield Violation(
+            yield Finding.action(
+                "variable-ignored",
                 f"{variable} is ignored: new hosts of an adopted cluster get the files of the existing ones",
-                "change the worker model, or the files of the existing masters",
-                warning=True,
+                fix="change the worker model, or the files of the existing masters",
             )
     for variable in ("node_pod_cidr", "kube_apiserver_etcd_servers", "etcd_initial_cluster", "lb_masters"):
         if variables.get(variable):
-            yield Violation(f"{variable} is ignored: scaler reads it from the cluster", _BY_HAND, warning=True)
+            yield Finding.action(
+                "variable-ignored", f"{variable} is ignored: scaler reads it from the cluster", fix=_BY_HAND
+            )
 
 
-def check_running(cluster: Cluster, host: Host, services: Collection[str]) -> Iterator[Violation]:
+def check_running(cluster: Cluster, host: Host, services: Collection[str]) -> Iterator[Finding]:
     """Yield the contradictions in the settings of an installed ``host``, which runs ``services``."""
     own_settings = {
         **(_of_node(cluster, host) if "kubelet" in services else {}),
@@ -85,24 +89,27 @@ def check_running(cluster: Cluster, host: Host, services: Collection[str]) -> It
             yield from _contradictions(variable, given, own)
 
 
-def _contradictions(variable: str, given: dict[str, Any], own: dict[str, _Own]) -> Iterator[Violation]:
+def _contradictions(variable: str, given: dict[str, Any], own: dict[str, _Own]) -> Iterator[Finding]:
     for written, value in given.items():
         # Kubernetes' programs take an underscore in a flag for a hyphen.
         name = written.replace("_", "-")
         if name.startswith("-"):
-            yield Violation(f"{variable}: {written} begins with a dash", f"write {written.lstrip('-')}")
+            yield HostFinding.unmet(
+                "flag-with-dash", f"{variable}: {written} begins with a dash", fix=f"write {written.lstrip('-')}"
+            )
         elif name in own and not own[name].accepts(value):
             values, instead = own[name].values, own[name].variable
             needed = f"scaler needs {_shown(values[0])}" if values else "scaler sets it from the cluster's state"
-            yield Violation(
+            yield HostFinding.unmet(
+                "setting-contradicts",
                 f"{variable}: {written} is {_shown(value)}, but {needed}",
-                f"delete it, and set {instead}" if instead else "delete it",
+                fix=f"delete it, and set {instead}" if instead else "delete it",
             )
         elif value and (remedy := _AT_REGISTRATION.get(variable, {}).get(name)):
             # Without its taints, a node would get pods that must not run there.
             taints = name in {"register-with-taints", "registerWithTaints"}
             message = f"{variable}: {written} has no effect, since scaler creates the Node"
-            yield Violation(message, remedy) if taints else Violation(f"{message}: {remedy}", warning=True)
+            yield HostFinding(unmet_unless(not taints, FindingKind.action), "variable-ignored", message, remedy)
 
 
 def _shown(value: object) -> str:

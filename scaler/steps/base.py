@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
-    from scaler.preflight import Finding
+    from scaler.preflight import HostFinding
 
 __all__ = ["Failures", "FixedDescription", "NoUndo", "Step", "StepContext"]
 
@@ -61,9 +61,9 @@ class StepContext(RunContext):
     # The load balancers that this command leaves out, with the cause.
     balancers_down: dict[str, ScalerError] = field(default_factory=dict)
     # Runs the session's preflight on hosts that were powered off during planning.
-    preflight: Callable[[Sequence[Host]], Sequence[Finding]] | None = None
+    preflight: Callable[[Sequence[Host]], Sequence[HostFinding]] | None = None
     # By host: the preflight checks that asked for a preparation.
-    rechecks: dict[str, Callable[[], Sequence[Finding]]] = field(default_factory=dict)
+    rechecks: dict[str, Callable[[], Sequence[HostFinding]]] = field(default_factory=dict)
     # The engine asks for the roster twice in each step, so the workers are counted once for each inventory.
     _roster: Roster | None = field(default=None, init=False)
     _roster_of: Cluster | None = field(default=None, init=False)

@@ -140,7 +140,7 @@ def reflector_marks(kube: Kube, name: str) -> tuple[str, str]:
 
 
 def violations(kube: Kube, joining: Host) -> list[str]:
-    return [each.message for each in DRIVER.violations(read(kube), joining, facts(), ()) if not each.warning]
+    return [each.message for each in DRIVER.violations(read(kube), joining, facts(), ()) if each.kind == "unmet"]
 
 
 def test_in_a_mesh_a_join_creates_nothing_and_a_removal_deletes_the_nodes_blocks(kube: Kube) -> None:

@@ -14,11 +14,11 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.model.state import ClusterState
     from scaler.plan.plan import Plan
-    from scaler.preflight import Finding
+    from scaler.preflight import HostFinding
 
 
 def add_to_plan(
-    session: Session, state: ClusterState, plan: Plan, findings: Iterable[Finding], to_boot: Collection[str] = ()
+    session: Session, state: ClusterState, plan: Plan, findings: Iterable[HostFinding], to_boot: Collection[str] = ()
 ) -> Plan:
     """Return the ``plan`` of a join with the parts that its recipe cannot know.
 

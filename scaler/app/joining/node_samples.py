@@ -9,7 +9,8 @@ from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import scaled
 from scaler.model.facts import NodeSetup
-from scaler.preflight import Finding
+from scaler.model.findings import Finding
+from scaler.preflight import HostFinding, on_host
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -67,7 +68,7 @@ class NodeSamples:
         wait(self._task_by_node.values(), timeout=scaled(_FIRST_SECONDS), return_when=FIRST_COMPLETED)
         wait(self._task_by_node.values(), timeout=scaled(_OTHERS_SECONDS))
 
-    def setups_for(self, host: Host) -> tuple[dict[str, NodeSetup], list[Finding]]:
+    def setups_for(self, host: Host) -> tuple[dict[str, NodeSetup], list[HostFinding]]:
         """Return the setups of the nodes to compare ``host`` with, by name; and a warning if none could be read."""
         setups = {}
         errors = []
@@ -85,7 +86,7 @@ class NodeSamples:
         if not all_reads_failed:
             return setups, []
         message = f"its runtime and mount helpers are not compared with a running node: {'; '.join(errors)}"
-        return {}, [Finding(check="running_nodes", host=host.name, message=message, warning=True)]
+        return {}, [on_host(host.name, "running_nodes", Finding.note("running-nodes-unread", message))]
 
 
 def _read(ssh: Ssh, node: Host, resolv_confs: list[str]) -> NodeSetup | ScalerError:

@@ -11,8 +11,9 @@ from scaler.errors import PreflightError, ScalerError
 from scaler.facts import installed_node
 from scaler.gateways.ssh import on_each
 from scaler.install.node_cidrs import are_from_node_cidrs
+from scaler.model.findings import Finding
 from scaler.model.rejoin import BEFORE_ANNOTATION, Rejoin, free_cidrs, is_stray, overlaps
-from scaler.preflight import Finding
+from scaler.preflight import HostFinding, of_error, on_host
 from scaler.steps.rejoin.cordons import was_cordoned
 
 if TYPE_CHECKING:
@@ -45,7 +46,7 @@ class RejoinFinder:
     state: ClusterState
     as_masters: bool = False
     rejoins: dict[str, Rejoin] = field(default_factory=dict)
-    findings: list[Finding] = field(default_factory=list)
+    findings: list[HostFinding] = field(default_factory=list)
 
     def inspect(self, hosts: Sequence[Host], *, without_role: Container[str] = ()) -> None:
         """Read ``hosts`` in parallel, and record a rejoin or a refusal for each host that has to join again.
@@ -76,12 +77,12 @@ class RejoinFinder:
             self._refuse(host, read_error)
 
     def _refuse(self, host: Host, error: ScalerError) -> None:
-        self.findings.append(Finding(check="rejoin", host=host.name, message=error.message, remedy=error.hint))
+        self.findings.append(of_error(host.name, "rejoin", error))
 
     def _record_rejoin_if_needed(
         self, host: Host, node: Node | None, installed: InstalledNode, *, must_rejoin: bool
     ) -> None:
-        """Record a rejoin and a warning for ``host``, if it ``must_rejoin`` or its pod network is broken.
+        """Record a rejoin and its impact for ``host``, if it ``must_rejoin`` or its pod network is broken.
 
         Raises PreflightError if the repair would have to change a file of another installer.
         """
@@ -111,7 +112,7 @@ class RejoinFinder:
         )
         self.rejoins[host.name] = rejoin
         message = _describe(node, rejoin, cidrs)
-        self.findings.append(Finding(check="rejoin", host=host.name, message=message, warning=True))
+        self.findings.append(on_host(host.name, "rejoin", Finding.impact("rejoin", message)))
 
     def _keeps_files(self, *, installed_by_scaler: bool) -> bool:
         """Return whether a host rejoins with its files unchanged, which happens only on adopted clusters."""

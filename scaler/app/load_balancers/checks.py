@@ -12,8 +12,9 @@ from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.facts import balancer_host
 from scaler.gateways.ssh import is_unanswered, on_each, vrrp
 from scaler.model import edited_files
+from scaler.model.findings import Finding
 from scaler.plan.recipes import member_lists, prepare_hosts
-from scaler.preflight import Finding, balancers, preparations, priorities, selinux
+from scaler.preflight import HostFinding, balancers, on_host, preparations, priorities, selinux
 from scaler.steps.load_balancers.install import planned_priorities, validate_balancers
 
 if TYPE_CHECKING:
@@ -39,7 +40,7 @@ def with_checks(session: Session, target: Cluster, plan: Plan, *, progress: Call
     facts = read_hosts(session, target, plan)
     hosts = [host for host in target.loadbalancers if host.name in facts]
 
-    findings: list[Finding] = []
+    findings: list[HostFinding] = []
     for host in hosts:
         findings += _check_host(session, target, plan, host, facts[host.name])
     # The priorities that scaler chooses itself are close to each other.
@@ -54,7 +55,9 @@ def with_checks(session: Session, target: Cluster, plan: Plan, *, progress: Call
 
     ready_hosts = [host for host in hosts if host.name not in to_prepare]
     refusals = validate_balancers(session.context(plan), target, ready_hosts)
-    warnings_or_raise([Finding(check="balancer", host=name, message=why) for name, why in refusals.items()])
+    warnings_or_raise(
+        [on_host(name, "balancer", Finding.unmet("invalid-configuration", why)) for name, why in refusals.items()]
+    )
     for name in to_prepare:
         _add_recheck(session, target, plan, plan.host(name))
 
@@ -62,16 +65,15 @@ def with_checks(session: Session, target: Cluster, plan: Plan, *, progress: Call
     return session.with_skipped_balancers(prepare_hosts.extend_step(plan, to_prepare), warnings)
 
 
-def _check_host(session: Session, target: Cluster, plan: Plan, host: Host, facts: BalancerFacts) -> list[Finding]:
+def _check_host(session: Session, target: Cluster, plan: Plan, host: Host, facts: BalancerFacts) -> list[HostFinding]:
     """Return the findings of preflight for ``host`` as a load balancer of ``target``."""
-    violations = list(balancers.violations(session.cluster, target, host, facts))
-    if host not in plan.hosts:
-        # Only the hosts that the plan names may be prepared.
-        violations = [violation._replace(preparation=None) for violation in violations]
-    findings = [violation.as_finding("balancer", host.name, prepare=session.may_prepare) for violation in violations]
+    violations = balancers.violations(session.cluster, target, host, facts)
+    # Only the hosts that the plan names may be prepared.
+    prepare = session.may_prepare if host in plan.hosts else None
+    findings = [on_host(host.name, "balancer", violation, prepare=prepare) for violation in violations]
     if host in plan.hosts:
         denials = selinux.violations(facts, target.settings.api_port)
-        findings += [denial.as_finding("selinux", host.name, prepare=False) for denial in denials]
+        findings += [on_host(host.name, "selinux", denial) for denial in denials]
     return findings
 
 
@@ -79,7 +81,7 @@ def _add_recheck(session: Session, target: Cluster, plan: Plan, host: Host) -> N
     """Add the checks of a load balancer to the checks that are repeated after the preparation of ``host``."""
     earlier_recheck = session.planning.rechecks.get(host.name)
 
-    def recheck() -> list[Finding]:
+    def recheck() -> list[HostFinding]:
         findings = list(earlier_recheck()) if earlier_recheck else []
         facts = balancer_host.inspect(session.ssh, host, target.settings)
         return findings + _check_host(session, target, plan, host, facts)

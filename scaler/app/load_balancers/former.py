@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers.lb import in_place, local
 from scaler.errors import ScalerError
-from scaler.preflight import Finding
+from scaler.model.findings import Finding
+from scaler.preflight import HostFinding, on_host
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 _PROGRAMS = re.compile(r"haproxy|nginx|openresty|lb$")
 
 
-def findings(ssh: Ssh, new: NewHost) -> Iterator[Finding]:
+def findings(ssh: Ssh, new: NewHost) -> Iterator[HostFinding]:
     """Yield a refusal if ``new`` still serves; only a host on which such a program listens is read again."""
     cluster, host = new.cluster, new.host
     # With apply, the operator has given the host its new role, and an earlier round removes its old one.
@@ -30,7 +31,7 @@ def findings(ssh: Ssh, new: NewHost) -> Iterator[Finding]:
     try:
         running = in_place.find(ssh, host, {master.name: master.address for master in cluster.masters})
     except ScalerError as e:
-        yield Finding(check="balancer", host=host.name, message=e.message, remedy=e.hint, warning=True)
+        yield on_host(host.name, "balancer", Finding.action("balancer-unreadable", e.message, fix=e.hint))
         return
     of_nodes = {local.DRIVER.unit, *(new.model.units if new.model else ())}
     for unit in sorted({program.unit for program, _ in running} - of_nodes):
@@ -40,4 +41,5 @@ def findings(ssh: Ssh, new: NewHost) -> Iterator[Finding]:
                 f"to keep it: scaler adopt --refresh --loadbalancer {host.address}; "
                 f"or once no client uses it, stop its Keepalived and run there: systemctl disable --now {unit}"
             )
-        yield Finding(check="balancer", host=host.name, message=f"{unit} is a load balancer of the API", remedy=remedy)
+        serving = Finding.unmet("former-role", f"{unit} is a load balancer of the API", fix=remedy)
+        yield on_host(host.name, "balancer", serving)

@@ -13,11 +13,12 @@ from scaler.errors import UnreachableError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
 from scaler.install.reference import binaries
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.summaries import host_list
 from scaler.plan import refused as refused_commands
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import NodeBuild, NodeState
-from scaler.preflight import Finding
+from scaler.preflight import HostFinding, on_host, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -38,7 +39,7 @@ class Examination(NamedTuple):
     """
 
     host_states: Mapping[str, NodeState]
-    findings: tuple[Finding, ...]
+    findings: tuple[HostFinding, ...]
     network: NetworkSnapshot = NetworkSnapshot()
     build: NodeBuild = add_node.BUILD_FROM_TEMPLATES
     off: frozenset[str] = frozenset()
@@ -110,8 +111,8 @@ def examine(
 def _find_nodes_to_repair(rejoin_finder: RejoinFinder, existing_nodes: Sequence[Host]) -> list[str]:
     """Inspect ``existing_nodes``, and return the names of the nodes that have to join again."""
     rejoin_finder.inspect(existing_nodes)
-    # Each such node has a finding: a warning that describes its repair, or the reason why it is refused.
-    return [finding.host for finding in rejoin_finder.findings]
+    # Each such node has a finding: the impact that describes its repair, or the reason why it is refused.
+    return [finding.subject for finding in rejoin_finder.findings]
 
 
 def _fatal_login_refusals(
@@ -121,7 +122,7 @@ def _fatal_login_refusals(
     model: WorkerModel | None,
     *,
     keep_going: bool,
-) -> tuple[Finding, ...]:
+) -> tuple[HostFinding, ...]:
     """Return the refused logins of the ``joining`` hosts; none if the command continues with other ``candidates``.
 
     If new workers copy an existing one (the ``model``), preflight waits for the slow inspection of its programs.
@@ -161,7 +162,7 @@ def _network_after_build(network_task: Future[NetworkSnapshot], build_task: Futu
 class _ProbedHosts(NamedTuple):
     """Hold the findings of preflight and of BMCs, the hosts that are ``off``, and those that are on but ``silent``."""
 
-    findings: list[Finding]
+    findings: list[HostFinding]
     off: frozenset[str]
     silent: frozenset[str]
 
@@ -195,30 +196,29 @@ def _probe(
 
 
 def _with_power_findings(
-    preflight_findings: Sequence[Finding], power_readings: Mapping[str, PowerReading]
-) -> tuple[list[Finding], frozenset[str]]:
+    preflight_findings: Sequence[HostFinding], power_readings: Mapping[str, PowerReading]
+) -> tuple[list[HostFinding], frozenset[str]]:
     """Return the findings of preflight and of BMCs, and the silent hosts: powered on, but not reachable over SSH."""
-    unreachable = {finding.host for finding in preflight_findings if finding.check == UnreachableError.kind}
+    unreachable = {finding.subject for finding in preflight_findings if finding.check == UnreachableError.kind}
     powered_on = {name for name, reading in power_readings.items() if reading.state == "on"}
     silent = frozenset(powered_on & unreachable)
-    # A silent host may still be booting, so it gets a warning instead of a refusal.
-    findings = [finding for finding in preflight_findings if finding.host not in silent]
+    # A silent host may still be booting, so it is not refused.
+    findings = [finding for finding in preflight_findings if finding.subject not in silent]
     for name, reading in power_readings.items():
-        bmc_error = reading.why
-        remedy = reading.next
         if name in silent:
-            message = "it is on, but SSH does not answer yet"
-            findings.append(Finding(check="power", host=name, message=message, remedy=remedy, warning=True))
-        elif bmc_error:
-            # An unknown power state is only a warning if the host answers over SSH.
-            is_reachable = name not in unreachable
-            findings.append(Finding(check="power", host=name, message=bmc_error, remedy=remedy, warning=is_reachable))
+            findings.append(
+                on_host(name, "power", Finding.impact("still-booting", "it is on, but SSH does not answer yet"))
+            )
+        elif reading.why:
+            # A host that answers over SSH can join although its power state is unknown.
+            kind = unmet_unless(name not in unreachable, FindingKind.action)
+            findings.append(on_host(name, "power", Finding(kind, "power-unknown", reading.why, reading.next)))
     return findings, silent
 
 
 def _collect_findings(
     session: Session, joining: Sequence[Host], probed: _ProbedHosts, rejoin_finder: RejoinFinder
-) -> tuple[Finding, ...]:
+) -> tuple[HostFinding, ...]:
     """Return the findings of preflight that apply, the findings about rejoins, and the installer's refusals."""
     names_keeping_files = {name for name, rejoin in rejoin_finder.rejoins.items() if rejoin.keeps_files}
     names_to_install = {host.name for host in joining} - names_keeping_files
@@ -226,7 +226,7 @@ def _collect_findings(
     applicable = [
         finding
         for finding in probed.findings
-        if finding.host in names_to_install or finding.check not in preflight.IGNORED_ON_RUNNING_HOSTS
+        if finding.subject in names_to_install or finding.check not in preflight.IGNORED_ON_RUNNING_HOSTS
     ]
     # A silent host is powered on, but does not answer over SSH yet.
     answering = [host for host in joining if host.name not in probed.off and host.name not in probed.silent]

@@ -15,6 +15,7 @@ from scaler.gateways.ssh import Ssh
 from scaler.model.address_records import AddressRecords
 from scaler.model.etcd_list import EtcdList
 from scaler.model.facts import HostFacts
+from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster, Host, Settings
 from scaler.model.network import Network
 from scaler.model.state import Node
@@ -39,14 +40,6 @@ class Lacking(NamedTuple):
 
     why: str
     fatal: bool = True
-
-
-class NetworkViolation(NamedTuple):
-    """A reason why a host fails preflight, and how to repair it; a ``warning`` does not refuse the host."""
-
-    message: str
-    remedy: str = ""
-    warning: bool = False
 
 
 class Cni(Protocol):
@@ -74,9 +67,7 @@ class Cni(Protocol):
     def examine(self, clients: CniClients, network: Network) -> Network:
         """Return ``network`` with what only preflight needs; this takes more requests, made once before nodes join."""
 
-    def violations(
-        self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]
-    ) -> Iterator[NetworkViolation]:
+    def violations(self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Finding]:
         """Yield why this host fails preflight, beyond ``network.needs``, which are the same for all hosts."""
 
     def may_leave(self, network: Network, names: Sequence[str], nodes: Sequence[Node]) -> str:
@@ -127,9 +118,7 @@ class Plain:
         del clients
         return network
 
-    def violations(
-        self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]
-    ) -> Iterator[NetworkViolation]:
+    def violations(self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Finding]:
         """Yield nothing: no host fails preflight."""
         del network, host, facts, nodes
         yield from ()

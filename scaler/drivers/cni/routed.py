@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.drivers.cni import PLUGINS, Cni, CniClients, Lacking, NetworkViolation, Plain, reflectors
+from scaler.drivers.cni import PLUGINS, Cni, CniClients, Lacking, Plain, reflectors
 from scaler.errors import ScalerError
 from scaler.gateways.kube import each_node, node_metadata
 from scaler.gateways.ssh import on_each
+from scaler.model.findings import Finding
 from scaler.model.network import REFLECTOR_LABEL, Needs, Network
 from scaler.model.summaries import host_list, shown
 
@@ -70,22 +71,22 @@ class Routed(Plain):
             needs_join_step=True,
         )
 
-    def violations(
-        self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]
-    ) -> Iterator[NetworkViolation]:
+    def violations(self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Finding]:
         """Refuse a node without a BGP peer, and a reflector if ``cni_routing`` is not ``bgp-reflector``."""
         del facts
         wanted = bool(host.variables.get("cni_reflector"))
         if network.reflectors is None:
             if wanted:
-                yield NetworkViolation(
+                yield Finding.unmet(
+                    "reflector-unused",
                     "cni_reflector is true, and cni_routing is not bgp-reflector",
-                    "set cni_routing: bgp-reflector, or remove cni_reflector",
+                    fix="set cni_routing: bgp-reflector, or remove cni_reflector",
                 )
         elif not network.reflectors and not wanted and nodes:
-            yield NetworkViolation(
+            yield Finding.unmet(
+                "no-route-reflector",
                 f"no node is a route reflector (label {REFLECTOR_LABEL}): the new node would get no routes",
-                f"label two nodes: scaler kubectl -- label node NODE {REFLECTOR_LABEL}=true; "
+                fix=f"label two nodes: scaler kubectl -- label node NODE {REFLECTOR_LABEL}=true; "
                 "or set cni_reflector: true on this host",
             )
 

@@ -18,7 +18,7 @@ from scaler.install.transfer import HostFile
 from scaler.model.base import Value
 from scaler.model.names import ARCHITECTURES
 from scaler.model.worker_model import Program
-from scaler.preflight import Finding
+from scaler.preflight import HostFinding, of_error
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -108,17 +108,17 @@ def architecture_errors(
     }
 
 
-def refused_logins(ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Program]) -> list[Finding]:
+def refused_logins(ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Program]) -> list[HostFinding]:
     """Check the logins before a join if ``programs`` are not inspected yet; preflight would do so only after that."""
     if all(map(needs, programs.values())):
         return []
     return check_logins(ssh, hosts)
 
 
-def check_logins(ssh: Ssh, hosts: Sequence[Host]) -> list[Finding]:
+def check_logins(ssh: Ssh, hosts: Sequence[Host]) -> list[HostFinding]:
     """Return a finding for each host on which the host key check, the login or sudo fails."""
     return [
-        Finding(check=error.kind, host=name, message=error.message, remedy=error.hint)
+        of_error(name, error.kind, error)
         for name, error in on_each(hosts, lambda host: ssh.run(host, ["true"])).items()
         if isinstance(error, AccessError)
     ]

@@ -6,6 +6,7 @@ from __future__ import annotations
 from functools import reduce
 from typing import TYPE_CHECKING, Any
 
+from scaler import preflight
 from scaler.errors import PreflightError, StepError
 from scaler.facts import permissions, running
 from scaler.facts.components import collect
@@ -39,7 +40,7 @@ from scaler.pki.alike import identity
 from scaler.plan.plan import FromMaster, NodeEntries
 from scaler.plan.recipes.add_master import WITHOUT_NODE, MasterBuild
 from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
-from scaler.preflight import NEXT_STEP, as_text
+from scaler.preflight import NEXT_STEP
 from scaler.preflight.parity import planned
 
 if TYPE_CHECKING:
@@ -121,7 +122,7 @@ class ReferenceMasters(MasterInstaller):
         parts = reference.parts
         programs = {path: Program(sha256=digest) for part in parts for path, digest in part.setup.programs.items()}
         if refused := binaries.refused_logins(session.ssh, hosts, programs):
-            raise PreflightError(as_text(refused), hint=NEXT_STEP)
+            raise preflight.error(refused)
         binaries.inspect_programs(session.ssh, source, programs)
         if errors := binaries.architecture_errors(session.ssh, hosts, programs, source.name):
             lines = (f"{name}: refused: system: {e.message} → {e.hint}" for name, e in errors.items())

@@ -11,6 +11,7 @@ from itertools import pairwise
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from scaler import preflight
 from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError, StepError
 from scaler.gateways.ansible.payload import CACHE
@@ -70,7 +71,6 @@ from scaler.pki.certificates import (
 from scaler.plan import pod_cidrs
 from scaler.plan.plan import FromModel, NodeEntries
 from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
-from scaler.preflight import NEXT_STEP, as_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -138,7 +138,7 @@ class ModelWorkers(WorkerInstaller):
         # Copying is slow, so a wrong login is reported first.
         refused = binaries.check_logins(session.ssh, hosts)
         if refused and len(refused) == len(hosts):
-            raise PreflightError(as_text(refused), hint=NEXT_STEP)
+            raise preflight.error(refused)
         binaries.fetch_programs(session.ssh, source_hosts(session.cluster, model), model.programs, progress)
 
     def prepare_build(

@@ -18,7 +18,7 @@ from tests.unit.examples import N1, N2, cluster, facts, node, state
 if TYPE_CHECKING:
     from scaler.model.facts import HostFacts
     from scaler.model.network import Network
-    from scaler.preflight import Finding
+    from scaler.preflight import HostFinding
 
 W1, OWN_ETCD = "192.0.2.21", "https://192.0.2.11:2379"
 
@@ -34,7 +34,7 @@ def calico(name: str = "debian", of: str = "w1", at: str = W1, etcd: str = OWN_E
     return DRIVER.read(clients(api, etcd=members))
 
 
-def findings(network: Network, *of_hosts: HostFacts) -> list[Finding]:
+def findings(network: Network, *of_hosts: HostFacts) -> list[HostFinding]:
     new, found = list(zip((N1, N2), of_hosts, strict=False)), []
     for host, own in new:
         others = tuple(each for each in new if each[0] != host)
@@ -44,31 +44,31 @@ def findings(network: Network, *of_hosts: HostFacts) -> list[Finding]:
 
 def test_the_clone_of_a_running_node_is_refused() -> None:
     (found,) = findings(calico(), facts(hostname="Debian"))
-    assert (found.warning, found.message) == (False, naming("debian", "w1"))
-    assert found.remedy == "run on n1: hostnamectl set-hostname n1"
+    assert (found.fails, found.message) == (True, naming("debian", "w1"))
+    assert found.fix == "run on n1: hostnamectl set-hostname n1"
     assert findings(calico(), facts(hostname="n1")) == []
 
 
 @pytest.mark.parametrize(("name", "refused", "keeps"), [("clone", "n2", "n1"), ("n2", "n1", "n2")])
 def test_one_of_two_new_clones_is_refused(name: str, refused: str, keeps: str) -> None:
     (found,) = findings(calico(), facts(hostname=name), facts(hostname=name))
-    assert (found.host, found.warning, found.message) == (refused, False, naming(name, keeps))
+    assert (found.subject, found.fails, found.message) == (refused, True, naming(name, keeps))
 
 
 def test_the_clone_that_an_interrupted_run_has_started_keeps_its_name() -> None:
     found = findings(calico(of="n2", at=N2.address), facts(hostname="debian"), facts(hostname="debian"))
-    assert [each.host for each in found] == ["n1"]
+    assert [each.subject for each in found] == ["n1"]
 
 
 @pytest.mark.parametrize(("name", "more"), [("n1", ""), ("debian", " && hostnamectl set-hostname n1")])
 def test_the_name_on_a_cloned_disk_counts_before_the_host_name(name: str, more: str) -> None:
     (found,) = findings(calico(), facts(hostname=name, calico_name="debian"))
-    assert found.remedy == f"run on n1: rm /var/lib/calico/nodename{more}"
+    assert found.fix == f"run on n1: rm /var/lib/calico/nodename{more}"
 
 
 def test_the_remedy_has_a_free_name() -> None:
     (found,) = findings(calico("n1"), facts(hostname="n1"))
-    assert findings(calico("n1"), facts(hostname=found.remedy.split()[-1])) == []
+    assert findings(calico("n1"), facts(hostname=found.fix.split()[-1])) == []
 
 
 @pytest.mark.parametrize("record", [{"of": "n1"}, {"of": "former", "at": N1.address}])
@@ -83,4 +83,4 @@ def test_clones_pass_where_calico_takes_the_names_of_nodes(setup: dict[str, str]
 
 def test_names_in_a_separate_etcd_are_left_to_the_operator() -> None:
     first, second = findings(calico(etcd="https://192.0.2.9:2379"), facts(hostname="x"), facts(hostname="x"))
-    assert (first.warning, first.message, second.warning) == (True, naming("calicoctl get nodes"), False)
+    assert (first.kind, first.fix, second.kind) == ("action", naming("calicoctl get nodes"), "unmet")

@@ -30,7 +30,7 @@ def with_variables(**variables: Any) -> dict[str, Any]:
     return {"host": N1.model_copy(update={"variables": variables})}
 
 
-def findings(check: str, **changes: Any) -> list[preflight.Finding]:
+def findings(check: str, **changes: Any) -> list[preflight.HostFinding]:
     return [finding for finding in preflight.examine(subject(**changes)) if finding.check == check]
 
 
@@ -58,8 +58,8 @@ def test_packages_follow_the_variable_then_id_then_id_like(changes: dict[str, An
         "balancers": {"haproxy": ""},
         "python": "3.5",
     }
-    refusals = [finding for finding in preflight.examine(subject(**bare, **changes)) if not finding.warning]
-    assert [finding.remedy for finding in refusals] == [naming(f"{manager} install")] * 5
+    refusals = [finding for finding in preflight.examine(subject(**bare, **changes)) if finding.fails]
+    assert [finding.fix for finding in refusals] == [naming(f"{manager} install")] * 5
     assert prepared_packages(programs=("iptables",), **changes) == package
 
 
@@ -71,7 +71,7 @@ def test_a_correct_operating_system_ends_the_warning(os_id: str, configured: str
 def test_nginx_on_rhel_needs_operating_system() -> None:
     rocky = facts(os_id="rocky", balancers={"nginx": "1.20"})
     (violation,) = components.wrong_nginx_paths({}, rocky)
-    assert violation.remedy == naming("operating_system: rhel")
+    assert violation.fix == naming("operating_system: rhel")
     assert not list(components.wrong_nginx_paths({"operating_system": "rhel"}, rocky))
     assert not list(components.wrong_nginx_paths({}, rocky.model_copy(update={"has_www_data": True})))
 
@@ -92,7 +92,7 @@ def test_prepare_installs_the_modules_of_the_running_kernel(os_id: str, release:
     host = NO_BRIDGE | {"os_id": os_id, "kernel": release + variant}
     packages = " ".join(f"{name}-{release}" for name in names.split())
     assert prepared_packages(**host) == packages
-    assert findings("kernel", **host)[-1].remedy == naming(packages, "reboot")
+    assert findings("kernel", **host)[-1].fix == naming(packages, "reboot")
 
 
 def test_the_modules_of_the_network_are_installed_but_not_in_a_container() -> None:
@@ -151,9 +151,9 @@ def test_swap_of_the_next_boot_is_refused_until_the_remedy_has_run(tmp_path: Pat
     script = booting(tmp_path, files)
     assert list(script.swaps())
     (finding,) = findings("reboot", boot=script.read([])["boot"])
-    assert findings("swap", swaps=("/dev/sda2",), boot=script.read([])["boot"])[0].remedy == finding.remedy
+    assert findings("swap", swaps=("/dev/sda2",), boot=script.read([])["boot"])[0].fix == finding.fix
     stand_ins = "swapoff() { :; }; systemctl() { shift; for u; do ln -s /dev/null etc/systemd/system/$u; done; }; "
-    subprocess.run(["/bin/sh", "-c", stand_ins + finding.remedy.replace("/etc/", "etc/")], cwd=tmp_path, check=True)
+    subprocess.run(["/bin/sh", "-c", stand_ins + finding.fix.replace("/etc/", "etc/")], cwd=tmp_path, check=True)
     assert findings("reboot", boot=script.read([])["boot"]) == []
     assert (tmp_path / "etc/fstab").read_text()[:1] in {"", "#"}
 
@@ -177,11 +177,11 @@ def test_fapolicyd_is_a_warning_until_the_printed_rules_exist(tmp_path: Path, be
     script = below(tmp_path, system, {"etc/fapolicyd/rules.d/90-deny.rules": "deny_audit perm=execute all : all\n"})
     script.state = lambda unit: (False, unit == "fapolicyd.service")
 
-    def examine() -> list[preflight.Finding]:
+    def examine() -> list[preflight.HostFinding]:
         return findings("fapolicyd", becomes=becomes, **script.read(balancers=[], joins=True))
 
-    assert [finding.warning for finding in examine()] == [True]
-    command = examine()[0].message.partition("to allow them: ")[2].replace("/etc/fapolicyd/", "")
+    assert [finding.fails for finding in examine()] == [False]
+    command = examine()[0].fix.replace("/etc/fapolicyd/", "")
     stand_in = "systemctl() { cat rules.d/* > compiled.rules; }; "
     subprocess.run(["/bin/sh", "-c", stand_in + command], cwd=tmp_path / "etc/fapolicyd", check=True)
     assert examine() == []
@@ -196,4 +196,4 @@ def test_only_the_hosts_own_lists_load_br_netfilter_without_scaler(
 
 def test_a_join_refuses_sysctls_that_switch_forwarding_off() -> None:
     (finding,) = findings("reboot", **with_variables(host_sysctls=["# Hardening\nnet.ipv4.ip_forward = 0\n"]))
-    assert (finding.message, finding.warning) == (naming("net.ipv4.ip_forward"), False)
+    assert (finding.message, finding.fails) == (naming("net.ipv4.ip_forward"), True)

@@ -40,7 +40,7 @@ def findings(of: WorkerModel, kubelet: str = "1.20.2", check: str = "runtime", *
         state=state(Node.model_validate({"metadata": {"name": "w1"}, "status": status})),
         **{"cgroup": 1, **facts},
     )
-    return [(not each.warning, each.message) for each in examine(host) if each.check == check]
+    return [(each.fails, each.message) for each in examine(host) if each.check == check]
 
 
 @pytest.mark.parametrize(

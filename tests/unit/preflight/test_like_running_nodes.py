@@ -26,7 +26,7 @@ RESOLVED = "/run/systemd/resolve/resolv.conf"
 
 
 def messages(check: str, **changes: Any) -> list[str]:
-    return [each.message for each in examine(subject(**changes)) if each.check == check]
+    return [each.advice for each in examine(subject(**changes)) if each.check == check]
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ def test_an_overlap_that_running_nodes_share_is_a_warning_unless_it_leads_to_pod
     live.fakes.ssh.machines["n1"].facts["routes"] = [route]
     live.fakes.ssh.programs.append(lambda _, argv, __: SshResult(0, on_nodes, "") if argv[0] == "ip" else None)
     findings = preflight.inspect(live, hosts("n1"), state(*nodes(live.kube)), ca=b"", endpoints=())
-    assert [each.warning for each in findings if each.check == "routes"] == [warning]
+    assert [not each.fails for each in findings if each.check == "routes"] == [warning]
 
 
 @pytest.mark.parametrize("inventory", [{"cluster": DUAL}, {}], ids=["pairs", "only IPv4"])
@@ -81,7 +81,7 @@ def test_a_dual_stack_host_has_no_finding(inventory: dict[str, Any]) -> None:
 
 
 def test_missing_ipv6_is_a_warning_if_the_nodes_files_need_no_address() -> None:
-    assert [each.warning for each in examine(subject(cluster=DUAL, **adopted(""))) if each.check == "ipv6"] == [True]
+    assert [each.fails for each in examine(subject(cluster=DUAL, **adopted(""))) if each.check == "ipv6"] == [False]
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,7 @@ def with_variables(**variables: Any) -> dict[str, Any]:
 
 
 def remedies(check: str, **changes: Any) -> list[str]:
-    return [each.remedy for each in examine(subject(**changes)) if each.check == check]
+    return [each.fix for each in examine(subject(**changes)) if each.check == check]
 
 
 def test_modules_that_scaler_loads_need_not_be_loaded() -> None:
@@ -80,10 +80,10 @@ def test_a_worker_model_loads_modules_by_its_lists_and_units(listed: str, refuse
     ],
 )
 def test_a_refusal_names_prepare_which_turns_it_into_a_preparation(changes: dict[str, Any], text: str) -> None:
-    refused = [each.message for each in examine(subject(**changes)) if not each.warning]
+    refused = [each.message for each in examine(subject(**changes)) if each.fails]
     assert refused == [naming("--prepare", "prepare_hosts: true")]
     found = examine(subject(**changes), prepare=True)
-    assert (all(each.warning for each in found), preflight.preparations(found)["n1"].text) == (True, text)
+    assert (all(not each.fails for each in found), preflight.preparations(found)["n1"].text) == (True, text)
 
 
 @pytest.mark.parametrize(

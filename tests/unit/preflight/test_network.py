@@ -34,7 +34,7 @@ def findings(
         existing=existing or ExistingProxy(mode="iptables", host="m1"),
     )
     found = [each for each in examine(subject) if each.check in {"network", "proxy"}]
-    return [(each.check, "warning" if each.warning else "error", each.message) for each in found]
+    return [(each.check, "error" if each.fails else "warning", each.message) for each in found]
 
 
 def test_a_suitable_host_has_no_findings() -> None:

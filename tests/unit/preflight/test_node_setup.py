@@ -10,7 +10,7 @@ import pytest
 from scaler.host.read.node import setup as node_setup
 from scaler.host.read.node.setup import CERTS, CONFIG
 from scaler.model.facts import NodeSetup
-from scaler.preflight import Finding, examine
+from scaler.preflight import HostFinding, examine
 from scaler.preflight.resolv_conf import DEFAULT, RESOLVED
 from tests.messages import naming
 from tests.unit.preflight.subjects import adopted, subject, with_kubelet_config
@@ -21,7 +21,7 @@ MIRRORS = {"registry_mirrors": {"r.test": ("https://m.test",)}}
 UBUNTU = NodeSetup(name_servers={DEFAULT: ("127.0.0.53",), RESOLVED: ("10.0.0.53",)})
 
 
-def findings(running: NodeSetup, settings: dict[str, Any] | None = None, **changes: Any) -> list[Finding]:
+def findings(running: NodeSetup, settings: dict[str, Any] | None = None, **changes: Any) -> list[HostFinding]:
     new = subject(**changes)
     cluster = new.cluster.model_copy(update={"settings": new.cluster.settings.model_copy(update=settings)})
     found = examine(new._replace(cluster=cluster, running={"w1": running, "w2": running}))
@@ -46,7 +46,7 @@ def test_scalers_own_configurations_are_no_difference() -> None:
 def test_a_setting_is_named_without_values_and_defaults(text: str, key: str) -> None:
     default = 'root = "/var/lib/containerd"\n'
     (found,) = findings(NodeSetup(configs={CONFIG: default + text}, default_config=default))
-    assert (found.warning, key in found.message) == (True, True)
+    assert (found.fails, key in found.message) == (False, True)
     assert "hunter2" not in found.message
     assert "root" not in found.message
 
@@ -60,7 +60,7 @@ def test_imported_files_are_read(tmp_path: Path) -> None:
 def test_only_what_the_host_neither_has_nor_gets_is_named() -> None:
     hosts = '[host."https://m.test"]\ncapabilities = ["pull"]\n'
     old = NodeSetup(programs=("mount.nfs",), files={HOSTS: "1"}, registry_hosts={HOSTS: hosts}, has_proxy=True)
-    assert [each.message for each in findings(old)] == [naming("mount.nfs"), naming(HOSTS), naming("containerd_proxy")]
+    assert findings(old) == [naming("mount.nfs"), naming(HOSTS), naming("containerd_proxy")]
     assert findings(old, setup=old) == []
     for found in (findings(old, {**MIRRORS, "containerd_proxy": "http://p.test"}), findings(old, **adopted(""))):
         assert [each.message for each in found] == [naming("mount.nfs")]
@@ -71,8 +71,8 @@ def test_only_what_the_host_neither_has_nor_gets_is_named() -> None:
 @pytest.mark.parametrize("kubelet", [adopted(""), with_kubelet_config(resolvConf=DEFAULT)])
 def test_the_stub_of_resolved_is_refused_unless_the_running_nodes_use_it(kubelet: dict[str, Any]) -> None:
     (found,) = findings(NodeSetup(), setup=UBUNTU, **kubelet)
-    assert (found.warning, found.message, found.remedy) == (False, naming("127.0.0.53"), naming(RESOLVED))
-    assert [each.warning for each in findings(UBUNTU, setup=UBUNTU, **kubelet)] == [True]
+    assert (found.fails, found.message, found.fix) == (True, naming("127.0.0.53"), naming(RESOLVED))
+    assert [each.fails for each in findings(UBUNTU, setup=UBUNTU, **kubelet)] == [False]
 
 
 @pytest.mark.parametrize("kubelet", [{}, adopted(f"resolvConf: {RESOLVED}"), adopted('resolvConf: ""')])
@@ -86,4 +86,4 @@ def test_a_local_cache_is_refused_with_scalers_own_unit_too(server: str, tmp_pat
     path.write_text(f"# nameserver 127.0.0.53\nnameserver 10.0.0.53\nnameserver\t{server} # cache\n")
     setup = NodeSetup(name_servers={DEFAULT: tuple(node_setup.name_servers(str(path)))})
     (found,) = findings(NodeSetup(), setup=setup)
-    assert (found.warning, found.remedy) == (False, naming("kubelet_resolv_conf"))
+    assert (found.fails, found.fix) == (True, naming("kubelet_resolv_conf"))

@@ -25,7 +25,7 @@ def served(*versions: str) -> tuple[Reach, ...]:
 
 
 def findings_of(**changes: Any) -> list[tuple[str, str]]:
-    return [(f.check, f.message) for f in examine(subject(**changes)) if not f.warning]
+    return [(f.check, f.message) for f in examine(subject(**changes)) if f.fails]
 
 
 def test_a_good_host_has_no_finding() -> None:
@@ -153,8 +153,8 @@ FAULTS: list[tuple[str, dict[str, Any], str]] = [
 def test_a_fault_is_found_by_its_check_with_its_reason(check: str, fault: dict[str, Any], message: str) -> None:
     findings = [f for f in examine(subject(**fault)) if f.check == check]
     assert any(message in f.message for f in findings), findings
-    assert all(f.host == "n1" and not f.warning for f in findings)
-    assert all(f.remedy for f in findings), "a finding without a remedy"
+    assert all(f.host == "n1" and f.fails for f in findings)
+    assert all(f.fix for f in findings), "a finding without a remedy"
 
 
 def test_every_check_has_a_fault_that_it_finds() -> None:
@@ -166,12 +166,12 @@ def test_every_check_has_a_fault_that_it_finds() -> None:
 @pytest.mark.parametrize(("offset", "warnings"), [(0.5, 0), (0.7, 1), (1.9, 1), (2.0, 1)])
 def test_a_clock_a_little_off_is_only_a_warning(offset: float, warnings: int) -> None:
     findings = examine(subject(clock=offset))
-    assert [f.warning for f in findings] == [True] * warnings
+    assert [f.fails for f in findings] == [False] * warnings
 
 
 def test_a_clock_that_is_not_known_exactly_gets_the_benefit_of_the_doubt() -> None:
     unsure = subject()._replace(clock=(2.3, 0.4))
-    assert [f.warning for f in examine(unsure)] == [True]
+    assert [f.fails for f in examine(unsure)] == [False]
 
 
 def test_the_files_of_an_unfinished_run_are_no_leftovers() -> None:
@@ -256,7 +256,7 @@ def test_mode_nftables_works_where_kube_proxy_reads_what_nft_prints(version: str
 def test_where_packages_put_the_plugins_is_named() -> None:
     there = tuple(f"/usr/lib/cni/{plugin}" for plugin in cni.PLUGINS)
     (finding,) = examine(subject(files=there))
-    assert finding.remedy == naming("cni_bin_dir: /usr/lib/cni")
+    assert finding.fix == naming("cni_bin_dir: /usr/lib/cni")
 
 
 def test_plugins_out_of_the_store_or_of_the_networks_own_installer_need_not_be_there() -> None:
@@ -315,8 +315,8 @@ WARNINGS: list[tuple[str, dict[str, Any], str]] = [
 @pytest.mark.parametrize(("check", "fault", "message"), WARNINGS)
 def test_a_minor_fault_is_a_warning_with_its_remedy(check: str, fault: dict[str, Any], message: str) -> None:
     findings = examine(subject(**fault))
-    assert [(f.check, f.warning, message in f.message) for f in findings if f.check == check] == [(check, True, True)]
-    assert all(f.remedy for f in findings)
+    assert [(f.check, not f.fails, message in f.message) for f in findings if f.check == check] == [(check, True, True)]
+    assert all(f.fix for f in findings)
 
 
 def test_no_conntrack_is_needed_from_1_32_on() -> None:
@@ -326,7 +326,7 @@ def test_no_conntrack_is_needed_from_1_32_on() -> None:
 
 def test_a_package_is_called_as_the_hosts_system_calls_it() -> None:
     (finding,) = [f for f in examine(subject(programs=("iptables",), os_id="openEuler")) if f.check == "proxy"]
-    assert finding.remedy == "dnf install --assumeyes conntrack-tools"
+    assert finding.fix == "dnf install --assumeyes conntrack-tools"
 
 
 def test_a_system_that_is_called_by_its_name_is_no_finding() -> None:
@@ -337,7 +337,7 @@ def test_a_system_that_is_called_by_its_name_is_no_finding() -> None:
 def test_a_refused_certificate_is_not_blamed_on_firewalls() -> None:
     error = "certificate verify failed: it has expired"
     reach = [{"endpoint": f"192.0.2.{number}:6443", "error": error, "remedy": "renew it"} for number in (10, 11, 12)]
-    assert [each.remedy for each in examine(subject(reach=reach)) if each.check == "reach"] == ["renew it"] * 2
+    assert [each.fix for each in examine(subject(reach=reach)) if each.check == "reach"] == ["renew it"] * 2
 
 
 @pytest.mark.parametrize(

@@ -11,12 +11,12 @@ from tests.unit.examples import N1, cluster, settings
 from tests.unit.preflight.subjects import subject
 
 if TYPE_CHECKING:
-    from scaler.preflight import Finding
+    from scaler.preflight import HostFinding
 
 OWN, OTHER = N1.address, "192.0.2.99"
 
 
-def findings(variables: dict[str, Any], becomes: str = "masters", **more: Any) -> list[Finding]:
+def findings(variables: dict[str, Any], becomes: str = "masters", **more: Any) -> list[HostFinding]:
     host = N1.model_copy(update={"variables": variables})
     return [each for each in examine(subject(host=host, becomes=becomes, **more)) if each.check == "settings"]
 
@@ -50,8 +50,8 @@ def findings(variables: dict[str, Any], becomes: str = "masters", **more: Any) -
 )
 def test_a_contradicting_setting_is_refused(variable: str, name: str, value: object, remedy: str) -> None:
     found = findings({variable: {name: value}})
-    assert [(each.warning, each.message.startswith(f"{variable}: {name} ")) for each in found] == [(False, True)]
-    assert remedy in found[0].remedy
+    assert [(each.fails, each.message.startswith(f"{variable}: {name} ")) for each in found] == [(True, True)]
+    assert remedy in found[0].fix
 
 
 def test_settings_that_agree_or_add_to_scalers_own_pass() -> None:
@@ -80,4 +80,4 @@ def test_settings_of_components_that_the_host_does_not_get_are_not_checked() -> 
 )
 def test_a_setting_without_an_effect_is_a_warning(variables: dict[str, Any], *, adopted: bool) -> None:
     found = findings(variables, cluster=cluster(settings=settings(masters_from_reference=adopted)))
-    assert [each.warning for each in found] == [True]
+    assert [each.fails for each in found] == [False]

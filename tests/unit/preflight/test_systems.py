@@ -20,7 +20,7 @@ from scaler.host.read.transfer.elf import glibc_needed
 from scaler.install.binaries import worker_binaries
 from scaler.model.firewalld import Zone
 from scaler.model.state import NO_CLUSTER
-from scaler.preflight import Finding, examine, probe
+from scaler.preflight import HostFinding, examine, probe
 from tests.fakes import context
 from tests.fakes.session import session
 from tests.fakes.ssh import ThisMachine
@@ -54,12 +54,12 @@ trusted
 PODS, HOSTS = "10.244.0.0/16", "192.0.2.0/24"
 
 
-def found(check: str, **changes: Any) -> list[Finding]:
+def found(check: str, **changes: Any) -> list[HostFinding]:
     return [finding for finding in examine(subject(**changes)) if finding.check == check]
 
 
 def remedies(check: str, **changes: Any) -> list[str]:
-    return [finding.remedy for finding in found(check, **changes) if not finding.warning]
+    return [finding.fix for finding in found(check, **changes) if finding.fails]
 
 
 def zones(ports: str = "", trusted: str = "", rules: str = "") -> Any:
@@ -130,8 +130,8 @@ def test_network_manager_must_leave_calicos_interfaces_alone(configuration: str,
 
 def test_with_other_networks_network_manager_is_a_warning_with_its_command() -> None:
     (finding,) = found("network_manager", network_manager={})
-    assert finding.warning
-    assert "unmanaged-devices+=interface-name:cni0" in finding.message
+    assert not finding.fails
+    assert "unmanaged-devices+=interface-name:cni0" in finding.fix
 
 
 def test_a_container_is_refused_until_it_has_the_variables_that_are_named() -> None:
@@ -146,7 +146,7 @@ def test_a_container_is_refused_until_it_has_the_variables_that_are_named() -> N
     variables |= {"kube_proxy_conntrack_max_per_core": 0, "kube_proxy_conntrack_min": 0}
     host, own = N1.model_copy(update={"variables": variables}), cluster(settings=settings(cgroup_driver="cgroupfs"))
     assert found("container", **container, host=host, cluster=own) == []
-    assert [finding.warning for finding in found("container", container="docker")] == [True]
+    assert [finding.fails for finding in found("container", container="docker")] == [False]
 
 
 def noexec(mount: str, *paths: str) -> list[dict[str, Any]]:
@@ -162,7 +162,7 @@ def test_noexec_is_refused_once_for_each_file_system_from_which_pods_start() -> 
         "mount -o remount,bind,exec /opt",
     ]
     assert found("disk", spaces=spaces, becomes="etcd") == []
-    assert [each.warning for each in found("disk", spaces=noexec("/var/lib/kubelet", "/var/lib/kubelet"))] == [True]
+    assert [each.fails for each in found("disk", spaces=noexec("/var/lib/kubelet", "/var/lib/kubelet"))] == [False]
 
 
 def test_the_remedy_for_rhel_7_uses_yum() -> None:
@@ -202,7 +202,7 @@ def test_containerd_from_the_store_must_start_with_the_hosts_glibc(
     )
     findings = preflight.inspect(live, hosts, NO_CLUSTER, ca=b"", endpoints=())
     remedy = "set containerd_static: true, then run: scaler inventory digests"
-    assert [each.remedy for each in findings if each.check == "runtime"] == [remedy] * refused
+    assert [each.fix for each in findings if each.check == "runtime"] == [remedy] * refused
     assert ("containerd-static" in {file.component for file in worker_binaries(own)}) == static
 
 

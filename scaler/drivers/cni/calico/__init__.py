@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal
 
 from scaler import assets
-from scaler.drivers.cni import Cni, CniClients, Lacking, NetworkViolation, Plain, daemonset
+from scaler.drivers.cni import Cni, CniClients, Lacking, Plain, daemonset
 from scaler.drivers.cni import reflectors as cni_reflectors
 from scaler.drivers.cni.calico import allocations, endpoints, objects, peering, release, site
 from scaler.drivers.cni.calico.objects import ApiDatastore, Calico, EtcdDatastore
@@ -16,6 +16,7 @@ from scaler.drivers.cni.calico.selector import matches
 from scaler.errors import PreflightError
 from scaler.gateways.kube import KubeError, resources
 from scaler.gateways.kube import nodes as kube_nodes
+from scaler.model.findings import Finding
 from scaler.model.network import IPV4_HEADER, VXLAN_HEADERS, WIREGUARD_HEADERS, Needs, Network, on_one_subnet
 from scaler.model.pods import VERIFICATION
 
@@ -128,9 +129,7 @@ class CalicoDriver(Plain):
         full = site.full_pools(ApiDatastore(clients.kube), network.pools)
         return network.model_copy(update={"refusals": (*network.refusals, *refusals), "full": full})
 
-    def violations(
-        self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]
-    ) -> Iterator[NetworkViolation]:
+    def violations(self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Finding]:
         """Refuse a node whose pods get no address or that has no BGP peer, and a reflector that no BGPPeer selects."""
         if not isinstance(network, Calico):
             return
@@ -145,15 +144,17 @@ class CalicoDriver(Plain):
             yield from _reflector_violations(network)
         lacks = network.routed and not network.mesh and not wanted and not peering.has_peer(network, host)
         if lacks and not peering.usual_peers(network):
-            yield NetworkViolation(
+            yield Finding.unmet(
+                "no-bgp-peer",
                 "the BGP mesh is off, and no BGPPeer selects this node: it would get no routes",
-                "let a BGPPeer's nodeSelector select it, for example nodeSelector: all()",
+                fix="let a BGPPeer's nodeSelector select it, for example nodeSelector: all()",
             )
         elif lacks and network.datastore == "etcd":
             usual = ", ".join(peering.usual_peers(network))
-            yield NetworkViolation(
+            yield Finding.unmet(
+                "no-bgp-peer",
                 f"each node has BGPPeers of its own, and this one has none to {usual}",
-                "create them with calicoctl first: scaler does not write into Calico's etcd",
+                fix="create them with calicoctl first: scaler does not write into Calico's etcd",
             )
 
     def may_leave(self, network: Network, names: Sequence[str], nodes: Sequence[Node]) -> str:
@@ -335,51 +336,56 @@ def _description(
     return ", ".join([*parts, f"pool {', '.join(pool.cidr for pool in pools) or 'none'}"])
 
 
-def _address_violations(network: Calico, family: Sequence[IpPool], host: Host) -> Iterator[NetworkViolation]:
+def _address_violations(network: Calico, family: Sequence[IpPool], host: Host) -> Iterator[Finding]:
     """Refuse a node that no IPPool of an address ``family`` selects, or only full ones."""
     labels = peering.labels_of(network, host)
     cidrs = [pool.cidr for pool in family if matches(pool.selector, labels)]
     if family and not cidrs:
         pools = "; ".join(f"{pool.cidr}: {pool.selector}" for pool in family)
-        yield NetworkViolation(
+        yield Finding.unmet(
+            "no-ip-pool",
             f"no IPPool selects this node, so its pods would get no address ({pools})",
-            "give the node a matching label (labels of its pool in the inventory), or create an IPPool for it",
+            fix="give the node a matching label (labels of its pool in the inventory), or create an IPPool for it",
         )
     elif cidrs and set(cidrs) <= set(network.full):
-        yield NetworkViolation(
+        yield Finding.unmet(
+            "ip-pool-full",
             f"IPPool {', '.join(cidrs)} has no address left for a new node",
-            "create another IPPool, or enlarge this one",
+            fix="create another IPPool, or enlarge this one",
         )
 
 
-def _subnet_warnings(host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[NetworkViolation]:
+def _subnet_warnings(host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Finding]:
     """Warn if there are no tunnels and nodes are in another subnet: routers between them need the routes to pods."""
     own = facts.with_prefix(host.address)
     _, outside = on_one_subnet(own, {n.name: n.internal_ip for n in nodes if n.name != host.name})
     if "/" in own and outside:
-        yield NetworkViolation(
+        yield Finding.action(
+            "other-subnet",
             f"{len(outside)} nodes are not in its subnet {own}, and Calico's pools do not tunnel",
-            "set ipipMode or vxlanMode to CrossSubnet, or let the routers learn the pods' routes",
-            warning=True,
+            fix="set ipipMode or vxlanMode to CrossSubnet, or let the routers learn the pods' routes",
         )
 
 
-def _reflector_violations(network: Calico) -> Iterator[NetworkViolation]:
+def _reflector_violations(network: Calico) -> Iterator[Finding]:
     if network.mesh:
-        yield NetworkViolation(
+        yield Finding.unmet(
+            "reflector-unused",
             "cni_reflector is true while Calico's full mesh is on",
-            "create BGPPeers for reflectors and switch nodeToNodeMeshEnabled off first "
+            fix="create BGPPeers for reflectors and switch nodeToNodeMeshEnabled off first "
             f"({assets.page('reference/cni.md')})",
         )
     elif network.datastore != "kubernetes":
-        yield NetworkViolation(
+        yield Finding.unmet(
+            "reflector-unsupported",
             "cni_reflector is true, and scaler does not write into Calico's etcd",
-            "remove cni_reflector, and set up the route reflector with calicoctl",
+            fix="remove cni_reflector, and set up the route reflector with calicoctl",
         )
     elif peering.reflector_labels(network) is None:
-        yield NetworkViolation(
+        yield Finding.unmet(
+            "reflector-unused",
             "cni_reflector is true, and no BGPPeer's peerSelector has the label of the reflectors",
-            "create a BGPPeer with peerSelector: has(route-reflector)",
+            fix="create a BGPPeer with peerSelector: has(route-reflector)",
         )
 
 

@@ -6,14 +6,14 @@ import pytest
 
 from scaler.cli.output import outcome
 from scaler.errors import StepError
-from scaler.preflight import Finding, as_text
+from scaler.preflight import as_text, of_error
 
 
 @pytest.mark.parametrize("message", ["n2 (root@10.0.0.2:22): SSH does not answer", "n2: root@10.0.0.2:22 is refused"])
 def test_the_name_is_not_repeated_and_the_login_stays(message: str) -> None:
     texts = [
         str(outcome.error(None, {"n2": message})),
-        as_text([Finding(check="unreachable", host="n2", message=message)]),
+        as_text([of_error("n2", "unreachable", StepError(message))]),
         StepError(f"n1: its disk is full\nn2: {message}").message,
     ]
     assert [(text.count("n2"), "root@10.0.0.2:22" in text) for text in texts] == [(1, True)] * 3

@@ -15,9 +15,9 @@ from scaler.cli.output.report import Output, Report
 from scaler.engine.events import Event
 from scaler.engine.run import Outcome
 from scaler.errors import PreflightError
-from scaler.model import findings
+from scaler.model.findings import Finding
 from scaler.plan.plan import Plan, StepSpec
-from scaler.preflight import Finding, as_text
+from scaler.preflight import as_text, on_host
 from tests.declared_plans import ADD_NODE_STEPS
 from tests.unit.examples import cluster, host
 
@@ -37,15 +37,13 @@ def plan(report: Report) -> None:
         cluster="prod",
         hosts=tuple(host(name, number) for number, name in enumerate(NAMES, 20)),
         steps=tuple(StepSpec(step=step, hosts=NAMES) for step in ADD_NODE_STEPS),
-        warnings=tuple(
-            findings.Finding.impact("down", f"{why} on {name}", subject=name) for name, why in REASONS.items()
-        ),
+        warnings=tuple(Finding.impact("down", f"{why} on {name}", subject=name) for name, why in REASONS.items()),
     )
     plan_view.show(wanted, cluster(), verbose=report.verbose)
 
 
 def preflight(report: Report) -> None:
-    findings = [Finding(check="system", host=name, message=why) for name, why in REASONS.items()]
+    findings = [on_host(name, "system", Finding.unmet("broken", why)) for name, why in REASONS.items()]
     with pytest.raises(typer.Exit):
         report.fail(PreflightError(as_text(findings)))
 
@@ -76,9 +74,7 @@ def failures(report: Report) -> None:
 
 
 def warnings(report: Report) -> None:
-    report.warn(
-        *(findings.Finding.action("broken", why, fix=f"fix {name}", subject=name) for name, why in REASONS.items())
-    )
+    report.warn(*(Finding.action("broken", why, fix=f"fix {name}", subject=name) for name, why in REASONS.items()))
     report.result({}, lambda: None)
 
 

@@ -20,4 +20,4 @@ def test_refuses_a_node_that_gets_no_ipv6_block(selector: str, blocks: int, refu
     known = clients(ObjectsApi([manifests.daemonset(IP6="autodetect"), manifests.config(), *pools, *[TAKEN] * blocks]))
     network = DRIVER.examine(known, DRIVER.read(known))
     assert network.cidrs == ("10.244.0.0/16", POOL)
-    assert [each[0] for each in DRIVER.violations(network, N1, facts(), ())] == [naming(POOL)] * refusals
+    assert [each.message for each in DRIVER.violations(network, N1, facts(), ())] == [naming(POOL)] * refusals
