@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import ForbiddenError, Kube
 from scaler.gateways.kube.services import read_services, serving_pods
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.plan.drain import endpoints
-from scaler.plan.drain.obstacles import Cause, Obstacle
+from scaler.plan.drain.obstacles import Cause
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -62,11 +63,12 @@ def with_lost_endpoints(result: Forecast, lost: Iterable[Endpoints], drain: Drai
     warnings, found = list(result.warnings), list(result.obstacles)
     for group in lost:
         names = sorted(set(group.nodes.values()))
-        warnings.append(
+        message = (
             f"{group.title} has Ready pods only on {host_list(names)}, and they cannot move: "
             "it is down when they stop, unless another node runs one by then"
         )
+        warnings.append(Finding.impact("service-outage", message))
         if drain.no_outage:
             remedy = "let another node run such a pod, or leave out --no-outage"
-            found.append(Obstacle(names[-1], Cause.last_endpoint, group.title, remedy))
+            found.append(Cause.last_endpoint.on(names[-1], group.title, remedy))
     return result._replace(warnings=tuple(warnings), obstacles=tuple(found))

@@ -190,7 +190,7 @@ def test_the_plan_never_refuses_what_fits_and_never_passes_what_lacks_resources(
         api.wait_for_scheduler(f"s{seed}-last")
         evicted = [each for each in case.pods if each["spec"]["nodeName"] in case.leaving]
         pending = api.recreate(evicted, {})
-        if any(each.cause is Cause.room for each in result.obstacles):
+        if any(each.cause == Cause.room for each in result.obstacles):
             verdicts["refused"] += 1
             assert pending, f"seed {seed}: the scheduler placed what the plan refused: {result.obstacles}"
             continue

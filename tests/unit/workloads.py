@@ -8,6 +8,7 @@ from scaler.model.pods import Pod
 from scaler.model.state import Node
 from scaler.model.workload import BatchJob, Budget, PersistentVolume, Workload
 from scaler.plan.drain.forecast import Forecast, forecast
+from scaler.plan.drain.obstacles import Cause, blocker_of
 from scaler.plan.plan import Drain
 from tests.fakes import kube
 
@@ -88,4 +89,4 @@ def predict(*objects: object, leaving: tuple[str, ...] = ("n1",), **options: Any
 
 
 def refused(result: Forecast) -> list[tuple[str, str]]:
-    return [(each.cause.name, each.subject) for each in result.obstacles]
+    return [(Cause(each.cause).name, blocker_of(each)) for each in result.obstacles]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model.findings import Finding
 from scaler.plan import quorum
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 
@@ -14,16 +15,21 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
 
 
-def outage_warnings(cluster: Cluster, members: Sequence[str], masters: Sequence[str]) -> Iterator[str]:
+def outage_warnings(cluster: Cluster, members: Sequence[str], masters: Sequence[str]) -> Iterator[Finding]:
     """Yield who has no API while the etcd ``members`` and the API servers of ``masters`` restart in turn."""
     hosts = cluster.hosts()
     if members and not quorum.tolerance(len(cluster.etcd)):
-        yield f"etcd has fewer than 3 members, so the API is down while one restarts: {', '.join(members)}"
+        message = f"etcd has fewer than 3 members, so the API is down while one restarts: {', '.join(members)}"
+        yield Finding.impact("etcd-outage", message)
     api_host, balancers = cluster.settings.api_host, {host.name for host in cluster.loadbalancers}
     if masters and not cluster.masters[1:]:
-        yield f"{masters[0]} is the only master, so the API is down while its API server restarts; pods keep running"
+        message = (
+            f"{masters[0]} is the only master, so the API is down while its API server restarts; pods keep running"
+        )
+        yield Finding.impact("api-outage", message)
     elif direct := [n for n in masters if api_host in hosts[n].aliases and n not in balancers]:
-        yield f"api_endpoint is on {direct[0]}, so its clients have no API while that API server restarts"
+        message = f"api_endpoint is on {direct[0]}, so its clients have no API while that API server restarts"
+        yield Finding.impact("api-outage", message)
 
 
 def why_not_joined(node: Node, machine_id: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model.findings import Finding
 from scaler.plan.plan import Plan, StepSpec
 
 if TYPE_CHECKING:
@@ -22,7 +23,7 @@ def recovery_plan(cluster: Cluster, change: str, step: str, names: Iterable[str]
         cluster=cluster.name,
         hosts=hosts,
         steps=tuple(StepSpec(step=step, hosts=(host.name,)) for host in hosts),
-        warnings=(_WITHOUT_LEASE,),
+        warnings=(Finding.impact("without-lease", _WITHOUT_LEASE),),
         on_failure="stop",
         adds_to="",
         without_api=True,

@@ -9,12 +9,13 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.engine.last_endpoints import EndpointReader, with_lost_endpoints
 from scaler.engine.pod_evictions import read_workload
 from scaler.gateways.kube import pods
+from scaler.model.findings import Finding
 from scaler.model.state import Condition
 from scaler.model.summaries import host_list
 from scaler.plan.drain import batches as drain_batches
 from scaler.plan.drain import fates, scheduling
 from scaler.plan.drain.forecast import Forecast, forecast
-from scaler.plan.drain.obstacles import Cause, Obstacle
+from scaler.plan.drain.obstacles import Cause
 from scaler.plan.plan import RecordedIdentity
 from scaler.steps.drain import evicted, replacements
 from scaler.steps.host_identity import LEAVING_ANNOTATION
@@ -38,8 +39,8 @@ class RollingForecast(NamedTuple):
 
     batches: list[Sequence[str]]
     pods: list[Leaving]
-    obstacles: list[Obstacle]
-    warnings: list[str]
+    obstacles: list[Finding]
+    warnings: list[Finding]
 
 
 def predict_batches(  # noqa: PLR0913 - all but four are named
@@ -156,7 +157,8 @@ def _forecasts(
                 moved.setdefault(pod.spec.node, []).append(pod)
             yield batch, with_lost_endpoints(result, lost, drain)
             return
-        warning = f"{host_list(batch)} are not drained together, since more pods of one workload would be down"
+        message = f"{host_list(batch)} are not drained together, since more pods of one workload would be down"
+        warning = Finding.note("batch-split", message)
         for part in parts:
             yield from ((group, each._replace(warnings=(*each.warnings, warning))) for group, each in predict(part))
 
@@ -175,7 +177,7 @@ def _moved_for_good(workload: Workload, leaving: Sequence[Leaving]) -> Iterator[
 
 def _still_down(
     session: Session, state: ClusterState, names: Collection[str], leaving: Sequence[Leaving]
-) -> Iterator[Obstacle]:
+) -> Iterator[Finding]:
     """Yield the pods that an earlier run left down, if this run would wait for them in vain, or evict more replicas."""
     for node in state.nodes:
         for each in replacements.incomplete(session.kube, evicted.recorded(node)):
@@ -189,4 +191,4 @@ def _still_down(
             for name in blocked:
                 subject, hint = evicted.describe(session.kube, each, node)
                 remedy = f"{hint}; {evicted.forget_hint(node.name)}"
-                yield Obstacle(name, Cause.still_down, f"{subject} (from {node.name})", remedy)
+                yield Cause.still_down.on(name, f"{subject} (from {node.name})", remedy)

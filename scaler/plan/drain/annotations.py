@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.plan.drain.fates import empty_dir_losses
-from scaler.plan.drain.obstacles import Cause, Obstacle, loss_obstacles
+from scaler.plan.drain.obstacles import Cause
 from scaler.plan.pods import Fate
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
+    from collections.abc import Collection, Iterable, Iterator, Mapping
 
+    from scaler.model.findings import Finding
     from scaler.model.pods import Pod
     from scaler.model.state import Node
     from scaler.plan.plan import Drain
@@ -20,17 +21,18 @@ SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 SAFE_VOLUMES = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
 SCALE_DOWN_DISABLED = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
 DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
+_UNPROTECT = "remove the annotations that protect the nodes"
 
 
-def node_protections(node: Node) -> Iterator[Obstacle]:
-    """Yield an obstacle for each annotation that protects ``node`` from removal."""
-    for key in (SCALE_DOWN_DISABLED, DO_NOT_DISRUPT):
+def node_protections(node: Node, *, returns: bool = False) -> Iterator[Finding]:
+    """Yield an obstacle for each annotation that protects ``node``; one that ``returns`` is not scaled down."""
+    for key in (DO_NOT_DISRUPT,) if returns else (SCALE_DOWN_DISABLED, DO_NOT_DISRUPT):
         if found := _protecting_annotation(node.metadata.annotations, key, "false"):
-            yield Obstacle(node.name, Cause.protected, f"the Node ({found})")
+            yield Cause.protected.on(node.name, f"the Node ({found})", _UNPROTECT)
 
 
-def pod_protections(pod: Pod) -> Iterator[Obstacle]:
-    """Yield an obstacle if an annotation of ``pod`` protects the pod's node from removal.
+def pod_protections(pod: Pod) -> Iterator[Finding]:
+    """Yield an obstacle if an annotation of ``pod`` protects the pod's node from a drain.
 
     As in the two autoscalers, only Karpenter's annotation counts on a DaemonSet's pod or a static pod.
     """
@@ -41,20 +43,38 @@ def pod_protections(pod: Pod) -> Iterator[Obstacle]:
     if not (found or pod.mirror or (pod.owner and pod.owner.kind == "DaemonSet")):
         found = _protecting_annotation(annotations, SAFE_TO_EVICT, "true")
     if found:
-        yield Obstacle(pod.spec.node, Cause.protected, f"{pod.key} ({found})")
+        yield Cause.protected.on(pod.spec.node, f"{pod.key} ({found})", _UNPROTECT)
 
 
-def pod_obstacles(leaving: Iterable[Leaving], pods: Mapping[str, Pod], drain: Drain) -> Iterator[Obstacle]:
+def pod_obstacles(leaving: Iterable[Leaving], pods: Mapping[str, Pod], drain: Drain) -> Iterator[Finding]:
     """Yield the obstacles to evicting the ``leaving`` pods with the options in ``drain``.
 
     ``pods`` has the API object of each leaving pod, by NAMESPACE/NAME.
     """
     for each in leaving:
-        if drain.respect_annotations:
-            yield from pod_protections(pods[each.key])
         pod = pods[each.key]
-        left = without_accepted_losses(each, pod) if drain.respect_annotations else each
-        yield from loss_obstacles(left, empty_dir_losses(pod).values(), drain)
+        if not drain.force:
+            yield from pod_protections(pod)
+        yield from _loss_obstacles(without_accepted_losses(each, pod), empty_dir_losses(pod).values(), drain)
+
+
+def _loss_obstacles(pod: Leaving, empty_dirs: Collection[str], drain: Drain) -> Iterator[Finding]:
+    """Yield an obstacle for each loss of ``pod`` or its data that the options in ``drain`` do not allow.
+
+    ``empty_dirs`` are those of its losses that are emptyDirs.
+    """
+    if pod.fate is Fate.bare and not drain.force:
+        yield Cause.bare.on(pod.node, pod.key)
+    if pod.fate is Fate.once and not drain.force:
+        yield Cause.once.on(pod.node, f"{pod.key} ({pod.reason})", "wait until they have finished")
+    if pod.fate is Fate.daemon and not drain.ignore_daemonsets:
+        yield Cause.daemon.on(pod.node, pod.key)
+    if pod.loses and not pod.stays and not drain.allow_volume_loss:
+        blocker = f"{pod.key} ({', '.join(pod.loses)})"
+        if any(loss not in empty_dirs for loss in pod.loses):
+            yield Cause.data.on(pod.node, blocker)
+        elif not drain.allow_emptydir_loss:
+            yield Cause.empty_dir.on(pod.node, blocker)
 
 
 def without_accepted_losses(leaving: Leaving, pod: Pod) -> Leaving:

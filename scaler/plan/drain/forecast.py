@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.model.findings import Finding
 from scaler.model.pods import HOSTNAME
 from scaler.plan.drain import annotations as drain_annotations
 from scaler.plan.drain import budgets, fates, outages, scheduling, surge
 from scaler.plan.drain.fates import describe_finalizers
-from scaler.plan.drain.obstacles import Cause, Obstacle
+from scaler.plan.drain.obstacles import Cause
 from scaler.plan.drain.placement import PodPlacement, place_pods
 from scaler.plan.pods import Fate
 
@@ -29,8 +30,8 @@ class Forecast(NamedTuple):
     """The predicted fate of each pod, and the ``obstacles`` that prevent the drain with its current options."""
 
     pods: tuple[Leaving, ...] = ()
-    obstacles: tuple[Obstacle, ...] = ()
-    warnings: tuple[str, ...] = ()
+    obstacles: tuple[Finding, ...] = ()
+    warnings: tuple[Finding, ...] = ()
 
     @property
     def fits(self) -> bool:
@@ -56,43 +57,46 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
     used = {claim for pod in evicted for claim in pod.claims}
     idle = {claim: node for claim, node in stranded.items() if claim not in used}
     found = [*drain_annotations.pod_obstacles(leaving, pods, drain)]
-    if drain.respect_annotations:
-        found += [each for name in sorted(names) for each in drain_annotations.node_protections(workload.by_name[name])]
-    warnings = [text for name in sorted(names) if (text := describe_finalizers(workload.by_name[name]))]
-    for claim, node in idle.items():
+    warnings = []
+    for node in (workload.by_name[name] for name in sorted(names)):
+        if not drain.force:
+            found += drain_annotations.node_protections(node, returns=drain.nodes_return)
+        if node.metadata.finalizers and not drain.nodes_return:
+            warnings.append(Finding.note("node-finalizers", describe_finalizers(node)))
+    for claim, name in idle.items():
         volume = f"volume {workload.by_claim[claim].metadata.name} of claim {claim}"
         if claim in local and not drain.allow_volume_loss:
-            found.append(Obstacle(node, Cause.data, volume))
-        warnings.append(f"{node}: no node that stays can use {volume}")
+            found.append(Cause.data.on(name, volume))
+        warnings.append(Finding.impact("volume-stranded", f"no node that stays can use {volume}", subject=name))
     # A pod that loses a local volume needs only --allow-volume-loss, not --allow-pending too. A pod that is already
     # down does not block the replacement of its node.
     missing = [pod for pod in leaving if pod.pending and local.isdisjoint(pods[pod.key].claims)]
     for pod in (pod for pod in missing if pods[pod.key].working or not joining):
         if drain.nodes_return and not pod.returns and pods[pod.key].working:
-            found.append(Obstacle(pod.node, Cause.no_return, pod.key, _return_hint(workload, pods[pod.key])))
+            found.append(Cause.no_return.on(pod.node, pod.key, _return_hint(workload, pods[pod.key])))
         if not drain.allow_pending and (joining or not _no_worker_stays(workload, names)):
             pinned = _is_pinned(workload, pods[pod.key])
             remedy = "remove nodeName from the workload's pod template" if pinned else _ROOM
             cause = Cause.down if drain.nodes_return else Cause.room
-            found.append(Obstacle(pod.node, cause, f"{pod.key} ({pod.reason})", remedy))
+            found.append(cause.on(pod.node, f"{pod.key} ({pod.reason})", remedy))
     budget_obstacles, budget_warnings = _check_budgets(workload, evicted, leaving, cramped, drain)
     found += [*budget_obstacles, *(outage_obstacles(leaving) if drain.no_outage else ())]
     warnings += [*budget_warnings, *outages.as_warnings(leaving), *_tight_fit_warnings(leaving)]
     return Forecast(leaving, tuple(found), tuple(warnings))
 
 
-def outage_obstacles(leaving: Iterable[Leaving]) -> list[Obstacle]:
+def outage_obstacles(leaving: Iterable[Leaving]) -> list[Finding]:
     """Return an obstacle for each node and workload that will have no Ready pod."""
     found = []
     for pod in (pod for pod in leaving if pod.outage):
         change = _ROOM if pod.pending else "remove these reasons, or run a second replica"
-        found.append(Obstacle(pod.node, Cause.outage, pod.outage, f"{change}; or leave out --no-outage"))
+        found.append(Cause.outage.on(pod.node, pod.outage, f"{change}; or leave out --no-outage"))
     return list(dict.fromkeys(found))
 
 
 def _check_budgets(
     workload: Workload, evicted: Sequence[Pod], leaving: Sequence[Leaving], cramped: Mapping[str, str], drain: Drain
-) -> tuple[list[Obstacle], list[str]]:
+) -> tuple[list[Finding], list[Finding]]:
     """Return the obstacles and the warnings about the budgets of the ``evicted`` pods."""
     lost = {pod.key for pod in leaving if not pod.starts_elsewhere}
     found, warnings = [], []
@@ -102,13 +106,13 @@ def _check_budgets(
         if may_surge and drain.surge_for_budgets:
             continue
         if drain.ignore_budgets:
-            warnings.append(
-                f"{pod.spec.node}: {pod.key} is deleted if its budget refuses the eviction: {blocked.reason}"
-            )
+            message = f"{pod.key} is deleted if its budget refuses the eviction: {blocked.reason}"
+            warnings.append(Finding.impact("budget-ignored", message, subject=pod.spec.node))
         elif blocked.permanent:
             found.append(_obstacle(blocked, drain, may_surge=may_surge))
         else:
-            warnings.append(f"{pod.spec.node}: the drain waits for {pod.key}: {blocked.reason}")
+            message = f"the drain waits for {pod.key}: {blocked.reason}"
+            warnings.append(Finding.impact("budget-delays-drain", message, subject=pod.spec.node))
     return found, warnings
 
 
@@ -172,25 +176,26 @@ def _no_worker_stays(workload: Workload, names: Collection[str]) -> bool:
     return all((node.is_master or node.name in workload.masters) and not node.takes_pods for node in staying)
 
 
-def _obstacle(blocked: Blocked, drain: Drain, *, may_surge: bool) -> Obstacle:
+def _obstacle(blocked: Blocked, drain: Drain, *, may_surge: bool) -> Finding:
     node, subject = blocked.pod.spec.node, f"{blocked.pod.key} ({blocked.reason})"
     if may_surge:
-        return Obstacle(node, Cause.surge, subject)
+        return Cause.surge.on(node, subject)
     # --ignore-budgets cannot be combined with --no-outage.
     if blocked.lacks_lost and not drain.no_outage:
-        return Obstacle(node, Cause.budget_of_lost, subject)
+        return Cause.budget_of_lost.on(node, subject)
     meta = blocked.budget.metadata
     remedy = (
         "start more replicas, or cordon the node if an operator then moves the pod, or change the budget: "
         f"scaler kubectl -- edit poddisruptionbudget {meta.name} --namespace {meta.namespace}"
     )
-    return Obstacle(node, Cause.budget, subject, remedy)
+    return Cause.budget.on(node, subject, remedy)
 
 
-def _tight_fit_warnings(leaving: Sequence[Leaving]) -> Iterator[str]:
+def _tight_fit_warnings(leaving: Sequence[Leaving]) -> Iterator[Finding]:
     tight = [pod for pod in leaving if pod.tight]
     if tight and not any(pod.pending for pod in leaving):
-        yield (
+        yield Finding.impact(
+            "little-room",
             f"the nodes that stay have little room: {len(tight)} of the pods fit only if the scheduler distributes "
-            "them well; if one stays Pending, the drain fails after its timeout"
+            "them well; if one stays Pending, the drain fails after its timeout",
         )

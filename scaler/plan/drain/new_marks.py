@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
 from scaler.model import node_agents
+from scaler.model.findings import Finding
 from scaler.model.summaries import FEW, host_list, shown
 from scaler.plan.drain.scheduling import PodRules, is_evicted_by, selects
 
@@ -23,7 +24,7 @@ def nodes_after(nodes: Iterable[Node], changes: Mapping[str, MarksChange]) -> tu
     return tuple(changes[node.name].applied_to(node) if node.name in changes else node for node in nodes)
 
 
-def check(workload: Workload, changes: Mapping[str, MarksChange], *, allow_pending: bool) -> list[str]:
+def check(workload: Workload, changes: Mapping[str, MarksChange], *, allow_pending: bool) -> list[Finding]:
     """Return warnings about the pods that their Nodes no longer accept after the ``changes``.
 
     Without ``allow_pending``, raises PreflightError if a taint evicts a pod that no Node accepts afterwards.
@@ -63,7 +64,7 @@ def check(workload: Workload, changes: Mapping[str, MarksChange], *, allow_pendi
             _about(pending, "a new NoExecute taint would evict pods that no node accepts afterwards"),
             hint="give the pods a toleration, or use the effect NoSchedule; to evict them anyway, use --allow-pending",
         )
-    return [_about(pods, warning) for warning, pods in pods_by_warning.items()]
+    return [Finding.impact("node-rejects-pods", _about(pods, warning)) for warning, pods in pods_by_warning.items()]
 
 
 def _must_keep_critical_daemons(workload: Workload, changes: Mapping[str, MarksChange]) -> None:

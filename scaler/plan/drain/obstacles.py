@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from enum import Enum
-from typing import TYPE_CHECKING, NamedTuple
+from dataclasses import replace
+from enum import StrEnum
+from typing import TYPE_CHECKING, Self
 
 from scaler.errors import PreflightError
-from scaler.plan.pods import Fate
+from scaler.model.findings import Finding, FindingKind, as_error
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
-
-    from scaler.plan.plan import Drain
-    from scaler.plan.pods import Leaving
+    from collections.abc import Iterable, Sequence
 
 # The maximum number of pods that a message lists for one node and cause.
 _MAX_LISTED = 20
@@ -20,93 +18,102 @@ _MAX_LISTED = 20
 _INCLUDED_IN = {"--allow-emptydir-loss": "--allow-volume-loss", "--allow-pending": "--ignore-budgets"}
 
 
-class Cause(Enum):
-    """Why a drain is refused: a heading for the message, and the option, if any, that overrides the refusal."""
+class Cause(StrEnum):
+    """Why a drain is refused: the cause of its findings, their heading, and the option, if any, that overrides it."""
 
-    bare = ("no controller starts these pods again", "--force")
-    once = ("these pods run once, and their work is lost", "--force")
-    daemon = ("these pods belong to a DaemonSet and stop with the node", "--ignore-daemonsets")
-    empty_dir = ("these pods lose the data in their emptyDirs", "--allow-emptydir-loss")
-    data = ("these pods or volumes lose data that is on the node", "--allow-volume-loss")
-    room = ("these pods fit on no node that stays", "--allow-pending")
-    down = ("these pods fit on no other node, and are down while their node is drained", "--allow-pending")
-    no_return = ("these pods fit on no other node, and do not return to their node", "")
-    still_down = ("these workloads are still down after an earlier drain", "")
-    budget = ("these pods can never be evicted", "")
-    surge = ("the budgets of these pods need one more pod before an eviction", "--surge-for-budgets")
-    budget_of_lost = ("the budgets of these pods need pods that would stay Pending", "--ignore-budgets")
-    outage = ("--no-outage forbids this", "")
-    last_endpoint = ("it has the last Ready pod, which cannot move, of", "")
-    protected = ("protected by an annotation", "")
+    heading: str
+    option: str
 
-    def __init__(self, heading: str, option: str) -> None:
-        self.heading, self.option = heading, option
+    bare = ("pod-without-controller", "no controller starts these pods again", "--force")
+    once = ("pod-runs-once", "these pods run once, and their work is lost", "--force")
+    daemon = ("daemonset-pod", "these pods belong to a DaemonSet and stop with the node", "--ignore-daemonsets")
+    protected = ("protected-by-annotation", "protected by an annotation", "--force")
+    empty_dir = ("emptydir-loss", "these pods lose the data in their emptyDirs", "--allow-emptydir-loss")
+    data = ("volume-loss", "these pods or volumes lose data that is on the node", "--allow-volume-loss")
+    room = ("pod-stays-pending", "these pods fit on no node that stays", "--allow-pending")
+    down = ("pod-down", "these pods fit on no other node, and are down while their node is drained", "--allow-pending")
+    no_return = ("pod-cannot-return", "these pods fit on no other node, and do not return to their node")
+    still_down = ("pods-still-down", "these workloads are still down after an earlier drain")
+    budget = ("budget-forbids-eviction", "these pods can never be evicted")
+    surge = (
+        "budget-needs-surge",
+        "the budgets of these pods need one more pod before an eviction",
+        "--surge-for-budgets",
+    )
+    budget_of_lost = (
+        "budget-needs-pending-pods",
+        "the budgets of these pods need pods that would stay Pending",
+        "--ignore-budgets",
+    )
+    outage = ("outage-forbidden", "--no-outage forbids this")
+    last_endpoint = ("last-endpoint", "it has the last Ready pod, which cannot move, of")
 
-    @property
-    def depends_on_other_nodes(self) -> bool:
-        """Return whether a node may be free of such an obstacle if fewer other nodes are drained."""
-        return self in {Cause.room, Cause.budget_of_lost, Cause.outage}
+    def __new__(cls, value: str, heading: str = "", option: str = "") -> Self:
+        """Return the member whose value is the cause that programs get."""
+        member = str.__new__(cls, value)
+        member._value_ = value
+        member.heading = heading
+        member.option = option
+        return member
 
-
-class Obstacle(NamedTuple):
-    """A reason why ``node`` cannot be drained; ``subject`` describes the pod or volume, ``remedy`` the next step."""
-
-    node: str
-    cause: Cause
-    subject: str
-    remedy: str = ""
-
-    @property
-    def display_name(self) -> str:
-        """Return the obstacle as one line."""
-        return _line(self.cause, [self.subject])
-
-
-def loss_obstacles(pod: Leaving, empty_dirs: Collection[str], drain: Drain) -> Iterator[Obstacle]:
-    """Yield an obstacle for each loss of ``pod`` or its data that the options in ``drain`` do not allow.
-
-    ``empty_dirs`` are those of its losses that are emptyDirs.
-    """
-    if pod.fate is Fate.bare and not drain.force:
-        yield Obstacle(pod.node, Cause.bare, pod.key)
-    if pod.fate is Fate.once and not drain.force:
-        yield Obstacle(pod.node, Cause.once, f"{pod.key} ({pod.reason})", "wait until they have finished")
-    if pod.fate is Fate.daemon and not drain.ignore_daemonsets:
-        yield Obstacle(pod.node, Cause.daemon, pod.key)
-    if pod.loses and not pod.stays and not drain.allow_volume_loss:
-        subject = f"{pod.key} ({', '.join(pod.loses)})"
-        if any(loss not in empty_dirs for loss in pod.loses):
-            yield Obstacle(pod.node, Cause.data, subject)
-        elif not drain.allow_emptydir_loss:
-            yield Obstacle(pod.node, Cause.empty_dir, subject)
+    def on(self, node: str, blocker: str, fix: str = "") -> Finding:
+        """Return this obstacle to the drain of ``node``; ``blocker`` describes the pod or the volume."""
+        kind = FindingKind.loss if self in _LOSSES else FindingKind.unmet
+        return Finding(kind, self, f"{self.heading}: {blocker}", fix, subject=node, option=self.option)
 
 
-def as_lines(obstacles: Sequence[Obstacle]) -> list[str]:
-    """Return a line for each node and cause."""
-    subjects: dict[tuple[str, Cause], list[str]] = {}
+_LOSSES = {Cause.bare, Cause.once, Cause.daemon, Cause.protected, Cause.empty_dir, Cause.data}
+
+
+def Obstacle(node: str, cause: Cause, blocker: str, fix: str = "") -> Finding:  # noqa: N802
+    """TRANSITION: use ``Cause.on``."""
+    return cause.on(node, blocker, fix)
+
+
+def blocker_of(obstacle: Finding) -> str:
+    """Return the pod or the volume that ``obstacle`` describes."""
+    return obstacle.message.removeprefix(f"{Cause(obstacle.cause).heading}: ")
+
+
+def merge(obstacles: Iterable[Finding]) -> list[Finding]:
+    """Return one obstacle for each node and cause."""
+    groups: dict[tuple[str, str], list[Finding]] = {}
     for each in obstacles:
-        subjects.setdefault((each.node, each.cause), []).append(each.subject)
-    return [f"{node}: {_line(cause, names)}" for (node, cause), names in subjects.items()]
+        groups.setdefault((each.subject, each.cause), []).append(each)
+    merged = []
+    for first, *others in groups.values():
+        message = ", ".join([first.message, *map(blocker_of, others[: _MAX_LISTED - 1])])
+        if len(others) >= _MAX_LISTED:
+            message += f" and {len(others) + 1 - _MAX_LISTED} more"
+        merged.append(replace(first, message=message, fix=_fixes([first, *others])))
+    return merged
 
 
-def options(obstacles: Sequence[Obstacle]) -> str:
+def as_lines(obstacles: Sequence[Finding]) -> list[str]:
+    """Return a line for each node and cause."""
+    return [each.problem for each in merge(obstacles)]
+
+
+def options(obstacles: Sequence[Finding]) -> str:
     """Return the command-line options that override ``obstacles``; some obstacles have no such option."""
-    needed = dict.fromkeys(each.cause.option for each in obstacles if each.cause.option)
+    needed = dict.fromkeys(each.option for each in obstacles if each.option)
     return " ".join(option for option in needed if _INCLUDED_IN.get(option) not in needed)
 
 
-def refuse(obstacles: Sequence[Obstacle]) -> None:
+def next_steps(obstacles: Sequence[Finding]) -> str:
+    """Return the fixes of ``obstacles``, and then all their options at once, so that these can be copied."""
+    accepted = "this" if all(each.option for each in obstacles) else "the rest"
+    consent = f"to accept {accepted}, use {options(obstacles)}" if options(obstacles) else ""
+    return "; ".join(filter(None, [_fixes(obstacles), consent]))
+
+
+def refuse(obstacles: Sequence[Finding]) -> None:
     """Raise PreflightError if there are ``obstacles``."""
-    if not obstacles:
-        return
-    steps = [*dict.fromkeys(each.remedy for each in obstacles if each.remedy)]
-    if allowing := options(obstacles):
-        steps.append(
-            f"to accept {'the rest' if any(not o.cause.option for o in obstacles) else 'this'}, use {allowing}"
-        )
-    raise PreflightError("\n".join(as_lines(obstacles)), hint="; ".join([*steps, "nothing was changed"]))
+    if obstacles:
+        error = as_error(merge(obstacles), PreflightError)
+        error.hint = "; ".join(filter(None, [next_steps(obstacles), "nothing was changed"]))
+        raise error
 
 
-def _line(cause: Cause, subjects: Sequence[str]) -> str:
-    more = f" and {len(subjects) - _MAX_LISTED} more" if len(subjects) > _MAX_LISTED else ""
-    return f"{cause.heading}: {', '.join(subjects[:_MAX_LISTED])}{more}"
+def _fixes(obstacles: Iterable[Finding]) -> str:
+    return "; ".join(dict.fromkeys(each.fix for each in obstacles if each.fix))

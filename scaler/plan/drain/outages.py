@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.plan.drain import surge
 from scaler.plan.pods import Fate
@@ -64,10 +65,10 @@ def _replaced_in_time(replicas: Sequence[Leaving]) -> Sequence[Leaving]:
     return replicas
 
 
-def as_warnings(leaving: Iterable[Leaving]) -> list[str]:
+def as_warnings(leaving: Iterable[Leaving]) -> list[Finding]:
     """Return a warning for each workload that will have no Ready pod."""
     nodes: dict[str, dict[str, None]] = {}
     for pod in leaving:
         if pod.outage:
             nodes.setdefault(pod.outage, {})[pod.node] = None
-    return [f"{host_list(names)}: {outage}" for outage, names in nodes.items()]
+    return [Finding.impact("workload-outage", outage, subject=host_list(names)) for outage, names in nodes.items()]

@@ -6,6 +6,7 @@ The same state always leads to the same choice. The chosen nodes can be drained 
 from __future__ import annotations
 
 from collections import Counter
+from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError, PreflightError
@@ -13,13 +14,14 @@ from scaler.plan.drain import obstacles
 from scaler.plan.drain.annotations import node_protections, pod_protections
 from scaler.plan.drain.endpoints import Endpoints, immovable
 from scaler.plan.drain.forecast import Forecast, forecast
-from scaler.plan.drain.obstacles import Cause, Obstacle
+from scaler.plan.drain.obstacles import Cause
 from scaler.plan.node_choice.cost import Cost, costs
 from scaler.plan.standby import natural_key
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
+    from scaler.model.findings import Finding
     from scaler.model.workload import Workload
     from scaler.plan.plan import Drain
     from scaler.plan.standby import Sizing
@@ -32,6 +34,8 @@ _NODES_PER_POD = 5
 _HEALTH = ("its machine does not run", "it is not Ready", "it is cordoned")
 _TIGHT = "its pods fit on the other nodes only if the scheduler distributes them well"
 _NOT_TRIED = "not tried: the pods of many cheaper nodes found no room"
+# A node may be free of these obstacles if fewer other nodes are drained.
+_DEPENDS_ON_OTHER_NODES = {Cause.room, Cause.budget_of_lost, Cause.outage}
 
 
 class Candidate(NamedTuple):
@@ -91,7 +95,7 @@ class _Search:
         self._workload, self._candidates, self._rules = workload, candidates, rules
         self._costs = costs(workload, (each.name for each in candidates if each.name in workload.by_name))
         self._health = {each.name: self._health_of(each) for each in candidates}
-        self._protected = [found for each in candidates for found in self._protections(each.name)]
+        self._protected = {each.name: self._protections(each.name) for each in candidates}
         self._ranked = sorted((each for each in candidates if not each.stays), key=self._rank)
         self._position = {each.name: number for number, each in enumerate(self._ranked)}
         self._effort = 0
@@ -103,7 +107,7 @@ class _Search:
         stay.
         """
         chosen: dict[str, str] = {}
-        found = list(self._protected)
+        found = [] if self._rules.drain.force else list(chain.from_iterable(self._protected.values()))
         passed_over = {each.name: each.stays for each in self._candidates if each.stays} | _reasons_by_node(found)
         # ``too_many`` is a number of next nodes that are known not to drain together; 0 if no such number is known.
         step, too_many, self._effort = count, 0, 0
@@ -128,7 +132,7 @@ class _Search:
             rejected = len(batch) == 1 and batch.keys() <= passed_over.keys()
             step = max(too_many // 2, 1) if too_many or rejected else 2 * len(batch)
         blocked = bool(found) or _TIGHT in passed_over.values()
-        serving = dict.fromkeys(each.node for each in found if each.cause is Cause.last_endpoint)
+        serving = dict.fromkeys(each.subject for each in found if each.cause == Cause.last_endpoint)
         return Choice(chosen, passed_over, blocked, obstacles.options(found), tuple(serving), _remedies(found))
 
     def _forecast(self, names: Sequence[str], *, counts_as_effort: bool) -> Forecast:
@@ -136,27 +140,27 @@ class _Search:
         self._effort += counts_as_effort * (len(result.pods) + len(self._workload.nodes) // _NODES_PER_POD + 1)
         return result._replace(obstacles=result.obstacles or self._last_endpoints(names, result))
 
-    def _last_endpoints(self, names: Sequence[str], result: Forecast) -> tuple[Obstacle, ...]:
+    def _last_endpoints(self, names: Sequence[str], result: Forecast) -> tuple[Finding, ...]:
         """Return the obstacles of the first of ``names`` with which a Service would lose its last pod."""
         if not self._rules.endpoints or self._rules.drain.ignore_budgets:
             return ()
         ending = {pod.key for pod in immovable(self._workload, result.pods)}
-        by_node: dict[str, list[Obstacle]] = {}
+        by_node: dict[str, list[Finding]] = {}
         for group in self._rules.endpoints:
             if group.nodes.keys() <= ending:
                 last = max(group.nodes.values(), key=names.index)
-                by_node.setdefault(last, []).append(Obstacle(last, Cause.last_endpoint, group.title))
+                by_node.setdefault(last, []).append(Cause.last_endpoint.on(last, group.title))
         return tuple(by_node[min(by_node, key=names.index)]) if by_node else ()
 
-    def _blocking(self, found: Sequence[Obstacle], batch: Collection[str]) -> list[Obstacle]:
+    def _blocking(self, found: Sequence[Finding], batch: Collection[str]) -> list[Finding]:
         """Return the obstacles that can be attributed to a specific node of ``batch``, which then must stay."""
-        if own := [each for each in found if each.node in batch and not each.cause.depends_on_other_nodes]:
+        if own := [each for each in found if each.subject in batch and each.cause not in _DEPENDS_ON_OTHER_NODES]:
             return own
         if len(batch) == 1:
-            return [each._replace(node=next(iter(batch))) for each in found]
+            return [each.about(next(iter(batch))) for each in found]
         # Forecast each affected node alone, to find pods that fit nowhere even if no other node leaves.
-        result: list[Obstacle] = []
-        for name in dict.fromkeys(each.node for each in found if each.node in batch):
+        result: list[Finding] = []
+        for name in dict.fromkeys(each.subject for each in found if each.subject in batch):
             if self._effort > _EFFORT or not (alone := self._forecast([name], counts_as_effort=True).obstacles):
                 break
             result += alone
@@ -208,34 +212,30 @@ class _Search:
         created = node.metadata.created.timestamp() if node and node.metadata.created else 0.0
         return (
             self._health[candidate.name],
+            bool(self._protected[candidate.name]),
             self._costs.get(candidate.name, Cost()),
             -created,
             natural_key(candidate.name),
         )
 
-    def _protections(self, name: str) -> list[Obstacle]:
+    def _protections(self, name: str) -> list[Finding]:
         if name not in self._costs:
             return []
         from_pods = (found for pod in self._workload.pods[name] for found in pod_protections(pod))
         return [*node_protections(self._workload.by_name[name]), *from_pods]
 
 
-def _remedies(found: Sequence[Obstacle]) -> tuple[str, ...]:
+def _remedies(found: Sequence[Finding]) -> tuple[str, ...]:
     """Return the next steps for ``found``, one for each cause."""
-    by_cause = {each.cause: each.remedy for each in reversed(found) if each.remedy}
-    if any(each.cause is Cause.protected for each in found):
-        by_cause[Cause.protected] = "remove the annotations that protect the other nodes"
+    by_cause = {each.cause: each.fix for each in reversed(found) if each.fix}
     return tuple(by_cause.values())
 
 
-def _reasons_by_node(found: Iterable[Obstacle]) -> dict[str, str]:
-    grouped: dict[str, list[Obstacle]] = {}
-    for each in found:
-        grouped.setdefault(each.node, []).append(each)
-    return {
-        name: "; ".join(line.removeprefix(f"{name}: ") for line in obstacles.as_lines(own))
-        for name, own in grouped.items()
-    }
+def _reasons_by_node(found: Iterable[Finding]) -> dict[str, str]:
+    messages: dict[str, list[str]] = {}
+    for each in obstacles.merge(found):
+        messages.setdefault(each.subject, []).append(each.message)
+    return {name: "; ".join(own) for name, own in messages.items()}
 
 
 def with_choice(sizing: Sizing, choice: Choice) -> Sizing:

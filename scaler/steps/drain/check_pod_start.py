@@ -9,6 +9,7 @@ from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import each_node, nodes, resources
 from scaler.gateways.timeouts import limit_text
+from scaler.model.findings import Finding
 from scaler.steps.context import NoUndo
 from scaler.steps.workers.smoke_tests import describe_namespace
 from scaler.verify.admission import Admission
@@ -50,7 +51,9 @@ class CheckPodStart(NoUndo):
         try:
             scratch.open()
         except NotAllowedError as e:
-            context.warn(f"whether the cluster starts pods was not checked before the drain: {e.message}")
+            # The drain itself waits for the replacements.
+            message = f"whether the cluster starts pods was not checked before the drain: {e.message}"
+            context.warn(Finding.note("pod-start-unchecked", message))
             return {}
         try:
             _create_pods(scratch, context.verify_image, leaving, taints)

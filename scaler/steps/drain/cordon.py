@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
 from scaler.install.installer import node_installer
+from scaler.model.findings import Finding
 from scaler.model.rejoin import BEFORE_ANNOTATION
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.base import FixedDescription, NoUndo
@@ -96,7 +97,8 @@ class UncordonNodes(NoUndo):
             labels_and_taints_by_host = context.plan.marks
             kept_marks.forget(context.kube, labels_and_taints_by_host, hosts)
         except ScalerError as e:
-            context.warn(f"the ConfigMap kube-system/scaler-standby-… of {', '.join(names)} is left: {e.message}")
+            message = f"the ConfigMap kube-system/scaler-standby-… of {', '.join(names)} is left: {e.message}"
+            context.warn(Finding.note("standby-configmap-left", message))
         if context.cluster.settings.verify_daemonsets == "warn":
             # New workers of a pool may join with a startup taint, which delays DaemonSet pods.
             # The report then waits for those pods before it warns.

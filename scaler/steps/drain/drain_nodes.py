@@ -343,11 +343,8 @@ class _Drain:
         by_key = {pod.key: pod for pod in node_pods}
         refused = list(pod_obstacles(unchecked, by_key, self._drain))
         if refused:
-            options = obstacles.options(refused)
-            lines = [obstacle.display_name for obstacle in refused]
-            if options:
-                lines.append(f"to accept this, use {options}")
-            raise StepError("; ".join(lines))
+            messages = [each.message for each in obstacles.merge(refused)]
+            raise StepError("; ".join([*messages, obstacles.next_steps(refused)]))
         return classified
 
     def _volumes_of(self, claims: set[str]) -> list[PersistentVolume]:

@@ -15,6 +15,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes, pods
 from scaler.gateways.timeouts import Exact
+from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.plan.drain import batches, scheduling
 from scaler.plan.plan import Drain
@@ -195,18 +196,22 @@ class EvictedWorkloads:
         expected = [each for workloads in self._deferred.values() for each in workloads if not each.may_be_down]
         return replacements.incomplete(self._kube, expected)
 
-    def still_down(self) -> Iterator[tuple[str, str]]:
-        """Yield each node whose pods are down at the end of the run, with a message."""
+    def still_down(self) -> Iterator[Finding]:
+        """Yield the pods that are down at the end of the run; the plan or an option has accepted some of them."""
         for name in list(self._recorded):
             if name not in self._awaited:
                 self._forget(name)
             elif missing := self.missing(name):
-                yield name, f"pods are still down: {missing}"
+                yield Finding.unmet("pods-still-down", f"pods are still down: {missing}", subject=name)
         # With --ignore-budgets, the plan has named the pods that stay down, and they are meant to.
         for name, workloads in () if self._drain.ignore_budgets else self._accepted.items():
             for workload in replacements.incomplete(self._kube, workloads, removed=name):
                 pod_names, hint = describe(self._kube, workload, node=None, removed=name)
-                yield name, f"pods stay down: {pod_names}; {hint}"
+                message = f"pods stay down: {pod_names}"
+                if workload.may_be_down or self._drain.allow_pending:
+                    yield Finding.action("pods-pending", message, fix=hint, subject=name)
+                else:
+                    yield Finding.unmet("pods-stay-down", message, fix=hint, subject=name)
 
     def _returns(self, pod: Pod) -> bool:
         """Return whether ``pod``, or its replacement, should run after the change."""
@@ -255,10 +260,12 @@ def _report_pods_down(context: RunContext) -> None:
         # An interrupted run does not wait, and a failed one may have left the node.
         if sys.exception() is None and not evicted.has_failed:
             wait_while(context.clock, is_starting, timeout=Exact(drain.timeout), every=1.0)
-        for name, message in evicted.still_down():
-            context.postpone(name, message)
+        for finding in evicted.still_down():
+            context.postpone(finding.subject, finding)
     except ScalerError as e:
-        context.warn(f"whether the evicted pods run again was not checked: {e.message}")
+        message = f"whether the evicted pods run again was not checked: {e.message}"
+        fix = "check them: scaler kubectl -- get pods --all-namespaces"
+        context.warn(Finding.unmet("evicted-pods-unchecked", message, fix=fix))
 
 
 EVICTED = RunState(lambda context: EvictedWorkloads(context.kube, context.plan), finish=_report_pods_down)

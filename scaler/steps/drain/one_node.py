@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import controllers, each_node, resources
+from scaler.model.findings import Finding
 from scaler.model.pods import Pod
 from scaler.model.run_state import RunState
 from scaler.model.summaries import FEW
@@ -36,7 +37,7 @@ def _report(context: RunContext) -> None:
             context.warn(*_warnings(context.kube))
 
 
-def _warnings(kube: Kube) -> list[str]:
+def _warnings(kube: Kube) -> list[Finding]:
     crowded = _on_one_node(list(islice(kube.scan(resources.PODS, Pod), _MAX_PODS)))
     if not crowded:
         return []
@@ -44,12 +45,13 @@ def _warnings(kube: Kube) -> list[str]:
     warnings = []
     for first, *others in (pods for pods in crowded if _can_move(workload, pods)):
         meta = first.metadata
-        warnings.append(
-            f"{workload.title_of(first)} has all {len(others) + 1} replicas on {first.spec.node}; "
-            f"to move one: scaler kubectl -- delete pod {meta.name} --namespace {meta.namespace}"
-        )
-    more = [f"{len(warnings) - FEW} more workloads have all replicas on one node"] if len(warnings) > FEW else []
-    return [*warnings[:FEW], *more]
+        message = f"{workload.title_of(first)} has all {len(others) + 1} replicas on {first.spec.node}"
+        fix = f"to move one: scaler kubectl -- delete pod {meta.name} --namespace {meta.namespace}"
+        warnings.append(Finding.action("replicas-on-one-node", message, fix=fix))
+    if len(warnings) <= FEW:
+        return warnings
+    more = f"{len(warnings) - FEW} more workloads have all replicas on one node"
+    return [*warnings[:FEW], Finding.note("more-replicas-on-one-node", more)]
 
 
 def _on_one_node(pods: Sequence[Pod]) -> list[list[Pod]]:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.errors import ScalerError
 from scaler.gateways.kube import pods
 from scaler.gateways.parallel import Threads
+from scaler.model.findings import Finding
 from scaler.model.pods import Owner  # noqa: TC001 - pydantic reads it
 from scaler.plan.pods import job_failure, wanted_replicas
 
@@ -108,7 +109,7 @@ def controllers(kube: Kube, leaving: Iterable[Pod], *, lost: bool = False) -> li
 def incomplete(
     kube: Kube,
     expected: Sequence[Controller],
-    warn: Callable[[str], None] = lambda _: None,
+    warn: Callable[[Finding], None] = lambda _: None,
     *,
     allow_pending: bool = False,
     may_stay_pending: Collection[tuple[str, str]] = (),
@@ -150,7 +151,7 @@ def incomplete(
             result.append(workload)
         elif reason := job_failure(controller):
             job = f"{workload.owner.kind} {workload.namespace}/{workload.owner.name}"
-            warn(f"{job} has failed after the eviction: {reason}")
+            warn(Finding.action("job-failed", f"{job} has failed after the eviction: {reason}", fix="run it again"))
     return result
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.kube import ForbiddenError, InvalidError, pods, released_pods
 from scaler.gateways.parallel import run_each
+from scaler.model.findings import Finding
 from scaler.plan.drain import surge
 from scaler.plan.plan import Drain
 
@@ -69,7 +70,7 @@ class Surges:
             outage = f"{self._workload.title_of(pod)} has no Ready pod once {pod.key} is evicted: {why}"
             if self._drain.no_outage:
                 raise StepError(f"--no-outage forbids this: {outage}")
-            self._context.warn(f"{self._name}: {outage}")
+            self._context.warn(Finding.note("unplanned-outage", outage, subject=self._name))
             return False
         # A second pod would get past a budget, even one with maxUnavailable: 0.
         forbidding = [budget for budget in self._exhausted_budgets(pod) if not self._may_pass(budget)]
@@ -115,7 +116,8 @@ class Surges:
                 released_pods.give_back(self._context.kube, self._name, self._context.say)
         except ScalerError as e:
             names = ", ".join(sorted(self._recorded))
-            self._context.warn(f"{names} may still be released from their Deployments: {e.message}; see scaler status")
+            message = f"{names} may still be released from their Deployments: {e.message}"
+            self._context.warn(Finding.action("pods-left-released", message, fix="see scaler status"))
 
     def why_held(self) -> Iterator[str]:
         """Yield why surges did not start in the last round."""

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.kube import each_node
 from scaler.gateways.parallel import run_each
+from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.model.state import WAITING_TAINT
 from scaler.steps.service.signals import update_node
@@ -67,8 +68,9 @@ def _untaint_all(context: RunContext) -> None:
     try:
         untaint(context.kube, each_node(context.kube))
     except ScalerError as e:
-        remedy = f"scaler kubectl -- taint nodes --all {WAITING_TAINT}-"
-        context.warn(f"nodes may still have the taint {WAITING_TAINT}: {e.message}; to remove it: {remedy}")
+        fix = f"to remove it: scaler kubectl -- taint nodes --all {WAITING_TAINT}-"
+        message = f"nodes may still have the taint {WAITING_TAINT}: {e.message}"
+        context.warn(Finding.action("waiting-taint-left", message, fix=fix))
 
 
 WAITING_NODES = RunState(WaitingNodes, finish=_untaint_all)

@@ -11,6 +11,7 @@ from scaler.gateways.kube import KubeError, nodes, pods
 from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import Exact, scaled
 from scaler.model import traffic_signal
+from scaler.model.findings import Finding
 from scaler.model.node_agents import DaemonRole
 from scaler.model.services import as_selector, is_serving
 from scaler.plan.plan import Drain
@@ -72,7 +73,8 @@ class EndDaemonPods:
             return
         if not wait_while(context.clock, partial(_is_down, context, host.name), timeout=_REPORT_SECONDS, every=1.0):
             for name, why in daemon_pods.require(context, [host.name], entry_points).items():
-                context.warn(f"{name}: {why}")
+                fix = f"find the cause: scaler kubectl -- describe node {name}"
+                context.warn(Finding.action("daemon-pods-down", why, fix=fix, subject=name))
 
 
 def read_entry_points(context: RunContext) -> list[SiteDaemonSet]:
@@ -101,7 +103,8 @@ def end_before_reset(context: RunContext, name: str) -> None:
             if node.ready and traffic.is_new(context, node):
                 end_pods(context, node, daemonsets.read_all(context.kube))
     except ScalerError as error:
-        context.warn(f"{name}: the pods of DaemonSets end without their grace period: {error.message}")
+        message = f"the pods of DaemonSets end without their grace period: {error.message}"
+        context.warn(Finding.note("daemon-pods-killed", message, subject=name))
 
 
 def keep_off(context: RunContext, node: Node, unwanted: Sequence[SiteDaemonSet]) -> None:
@@ -110,7 +113,8 @@ def keep_off(context: RunContext, node: Node, unwanted: Sequence[SiteDaemonSet])
     errors = run_each(list(by_key), lambda key: placeholders.hold(context, by_key[key], node), at_once=_AT_ONCE)
     for key, error in errors.items():
         if isinstance(error, KubeError | StepError):
-            context.warn(f"{node.name}: DaemonSet {key} may run there while it is out of service: {error.message}")
+            message = f"DaemonSet {key} may run there while it is out of service: {error.message}"
+            context.warn(Finding.note("placeholder-refused", message, subject=node.name))
         elif isinstance(error, ScalerError):
             raise error
 
@@ -145,7 +149,8 @@ def _wait_until_ended(context: RunContext, name: str, ending: Sequence[SiteDaemo
     context.say(f"{name}: waiting for {', '.join(pod.key for pod in deleted)} to terminate")
     seconds = max(pod.spec.grace_seconds for pod in deleted) + scaled(CLEANUP_SECONDS)
     if keys := wait_while(context.clock, awaited, timeout=Exact(seconds), every=0.5):
-        context.warn(f"{name}: {keys} did not terminate in {seconds:.0f} s, and will end with the host")
+        message = f"{keys} did not terminate in {seconds:.0f} s, and will end with the host"
+        context.warn(Finding.note("daemon-pods-killed", message, subject=name))
 
 
 def _is_down(context: RunContext, name: str) -> bool:

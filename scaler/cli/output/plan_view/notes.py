@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cli.output import replacement_view
 from scaler.model.node_marks import Marks
 from scaler.plan import pods
-from scaler.plan.plan import RISKY_DRAIN_OPTIONS, FromModel, Plan
+from scaler.plan.plan import RISKY_DRAIN_OPTIONS, Plan
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes import prepare_hosts
 
@@ -36,10 +35,10 @@ def risks(view: ChangeView) -> Iterator[str]:
         for line in pods.as_lines(at_risk):
             yield f"  {line}"
     if isinstance(plan, PoolPlan):
-        yield from _pool_notes(plan)
-    if isinstance(plan, Plan) and plan.from_model:
+        yield from _kept_instances(plan)
+    if isinstance(plan, Plan) and plan.from_model and plan.from_model.cordoned:
         # In an adopted cluster, new nodes are copied from an existing node, the model.
-        yield from _model_notes(plan.from_model)
+        yield f"New nodes stay cordoned, as {plan.from_model.compared} is"
 
 
 def _risky_options(plan: AnyPlan) -> list[str]:
@@ -60,28 +59,11 @@ def _is_at_risk(pod: pods.Leaving) -> bool:
     return bool(loses_data or loses_work or may_not_move)
 
 
-def _pool_notes(plan: PoolPlan) -> Iterator[str]:
-    """Yield the notes on a change of a managed cluster."""
-    wants = plan.wants
-    if wants.replacement:
-        yield from replacement_view.notes(plan, wants.replacement)
-    if wants.spec and wants.spec.differences:
-        yield f"note: the new pool gets {wants.spec.differences}"
+def _kept_instances(plan: PoolPlan) -> Iterator[str]:
+    """Yield which instances of a managed cluster are kept, and which are terminated."""
     for is_kept, label in ((True, "kept"), (False, "terminated")):
-        if instances := [instance for instance, kept in wants.kept.items() if kept is is_kept]:
+        if instances := [instance for instance, kept in plan.wants.kept.items() if kept is is_kept]:
             yield f"Instances that are {label}: {', '.join(instances)}"
-    if wants.servers and wants.servers.reinstalls and wants.servers.setup.display_name:
-        yield f"note: the servers get {wants.servers.setup.display_name}"
-    if wants.provider_picks:
-        yield "note: the cloud chooses which nodes it terminates, and scaler does not drain them"
-
-
-def _model_notes(source: FromModel) -> Iterator[str]:
-    """Yield the notes on nodes that are built from the worker model of an adopted cluster."""
-    if source.model.kubelet.serving or source.model.kube_proxy:
-        yield f"note: not all certificates of new nodes rotate; before {source.expires}, run: scaler certs renew"
-    if source.cordoned:
-        yield f"note: new nodes stay cordoned, as {source.compared} is"
 
 
 def _describe_labels_and_taints(marks: Marks) -> Iterator[str]:

@@ -13,7 +13,7 @@ def test_a_pod_with_two_budgets_is_refused_with_their_names() -> None:
     ((cause, subject),) = refused(result)
     assert cause == "budget"
     assert subject == naming("a/x", "a/y")
-    assert result.obstacles[0].remedy.endswith("scaler kubectl -- edit poddisruptionbudget x --namespace a")
+    assert result.obstacles[0].fix.endswith("scaler kubectl -- edit poddisruptionbudget x --namespace a")
 
 
 @pytest.mark.parametrize(

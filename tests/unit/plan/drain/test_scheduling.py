@@ -92,7 +92,7 @@ def test_pods_that_fit_only_in_one_distribution_pass_with_a_warning() -> None:
     pods = [pod("large", "ReplicaSet/large", cpu="2"), pod("web-1", cpu="1"), pod("web-2", cpu="1")]
     result = predict(node("n3"), *pods)
     assert (refused(result), result.fits) == ([], False)
-    assert "little room" in result.warnings[0]
+    assert [each.cause for each in result.warnings] == ["little-room"]
 
 
 def test_equal_pods_that_fill_the_nodes_fit_in_any_order() -> None:

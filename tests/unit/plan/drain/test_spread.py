@@ -33,7 +33,7 @@ def test_a_pod_does_not_wait_for_a_node_that_an_operator_has_cordoned():
     cordoned = cordoned.model_copy(update={"spec": cordoned.spec.model_copy(update={"unschedulable": True})})
     result = predict(cordoned, *replicas("n1", "n2"), nodes_return=True, allow_pending=True)
     assert refused(result) == [("no_return", "a/web-0")]
-    assert result.obstacles[0].remedy == naming("uncordon n1")
+    assert result.obstacles[0].fix == naming("uncordon n1")
 
 
 def test_a_full_node_that_the_constraint_requires_is_an_obstacle():
