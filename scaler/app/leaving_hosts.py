@@ -17,12 +17,14 @@ from scaler.model.names import is_address
 from scaler.plan.plan import RecordedIdentity
 from scaler.steps.host_identity import other_owner, read_identity
 from scaler.steps.workers import detach_host
+from scaler.steps.workers.reset_hosts import has_foreign_hosts
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from scaler.app.session import Session
     from scaler.model.etcd import EtcdState
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState, Node
     from scaler.plan.membership import MembershipTable
@@ -45,11 +47,11 @@ def must_be_same(
     hosts: Sequence[Host],
     *,
     group: str,
-    warn: Callable[[str], None] = lambda _: None,
+    warn: Callable[[Finding], None] = lambda _: None,
 ) -> dict[str, RecordedIdentity]:
     """Return the IDs of each host and its Node; refuse a host that does not answer or is not the expected machine.
 
-    ``warn`` gets a warning for each CA key that would stay on a host after its removal.
+    ``warn`` gets a finding for each CA key that would stay on a host after its removal.
     """
     identities = {}
     problems = []
@@ -73,7 +75,7 @@ def must_be_same(
     if problems:
         raise PreflightError("\n".join(problems), hint=hints[0])
     # On a host that another installer set up, the plan also names the credentials to delete.
-    if group not in session.installer.workers.detached_groups:
+    if not has_foreign_hosts(session.installer, group):
         return identities
     return detach_host.with_credentials(session.ssh, session.cluster, hosts, identities, group, warn)
 

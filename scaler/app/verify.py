@@ -24,12 +24,14 @@ from scaler.gateways.kube import KubeError, nodes, resources
 from scaler.gateways.local.process import alive
 from scaler.gateways.timeouts import factor, scaled
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 from scaler.model.verification import NodeResult, Result
 from scaler.model.verify_pods import NAMESPACE_PREFIX, RUN_LABEL, VerifyPods
 from scaler.verify import checks
 from scaler.verify import facts as verification_facts
+from scaler.verify.checks.services import LOAD_BALANCER
 from scaler.verify.namespace import HOLDER_ANNOTATION, ScratchNamespace
-from scaler.verify.peers import PEERS, Peers, choose_peers
+from scaler.verify.peers import PEERS, Peers, choose_peers, unusable_peers
 from scaler.verify.verification import BATCH_SECONDS, NO_PEER, Verification, reasons
 
 if TYPE_CHECKING:
@@ -60,6 +62,7 @@ class Wanted(NamedTuple):
     peers: Sequence[str] = ()
     outside: Sequence[str] = ()
     seconds: float = BATCH_SECONDS
+    with_load_balancer: bool = False
 
 
 class NamespaceHolder(Value):
@@ -79,7 +82,7 @@ class Verified:
     seconds: float = 0.0
     results: list[NodeResult] = field(default_factory=list)
     left: str = ""
-    warnings: list[str] = field(default_factory=list)
+    findings: list[Finding] = field(default_factory=list)
 
     @property
     def failed(self) -> tuple[NodeResult, ...]:
@@ -89,7 +92,7 @@ class Verified:
 
 def verify(session: Session | CloudSession, wanted: Wanted, progress: Callable[[str], None]) -> Verified:
     """Verify the ``wanted`` nodes; raises ScalerError if no check can run at all."""
-    chosen = checks.choose_checks(wanted.checks, wanted.skip)
+    chosen = _choose_checks(wanted)
     if not chosen:
         raise InputError("no check is left to run", hint="skip fewer with --skip")
     wrong = [name for name in wanted.outside if not _NAME.fullmatch(name)]
@@ -119,20 +122,39 @@ def verify(session: Session | CloudSession, wanted: Wanted, progress: Callable[[
         for batch in batches:
             progress(f"verifying {', '.join(batch)}: {len(chosen)} checks")
             named = Peers(list(wanted.peers), {}, [])
-            others = named if wanted.peers else _choose_peers(session, batch, existing, report, progress)
+            others = named if wanted.peers else _choose_peers(session, batch, existing, report)
             report.results += verification.verify(
                 batch, [name for name in others.names if name not in batch], _reporter(progress), others.spare[:PEERS]
             )
             if batch is not batches[-1]:
                 verification.delete_batch(batch)
     report.results.sort(key=lambda result: names.index(result.node))
-    for name, why in verification.unusable.items():
-        _warn(report, progress, f"node {name} cannot take part in the tests: {why}")
-    not_run = [each for node in report.results for each in node.checks if each.outcome == "not run"]
-    if skipped := sorted({each.check for each in not_run if each.reason != NO_PEER}):
-        _warn(report, progress, f"not run, since the cluster refuses what they need: {', '.join(skipped)}")
+    report.findings += unusable_peers(verification.unusable)
+    if refused := _refused_checks(report.results, wanted):
+        report.findings.append(refused)
     report.seconds = round(clock.monotonic() - began, 2)
     return report
+
+
+def _choose_checks(wanted: Wanted) -> tuple[Check, ...]:
+    """Return the ``wanted`` checks; a load balancer can cost money, so only its own name or option selects it."""
+    if wanted.with_load_balancer:
+        return checks.choose_checks([*wanted.checks, LOAD_BALANCER.name] if wanted.checks else (), wanted.skip)
+    unwanted = [] if LOAD_BALANCER.name in wanted.checks else [LOAD_BALANCER.name]
+    return checks.choose_checks(wanted.checks, [*wanted.skip, *unwanted])
+
+
+def _refused_checks(results: Sequence[NodeResult], wanted: Wanted) -> Finding | None:
+    """Return the checks that did not run; a cluster's policy may forbid all but smoke tests and named checks."""
+    names = {each.check for result in results for each in result.not_run if each.reason != NO_PEER}
+    if not names:
+        return None
+    message = f"not run, since the cluster refuses what they need: {', '.join(sorted(names))}"
+    page = assets.page("reference/test-pods.md")
+    fix = f"admit their test objects ({page}), or leave them out: --skip {','.join(sorted(names))}"
+    if wanted.checks or names & {check.name for check in checks.checks()}:
+        return Finding.unmet("checks-not-run", message, fix=fix)
+    return Finding.action("checks-not-run", message, fix=fix)
 
 
 def error(report: Verified) -> ScalerError | None:
@@ -189,25 +211,14 @@ def _require_nodes(names: Sequence[str], existing: dict[str, Node], *, ready: bo
 
 
 def _choose_peers(
-    session: Session | CloudSession,
-    batch: Sequence[str],
-    existing: dict[str, Node],
-    report: Verified,
-    progress: Callable[[str], None],
+    session: Session | CloudSession, batch: Sequence[str], existing: dict[str, Node], report: Verified
 ) -> Peers:
     hosts = {} if isinstance(session, CloudSession) else session.cluster.hosts()
     found = choose_peers(
         session.kube, batch, existing.values(), least_preferred=_last_choice_peers(session, existing), hosts=hosts
     )
-    for fault in found.faulty.values():
-        _warn(report, progress, fault)
+    report.findings += found.faulty.values()
     return found
-
-
-def _warn(report: Verified, progress: Callable[[str], None], message: str) -> None:
-    if message and message not in report.warnings:
-        report.warnings.append(message)
-        progress(f"warning: {message}")
 
 
 def _last_choice_peers(session: Session | CloudSession, existing: dict[str, Node]) -> list[str]:
@@ -256,10 +267,14 @@ def _cleaning_up(where: ScratchNamespace, report: Verified, progress: Callable[[
             working = False
             progress("deleting the test objects")
             try:
-                _warn(report, progress, where.clean_up(full=True))
+                if still_terminating := where.clean_up(full=True):
+                    report.findings.append(still_terminating)
             except ScalerError as e:
                 report.left = e.message
-                progress(f"warning: the test objects in namespace {where.namespace} are left: {e.message}")
+                message = f"the test objects in namespace {where.namespace} are left: {e.message}"
+                progress(message)
+                fix = "the next run deletes them: scaler verify"
+                report.findings.append(Finding.action("test-objects-left", message, fix=fix))
 
 
 def _remove_leftovers(session: Session | CloudSession, progress: Callable[[str], None]) -> None:

@@ -34,17 +34,10 @@ NODE_DIRECTORIES = (
     "/etc/cni/net.d",
     "/root/.kube",
 )
+ETCD_DIRECTORIES = ("/etc/etcd", "/opt/etcd", "/etc/ssl/etcd")
 # These directories are searched too, but a credential is not deleted just for being there: home directories may be
 # shared with other machines, and an installer may have the only copy of the cluster's original files.
-OTHER_DIRECTORIES = (
-    "/home/*/.kube",
-    "/etc/kubeasz",
-    "/opt/k8s",
-    "/etc/etcd",
-    "/opt/etcd",
-    "/etc/ssl/etcd",
-    "/etc/calico",
-)
+OTHER_DIRECTORIES = ("/home/*/.kube", "/etc/kubeasz", "/opt/k8s", *ETCD_DIRECTORIES, "/etc/calico")
 _SECRET_FIELDS = ("client-key-data", "client-key", "token", "tokenFile", "password", "exec", "auth-provider")
 _KEY_MARKER = "PRIVATE KEY-----"
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
@@ -74,6 +67,8 @@ class HostCredentials(NamedTuple):
     others: tuple[Credential, ...]
     is_of_cluster: bool = False
     ca_keys: tuple[Credential, ...] = ()
+    # The paths of all private keys among the others.
+    keys: tuple[str, ...] = ()
 
 
 class ClusterIdentity(NamedTuple):
@@ -149,13 +144,13 @@ def classify(
     own |= {path for path, text in files.items() if _KEY_MARKER in text and _is_kubelet_key(path, parts)}
     copies = (path for path in files if "/cni/net.d/" in path and path not in configs)
     keys = (path for path in (*of_network, *copies) if _KEY_MARKER in files.get(path, ""))
-    own |= {path for path in keys if _is_below(path, NODE_DIRECTORIES) or "/etc/calico/" in path}
+    own |= {path for path in keys if is_below(path, NODE_DIRECTORIES) or "/etc/calico/" in path}
     others = {}
     for path, config in configs.items():
         ours = identity.matches(config.clusters)
         if config.users and any(ours) and path not in own:
             others[path] = "; ".join(dict.fromkeys(rights(pem) or "a token" for pem, _ in config.users))
-            if all(ours) and path != spared and _is_below(path, (*NODE_DIRECTORIES, parts.directory)):
+            if all(ours) and path != spared and is_below(path, (*NODE_DIRECTORIES, parts.directory)):
                 own.add(path)
     for path in files:
         if _KEY_MARKER in files[path] and path not in configs:
@@ -164,12 +159,13 @@ def classify(
         others |= dict.fromkeys(own, f"perhaps used by {', '.join(parts.control_plane)}, which runs there")
         own = set()
     left = tuple(Credential(path, gives) for path, gives in sorted(others.items()) if path not in own)
-    ca_keys = tuple(each for each in left if each.path not in configs and _is_ca_key(each.path, files))
-    return HostCredentials(tuple(sorted(own)), left, is_of_cluster, ca_keys)
+    key_paths = tuple(path for path, _ in left if path not in configs and _KEY_MARKER in files.get(path, ""))
+    ca_keys = tuple(each for each in left if each.path in key_paths and _is_ca_key(each.path, files))
+    return HostCredentials(tuple(sorted(own)), left, is_of_cluster, ca_keys, key_paths)
 
 
 def _is_ca_key(path: str, files: Mapping[str, str]) -> bool:
-    found = bundles.certificates(_certificate_of(path, files)) if path in files else []
+    found = bundles.certificates(_certificate_of(path, files))
     # is_ca also accepts a certificate without extensions, which may be a client's.
     return bool(found and found[0].extensions and is_ca(found[0]))
 
@@ -215,10 +211,11 @@ def _is_kubelet_key(path: str, parts: Parts) -> bool:
     """Return whether ``path`` is a key that the kubelet manages, or its serving key in a directory of Kubernetes."""
     file = PurePosixPath(path)
     kept = str(file.parent) == parts.certificates and file.name.startswith("kubelet")
-    return kept or (path == parts.key and _is_below(path, (*NODE_DIRECTORIES, parts.directory, parts.certificates)))
+    return kept or (path == parts.key and is_below(path, (*NODE_DIRECTORIES, parts.directory, parts.certificates)))
 
 
-def _is_below(path: str, places: Iterable[str]) -> bool:
+def is_below(path: str, places: Iterable[str]) -> bool:
+    """Return whether ``path`` is in one of the directories ``places``."""
     return any(PurePosixPath(path).is_relative_to(place) for place in places)
 
 

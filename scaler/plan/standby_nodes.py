@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
@@ -19,9 +20,10 @@ def find(cluster: Cluster, nodes: Iterable[Node]) -> list[str]:
     return [node.name for node in nodes if node.name in names]
 
 
-def warnings(names: Sequence[str]) -> list[str]:
-    """Return the warning of a command that skips the nodes ``names``; none without any."""
+def warnings(names: Sequence[str]) -> list[Finding]:
+    """Return the finding of a command that skips the nodes ``names``; none without any."""
     if not names:
         return []
-    advice = "move each host back to its group, or remove it: scaler apply --prune"
-    return [f"skipped, since on standby in the inventory, but still in the cluster: {host_list(names)}; {advice}"]
+    message = f"skipped, since on standby in the inventory, but still in the cluster: {host_list(names)}"
+    fix = "move each host back to its group, or remove it: scaler apply --prune"
+    return [Finding.action("node-on-standby", message, fix=fix)]

@@ -17,6 +17,7 @@ from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh import host_script
 from scaler.install.installer import node_installer
 from scaler.install.transfer import Transfer
+from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.steps.base import add_measure, run_playbook
 
@@ -46,7 +47,8 @@ def start(context: StepContext, hosts: Sequence[Host], list_files: ListFiles, *,
         with os.fdopen(lock_descriptor):
             error = catch_error(lambda: _send(context, targets, arch, list_files, are_node_files=are_node_files))
             if error:
-                context.warn(f"binaries and images were not sent ahead: {error.with_hint}")
+                message = f"binaries and images were not sent ahead: {error.with_hint}"
+                context.warn(Finding.note("not-sent-ahead", message))
 
     names_with_transfer = context[SEND_LOCKS].keys()
     hosts_without_transfer = [host for host in hosts if host.name not in names_with_transfer]
@@ -86,9 +88,7 @@ def _send(
     transfer = Transfer(
         context.ssh, context.cluster.settings, files, context.say_in_any_step, beside_etcd=hosts_run_etcd
     )
-    warnings = transfer.run(hosts, source_worker)
-    for warning in warnings:
-        context.warn(warning)
+    context.warn(*transfer.run(hosts, source_worker))
     add_measure(context, "payload_bytes", transfer.sent.done)
     add_measure(context, "downloaded_bytes", transfer.downloaded.done)
 
@@ -133,4 +133,5 @@ def undo(context: StepContext, host: Host) -> None:
     except ScalerError as e:
         why = e.message
     if why:
-        context.warn(f"{host.name} may still have binaries in {SENT_AHEAD}, which can be deleted: {why}")
+        message = f"it may still have binaries in {SENT_AHEAD}, which can be deleted: {why}"
+        context.warn(Finding.note("binaries-left", message, subject=host.name))

@@ -21,6 +21,7 @@ from scaler.gateways.kube import (
     resources,
 )
 from scaler.gateways.kube.errors import EtcdFullError, UnauthorizedError
+from scaler.model.findings import Finding
 from scaler.model.verify_pods import RUN_LABEL
 from scaler.model.versions import reached
 from scaler.verify.manifests import APP, name_prefix
@@ -227,8 +228,8 @@ class ScratchNamespace:
             return f"phase {pod.get('status', {}).get('phase')}"
         return " ".join(f"{events[-1].get('reason')}: {events[-1].get('message')}".split())
 
-    def clean_up(self, *, full: bool = False) -> str:
-        """Delete a temporary namespace, if it exists; return why it stays Terminating, or an empty string.
+    def clean_up(self, *, full: bool = False) -> Finding | None:
+        """Delete a temporary namespace, if it exists; return a finding if it stays Terminating.
 
         In the namespace that verify_pods names, delete only this run's objects. ``full`` includes the kinds of objects
         that only a full verification creates.
@@ -238,7 +239,7 @@ class ScratchNamespace:
             delete = partial(self.kube.delete_all, namespace=self.namespace, labels=f"{RUN_LABEL}={self.run}")
             delete((*_FURTHER_KINDS, *_SMOKE_TEST_KINDS) if full else _SMOKE_TEST_KINDS)
             delete(resources.PODS, grace_seconds=0)
-            return ""
+            return None
         # Delete the namespace before the pods. Otherwise a controller would create new pods, which block the next
         # drain.
         try:
@@ -248,13 +249,19 @@ class ScratchNamespace:
         wait = partial(wait_while, self.clock, timeout=DELETE_SECONDS, every=0.5)
         unavailable = self._unavailable_apis()
         if unavailable and wait(self._finalize):
-            return (
+            return Finding.action(
+                "api-service-unavailable",
                 f"namespace {self.namespace} stays Terminating, like any deleted namespace, while APIService "
-                f"{unavailable} is not available: repair its server, or delete the APIService if its server was "
-                f"removed (scaler kubectl -- delete apiservice {unavailable})"
+                f"{unavailable} is not available",
+                fix=f"repair its server, or if that was removed: scaler kubectl -- delete apiservice {unavailable}",
             )
-        finalizers = wait(self._finalizers)
-        return f"namespace {self.namespace} stays Terminating: it has the finalizer {finalizers}" if finalizers else ""
+        if finalizers := wait(self._finalizers):
+            return Finding.action(
+                "namespace-terminating",
+                f"namespace {self.namespace} stays Terminating: it has the finalizer {finalizers}",
+                fix="repair the controller of that finalizer",
+            )
+        return None
 
     def _finalizers(self) -> str:
         """Return the finalizers that other programs have put on the namespace."""

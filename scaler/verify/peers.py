@@ -10,6 +10,7 @@ from scaler.gateways import kube as api
 from scaler.gateways.kube import ForbiddenError, KubeError, NoAnswerError, NotFoundError, resources
 from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import limit_text
+from scaler.model.findings import Finding
 from scaler.model.state import Node
 from scaler.pki.approval import waiting
 
@@ -27,13 +28,13 @@ _PROBLEMS = {"MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailabl
 
 
 class Peers(NamedTuple):
-    """The chosen peers; ``faulty`` has a warning, with the next step, for each node whose kubelet does not answer.
+    """The chosen peers; ``faulty`` has a finding for each node whose kubelet does not answer.
 
     The ``spare`` nodes are tried if the chosen peers run no test pod, or have a faulty network.
     """
 
     names: list[str]
-    faulty: dict[str, str]
+    faulty: dict[str, Finding]
     spare: list[str]
 
 
@@ -94,6 +95,14 @@ def choose_peers(
     return Peers(usable, _explain_faults(kube, faulty, old, hosts), spare)
 
 
+def unusable_peers(reason_by_node: Mapping[str, str]) -> list[Finding]:
+    """Return a note for each node that ran no test pod, so that others took its place."""
+    return [
+        Finding.note("peer-unusable", f"it cannot take part in the tests: {why}", subject=name)
+        for name, why in reason_by_node.items()
+    ]
+
+
 def kubelet_fault(error: ScalerError) -> str:
     """Return why a kubelet failed a probe of ``PROBE_SECONDS``."""
     if isinstance(error, NoAnswerError):
@@ -108,7 +117,7 @@ def _has_problem(node: Node) -> bool:
 
 def _explain_faults(
     kube: Kube, faulty: dict[str, str], nodes: Sequence[Node], hosts: Mapping[str, Host]
-) -> dict[str, str]:
+) -> dict[str, Finding]:
     if not faulty:
         return {}
     try:
@@ -120,8 +129,9 @@ def _explain_faults(
     return {name: _describe_fault(name, why, requests.get(name, "")) for name, why in faulty.items()}
 
 
-def _describe_fault(name: str, why: str, request: str) -> str:
-    text = f"kubectl exec and logs fail on node {name}, its kubelet does not answer the API servers: {why}"
+def _describe_fault(name: str, why: str, request: str) -> Finding:
+    message = f"kubectl exec and logs fail on this node, its kubelet does not answer the API servers: {why}"
+    fix = f"see journalctl -u kubelet on {name}"
     if request:
-        return f"{text}; its request for a serving certificate waits: scaler kubectl -- certificate approve {request}"
-    return f"{text}; see journalctl -u kubelet on {name}"
+        fix = f"its request for a serving certificate waits: scaler kubectl -- certificate approve {request}"
+    return Finding.action("kubelet-unreachable", message, fix=fix, subject=name)

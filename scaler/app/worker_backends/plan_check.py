@@ -9,9 +9,11 @@ from scaler.drivers.worker_backends import edits
 from scaler.drivers.worker_backends.edits import SectionEdit
 from scaler.errors import PreflightError, StepError
 from scaler.gateways.kube import nodes
-from scaler.model.summaries import host_list
+from scaler.gateways.silence import is_silent
+from scaler.model.findings import Finding, refuse
+from scaler.model.summaries import host_list, without_name
 from scaler.steps.base import hosts_except
-from scaler.steps.service.backends import CATCH_UP
+from scaler.steps.service.backends import balancers_for, not_updated
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -26,8 +28,8 @@ _WARNING_SECONDS = 2.0
 _REFUSAL_SECONDS = 5.0
 
 
-def check(session: Session, plan: Plan) -> list[str]:
-    """Return the warnings; refuse wrong entries in ``worker_backends``, and a plan that would empty a section."""
+def check(session: Session, plan: Plan) -> list[Finding]:
+    """Return the findings; refuse wrong entries in ``worker_backends``, and a plan that would send requests nowhere."""
     warnings = list(_new_balancer_warnings(session, plan))
     if plan.without_api or not plan.has_step("stops-service", "starts-service", "deletes-worker-backends"):
         return warnings
@@ -38,6 +40,7 @@ def check(session: Session, plan: Plan) -> list[str]:
     seconds = _REFUSAL_SECONDS if leaving else _WARNING_SECONDS
     survey.finish(session.ssh, cluster, SECONDS if cluster.managed_balancers else seconds)
     survey.must_match(cluster)
+    _must_control_running_balancers(session, plan.reachable(stopping))
     _must_reach_one_balancer(session, leaving)
     _must_empty_no_section(session, plan)
     for section_edits in _planned_edits(session, plan):
@@ -49,7 +52,7 @@ def check(session: Session, plan: Plan) -> list[str]:
     return [*warnings, *_outage_warnings(session, plan), *_section_warnings(session, plan, leaving)]
 
 
-def _outage_warnings(session: Session, plan: Plan) -> Iterator[str]:
+def _outage_warnings(session: Session, plan: Plan) -> Iterator[Finding]:
     """Yield a warning for each section whose only working node stops."""
     stopping = {*plan.hosts_of("reboots"), *(host.name for host in plan.leaving)}
     sections = [section for section in session.planning.worker_sections.sections if section.listed(plan.hosts)]
@@ -61,31 +64,47 @@ def _outage_warnings(session: Session, plan: Plan) -> Iterator[str]:
             continue
         serving = [host.name for host in session.cluster.nodes if host.name in ready and section.serves(host)]
         if len(serving) == 1 and serving[0] in stopping:
-            yield f"{serving[0]} is the only node that is up in {section}: requests may fail when it stops"
+            message = f"{serving[0]} is the only node that is up in {section}: requests may fail when it stops"
+            yield Finding.impact("last-backend", message)
 
 
-def _new_balancer_warnings(session: Session, plan: Plan) -> Iterator[str]:
+def _new_balancer_warnings(session: Session, plan: Plan) -> Iterator[Finding]:
     new = host_list(plan.hosts_of("adds-balancer", "serves-endpoint"))
     for entry in session.cluster.settings.managed_backends:
         if new and not entry.hosts:
-            yield f"scaler does not create section {entry.section} on {new}: afterwards, copy it there if it is missing"
+            message = f"scaler does not create section {entry.section} on {new}"
+            yield Finding.action("section-not-created", message, fix="copy it there if it is missing")
 
 
-def _section_warnings(session: Session, plan: Plan, leaving: Sequence[Host]) -> list[str]:
-    """Return a warning for each section that is not named, is missing, or cannot be read."""
+def _section_warnings(session: Session, plan: Plan, leaving: Sequence[Host]) -> Iterator[Finding]:
+    """Yield a finding for each section that is not named, is missing, or cannot be read."""
     cluster = session.cluster
     survey = session.planning.worker_sections
     concerned = cluster.nodes if plan.adds_to == "workers" and plan.joining else plan.hosts
-    warnings = [f"{message}; {advice}" for message, advice in survey.describe_unnamed(cluster, concerned)]
+    for message, advice in survey.describe_unnamed(cluster, concerned):
+        yield Finding.action("section-not-managed", message, fix=advice)
     for entry in cluster.settings.managed_backends:
-        warnings += [error.with_hint for error in survey.missing(cluster, entry)]
+        for missing in survey.missing(cluster, entry):
+            yield Finding.action("section-missing", missing.message, fix=missing.hint)
     managed_names = {host.name for host in cluster.managed_balancers}
     for name, error in survey.down.items():
         if name in managed_names and name not in plan.dead:
-            warnings.append(f"{error.message}; {CATCH_UP}")
+            yield not_updated(cluster, plan, name, error)
         elif leaving and plan.removes_from == "workers":
-            warnings.append(f"{error.message}; check that no section there lists {_names(leaving)}")
-    return warnings
+            fix = f"check that no section there lists {_names(leaving)}"
+            yield Finding.action("balancer-unread", error.message, fix=fix, subject=name)
+
+
+def _must_control_running_balancers(session: Session, stopping: Sequence[Host]) -> None:
+    """Refuse to stop nodes while a load balancer that scaler cannot change may send them requests."""
+    concerned = balancers_for(session.cluster, stopping)
+    reasons = []
+    for name, error in session.planning.worker_sections.down.items():
+        if name in concerned and not is_silent(error):
+            message = f"this load balancer would keep sending requests to {_names(stopping)}"
+            message += f": {without_name(name, error.message)}"
+            reasons.append(Finding.unmet("balancer-refuses", message, fix=error.hint or "repair it", subject=name))
+    refuse(reasons)
 
 
 def _must_reach_one_balancer(session: Session, leaving: Sequence[Host]) -> None:

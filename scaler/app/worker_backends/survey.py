@@ -26,7 +26,10 @@ SECONDS = 15.0
 
 
 class SectionSurvey:
-    """After ``finish``, it has the ``sections`` of the load balancers, and the error of each one that is ``down``."""
+    """After ``finish``, it has the ``sections`` of the load balancers, and in ``down`` the error of each other one.
+
+    Only ``is_silent`` shows whether such a load balancer is really down.
+    """
 
     def __init__(self) -> None:
         self._readings: dict[str, Future[list[ServerSection] | ScalerError]] = {}

@@ -22,7 +22,7 @@ def failed_joins(outcome: Outcome | None) -> list[str]:
     return list(outcome.measures.get(FAILED_JOINS, ())) if outcome else []
 
 
-def is_needed(rounds: Sequence[tuple[Plan, Outcome | None]], warn: Callable[[str], None]) -> bool:
+def is_needed(rounds: Sequence[tuple[Plan, Outcome | None]], warn: Callable[[Finding], None]) -> bool:
     """Return whether a further run is to replace the hosts that failed to join in the last of ``rounds``."""
     _, last_outcome = rounds[-1]
     plans = [plan for plan, _ in rounds]
@@ -31,10 +31,8 @@ def is_needed(rounds: Sequence[tuple[Plan, Outcome | None]], warn: Callable[[str
     in_a_row = _failures_in_a_row(rounds)
     if len(in_a_row) < MAX_FAILED_JOINS:
         return True
-    warn(
-        f"no further host is taken from standby: {shown(host_list(in_a_row))} all failed to join, "
-        "so the cause may be in the cluster; check it: scaler status"
-    )
+    message = f"no further host is taken from standby: {shown(host_list(in_a_row))} all failed to join"
+    warn(Finding.action("joins-keep-failing", message, fix="the cause may be in the cluster; check it: scaler status"))
     return False
 
 

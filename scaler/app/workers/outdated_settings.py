@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.install import settings_record
+from scaler.model.findings import Finding
 from scaler.model.status import APPLY_ADVICE, NodeSettings
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 
@@ -48,6 +49,9 @@ def add_to_plan(session: Session, state: ClusterState, plan: Plan) -> Plan:
         return plan
     changing = {host.name for host in plan.hosts}
     settings = compare(session.cluster, (node for node in state.nodes if node.name not in changing))
-    messages = filter(None, (settings.outdated_message, settings.not_compared_message))
-    warnings = [f"{message}; {APPLY_ADVICE}" for message in messages]
+    warnings = []
+    if settings.outdated:
+        warnings.append(Finding.action("settings-outdated", settings.outdated_message, fix=APPLY_ADVICE))
+    if settings.not_compared:
+        warnings.append(Finding.note("settings-not-compared", f"{settings.not_compared_message}; {APPLY_ADVICE}"))
     return plan.model_copy(update={"warnings": (*warnings, *plan.warnings)})

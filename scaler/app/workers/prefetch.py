@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app.workers.scale import find_pool
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.ssh import host_script, on_each
+from scaler.model.findings import Finding
 from scaler.plan import file_sources
 from scaler.plan.recipes import prefetch as recipe
 from scaler.preflight import NEXT_STEP
@@ -70,7 +71,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
     accepted = [host for host in hosts if host.name not in refused]
     lacking = [host for host in accepted if results[host.name] is False]
     present = [host.name for host in accepted if results[host.name] is True]
-    left_out = [f"{name} is left out: {why}" for name, why in refused.items()]
+    left_out = [Finding.impact("host-left-out", f"left out: {why}", subject=name) for name, why in refused.items()]
     plan = recipe.plan(session.cluster, lacking, present=present, warnings=left_out)
     return PrefetchPlan(file_sources.add_to_plan(session.cluster, None, plan), refused)
 

@@ -15,6 +15,7 @@ from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError
 from scaler.gateways import kube
 from scaler.install.workers import route_warnings
+from scaler.model.findings import Finding
 from scaler.model.inventory import Connection, Host
 from scaler.model.names import NodeName
 from scaler.model.state import MASTER_ROLES
@@ -25,7 +26,7 @@ from scaler.plan.recipes.remove_node import RequestedHosts
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster
@@ -70,7 +71,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
     unknown_names.must_be_known(session, unlisted, "workers", [host.name for host in cluster.workers])
     whose = "its" if len(names) == 1 else "their"
     progress("reading " + host_list(names) + f" and {whose} pods")
-    ca_key_warnings: list[str] = []
+    ca_key_warnings: list[Finding] = []
     if dead:
         seen = must_be_lost(session, state, hosts)
     else:
@@ -180,27 +181,27 @@ def _must_be_a_worker(cluster: Cluster, name: str, node: Node | None) -> None:
         raise InputError(f"{name} is a member of etcd", hint=f"scaler remove-etcd {name}")
 
 
-def _lost_warning(host: Host, reading: PowerReading | None) -> str:
+def _lost_warning(host: Host, reading: PowerReading | None) -> Finding:
     why = "its pods start elsewhere at once, and would run twice if it is only cut off from the network"
     if reading:
         why += f"; {reading.why or f'{power.title(host)} reports that it is on'}, so its volumes are not released early"
-    return f"{host.name} is treated as permanently lost: {why}"
+    return Finding.impact("treated-as-lost", f"{host.name} is treated as permanently lost: {why}")
 
 
-def _warnings(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool, joining: bool) -> list[str]:
+def _warnings(
+    cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool, joining: bool
+) -> Iterator[Finding]:
+    for host in hosts:
+        node = None if dead else state.node(host.name)
+        if node and not node.ready:
+            message = f"not Ready ({node.why_not_ready}): scaler stops its kubelet and its evicted pods over SSH"
+            yield Finding.note("node-not-ready", message, subject=host.name)
+        if node and node.internal_ip not in {"", host.address}:
+            message = f"it has {host.address} in the inventory, its Node has {node.internal_ip}; it is the same machine"
+            yield Finding.note("address-differs", message, subject=host.name)
+        if any(host.name == balancer.name for balancer in cluster.loadbalancers):
+            yield Finding.note("stays-balancer", "it stays a load balancer", subject=host.name)
     leaving = {host.name for host in hosts}
-    warnings = [
-        f"{node.name} is not Ready ({node.why_not_ready}): scaler stops its kubelet and its evicted pods over SSH"
-        for node in state.nodes
-        if node.name in leaving and not node.ready and not dead
-    ]
-    warnings += [
-        f"{host.name} has {host.address} in the inventory, its Node has {node.internal_ip}; it is the same machine"
-        for host in hosts
-        if not dead and (node := state.node(host.name)) and node.internal_ip not in {"", host.address}
-    ]
     if leaving and not joining and not any(node.takes_pods for node in state.nodes if node.name not in leaving):
-        warnings.append("no node is left that takes pods: evicted pods stay Pending until there is one")
-    twice = leaving & {host.name for host in cluster.loadbalancers}
-    warnings += [f"{name} stays a load balancer" for name in sorted(twice)]
-    return warnings
+        message = "no node is left that takes pods: evicted pods stay Pending until there is one"
+        yield Finding.impact("no-node-left", message)

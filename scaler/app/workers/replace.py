@@ -7,13 +7,14 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app import new_hosts
 from scaler.app.workers import add, failed_joins, remove
 from scaler.app.workers.candidates import excluded_after, next_spares, with_replacements
-from scaler.app.workers.scale import find_pool
+from scaler.app.workers.scale import find_pool, standby_passed_over
 from scaler.engine import history
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
 from scaler.gateways.kube import pods
 from scaler.model import node_marks, versions
+from scaler.model.findings import Finding
 from scaler.model.node_marks import Marks
 from scaler.model.summaries import as_lines, host_list
 from scaler.plan import inheritance, pool_marks
@@ -107,7 +108,8 @@ def _with_untested_warning(session: Session, plan: Plan, name: str) -> Plan:
     joins = [run.plan for run in history.runs(session.name) if run.plan and name in run.plan.hosts_of("smoke-tests")]
     if not joins or not joins[-1].allow_untested:
         return plan
-    warning = f"{name} joined with --allow-untested, so it may be untested; test it first: scaler verify {name}"
+    message = "it joined with --allow-untested, so it may be untested"
+    warning = Finding.action("joined-untested", message, fix=f"test it: scaler verify {name}", subject=name)
     return plan.model_copy(update={"warnings": (*plan.warnings, warning)})
 
 
@@ -119,20 +121,23 @@ def _with_marks(session: Session, state: ClusterState, plan: Plan, request: Work
     if node := state.node(old.name):
         marks |= node_marks.shared([pool_marks.without_outdated(cluster, old, node)])
     unused = sorted(set(request.no_inherit) - (marks.keys - given))
-    warnings = [
-        f"--no-inherit {key} has no effect: {new.name} inherits no label or taint with this key" for key in unused
-    ]
+    warnings = []
+    for key in unused:
+        message = f"--no-inherit {key} has no effect: {new.name} inherits no label or taint with this key"
+        warnings.append(Finding.impact("no-inherit-unused", message))
     marks = request.marks or marks.without(request.no_inherit)
     running = pods.on_node(session.kube, old.name) if marks.taints else []
     for taint in inheritance.suspect_taints(cluster, state, old, running, marks.without(given)):
         word = Marks(taints=(taint,)).words[0]
         about = f"the taint {word}, which is not of the pool, and which no pod of {old.name} names in a toleration"
         if request.all_taints:
-            warnings.append(f"{new.name} inherits {about}; to leave it out, use --no-inherit {taint.key}")
+            message = f"{new.name} inherits {about}; to leave it out, use --no-inherit {taint.key}"
+            warnings.append(Finding.impact("taint-inherited", message))
         else:
             marks = marks.model_copy(update={"taints": tuple(each for each in marks.taints if each != taint)})
-            command = f"scaler kubectl -- taint node {new.name} {word}"
-            warnings.append(f"{new.name} does not inherit {about}; to add it afterwards: {command}")
+            message = f"it does not inherit {about}"
+            fix = f"if it needs the taint: scaler kubectl -- taint node {new.name} {word}"
+            warnings.append(Finding.action("taint-not-inherited", message, fix=fix, subject=new.name))
     by_host = {
         name: each for name, each in (plan.marks | {new.name: marks}).items() if each.words or name in plan.marks
     }
@@ -154,7 +159,8 @@ def _with_forecast(session: Session, state: ClusterState, plan: Plan, old: Node,
         refuse([Obstacle(old.name, Cause.room, f"{key} ({pod.reason})", remedy) for key, pod in pending.items()])
     refuse(outage_obstacles(predicted) if drain.no_outage else ())
     usable = any(node.takes_pods for node in after.nodes if node.name != old.name)
-    warnings = () if usable else (f"no node is left that takes pods without tolerations: {new.name} is tainted",)
+    message = f"no node is left that takes pods without tolerations: {new.name} is tainted"
+    warnings = () if usable else (Finding.impact("only-tainted-nodes", message),)
     delayed = {pod.key: pod for pod in predicted if pod.pending or pod.deferred or pod.outage}
     leaving = tuple(delayed.get(pod.key, pod) for pod in plan.pods)
     earlier = outages.as_warnings(plan.pods)
@@ -206,7 +212,8 @@ def next_outdated(
             f"new nodes get the kubelet of {', '.join(sorted(stale))}, which is older than {wanted}",
             hint="upgrade one worker by hand, then copy its model: scaler adopt --refresh --reference NODE",
         )
-    rest = [f"then one at a time, likewise: {host_list(names[1:])}"] if names[1:] else []
+    message = f"then one at a time, likewise: {host_list(names[1:])}"
+    rest = [Finding.impact("further-replacements", message)] if names[1:] else []
     later: Candidates = {}
     if rest and not done:
         # A replaced worker returns to standby, and may replace a later one.
@@ -243,19 +250,19 @@ def _addition(
     session: Session, state: ClusterState, hosts: Sequence[Host], old: Host, progress: Callable[[str], None]
 ) -> Plan:
     """Return the plan that adds the first of ``hosts`` that passes preflight."""
-    refusals: list[str] = []
+    refusals: dict[str, str] = {}
     for host in hosts:
         try:
             if host in session.cluster.waiting():
                 must_not_be_master(state.node(host.name))
             plan = add.prepare(session, [host], keep_going=False, progress=progress).plan
         except PreflightError as e:
-            refusals.append(e.message)
+            refusals[host.name] = e.message
         else:
-            passed_over = (f"passed over: {why.splitlines()[0]}" for why in refusals)
+            passed_over = [standby_passed_over(name, why.splitlines()[0]) for name, why in refusals.items()]
             return plan.model_copy(update={"warnings": (*plan.warnings, *passed_over)})
     hint = f"repair that, or name another host: scaler replace-node {old.name} HOST; nothing was changed"
-    raise PreflightError(as_lines(refusals), hint=hint)
+    raise PreflightError(as_lines(refusals.values()), hint=hint)
 
 
 def _begun(session: Session, state: ClusterState) -> dict[str, Host]:

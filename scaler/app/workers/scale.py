@@ -17,7 +17,8 @@ from scaler.engine.pod_evictions import read_workload
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
 from scaler.gateways.inventory import preview
-from scaler.model.summaries import host_list
+from scaler.model.findings import Finding
+from scaler.model.summaries import host_list, without_name
 from scaler.plan import standby
 from scaler.plan.drain import cordons
 from scaler.plan.node_choice import choose
@@ -187,14 +188,29 @@ def _plan_growth(
     if not chosen or (sizing.short and not how.partial):
         _refuse(sizing, names, count, partial=how.partial)
     progress("taking " + host_list(names) + " from standby")
-    lines = [f"{name} is passed over: {why}" for name, why in passed_over.items()]
+    unusable = {each.host.name for each in candidates if each.refusal} - how.failed.keys()
+    findings = []
+    for name, why in passed_over.items():
+        if name in unusable:
+            findings.append(standby_passed_over(name, why))
+        else:
+            findings.append(Finding.note("spare-passed-over", f"passed over: {why}", subject=name))
     if sizing.short:
-        lines.append(f"{sizing.short} of {count} are missing: no more hosts on standby pass preflight")
+        message = f"{sizing.short} of {count} are missing: no more hosts on standby pass preflight"
+        findings.append(Finding.impact("too-few-spares", message))
     plan = add_node.plan_join(session, state, chosen, examined)
-    failures = {each.host.name: each.failed_join.message for each in candidates if each.failed_join}
-    lines += [f"{name} is taken although {failures[name]}" for name in names if name in failures]
+    for each in candidates:
+        if each.failed_join and each.host in chosen:
+            message = f"taken although {each.failed_join.message}"
+            findings.append(Finding.note("join-failed-before", message, subject=each.host.name))
     spares = next_spares(session, state, [c.host for c in candidates if not c.refusal and c.host.name not in names])
-    return plan.model_copy(update={"sizing": sizing, "warnings": (*plan.warnings, *lines), "candidates": spares})
+    return plan.model_copy(update={"sizing": sizing, "warnings": (*plan.warnings, *findings), "candidates": spares})
+
+
+def standby_passed_over(name: str, why: str) -> Finding:
+    """Return that the host ``name`` on standby cannot join."""
+    fix = f"see what keeps it from joining: scaler add-node {name} --plan"
+    return Finding.action("spare-unusable", f"passed over: {without_name(name, why)}", fix=fix, subject=name)
 
 
 def _combine(plans: Sequence[Plan], replaced: dict[str, str]) -> Plan:
@@ -256,13 +272,12 @@ def _plan_shrink(
     return plan.model_copy(update={"sizing": sizing})
 
 
-def _missing_node_warnings(cluster: Cluster, state: ClusterState, pool: str | None) -> tuple[str, ...]:
-    """Return a warning for each worker without a Node, since the size does not include it."""
+def _missing_node_warnings(cluster: Cluster, state: ClusterState, pool: str | None) -> tuple[Finding, ...]:
+    """Return a finding for each worker without a Node, since the size does not include it."""
 
-    def warning(host: Host) -> str:
-        return (
-            f"{host.name} is one of the workers in the inventory and has no node; "
-            f"join it: scaler add-node {host.name}; or remove it: scaler remove-node {host.name}"
-        )
+    def warning(host: Host) -> Finding:
+        message = "it is one of the workers in the inventory and has no node"
+        fix = f"join it: scaler add-node {host.name}; or remove it: scaler remove-node {host.name}"
+        return Finding.action("worker-without-node", message, fix=fix, subject=host.name)
 
     return tuple(warning(host) for host in cluster.working(pool) if state.node(host.name) is None)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import power
 from scaler.gateways.ssh import on_each
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -16,8 +17,8 @@ if TYPE_CHECKING:
 
 def without_wrong_bmcs(
     cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool
-) -> tuple[tuple[Host, ...], list[str]]:
-    """Return ``hosts`` without the power settings that name another machine's BMC, and a warning for each."""
+) -> tuple[tuple[Host, ...], list[Finding]]:
+    """Return ``hosts`` without the power settings that name another machine's BMC, and a finding for each."""
 
     def check(host: Host) -> None:
         node = state.node(host.name)
@@ -27,8 +28,13 @@ def without_wrong_bmcs(
 
     results = on_each([host for host in hosts if host.power and (dead or host.off_on_standby)], check)
     wrong = {name: e for name, e in results.items() if isinstance(e, power.WrongMachineError)}
-    effect = "its volumes are not released early" if dead else "it is not shut down"
     return (
         tuple(host.model_copy(update={"power": None}) if host.name in wrong else host for host in hosts),
-        [f"{name}: {effect}: {e.with_hint}" for name, e in wrong.items()],
+        [_consequence(error, dead=dead).about(name) for name, error in wrong.items()],
     )
+
+
+def _consequence(error: power.WrongMachineError, *, dead: bool) -> Finding:
+    if dead:
+        return Finding.action("wrong-bmc", f"its volumes are not released early: {error.message}", fix=error.hint)
+    return Finding.unmet("not-shut-down", f"it is not shut down: {error.message}", fix=error.hint)

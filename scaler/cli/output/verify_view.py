@@ -26,7 +26,8 @@ def data(done: Verified) -> dict[str, Any]:
         "failed": [node.node for node in done.failed],
         "nodes": [node.model_dump(mode="json") for node in done.results],
         "left": done.left,
-        "warnings": done.warnings,
+        # The report adds the command's findings.
+        "warnings": [],
     }
 
 

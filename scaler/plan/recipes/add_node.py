@@ -14,6 +14,7 @@ from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError
+from scaler.model.findings import Finding
 from scaler.plan import pod_cidrs
 from scaler.plan.catalog.untouched import spare
 from scaler.plan.drain.fates import describe_finalizers
@@ -40,7 +41,7 @@ class NodeBuild(NamedTuple):
     steps: tuple[str, ...] = ("credentials_issued", "worker_installed")
     source: FromModel | None = None
     entries: NodeEntries | None = None
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Finding, ...] = ()
 
 
 BUILD_FROM_TEMPLATES = NodeBuild()
@@ -154,7 +155,7 @@ def plan(
     state: ClusterState,
     hosts: Iterable[Host],
     *,
-    warnings: Iterable[str] = (),
+    warnings: Iterable[Finding] = (),
     existing: InheritedSettings = NOTHING_INHERITED,
     build: NodeBuild = BUILD_FROM_TEMPLATES,
     to_boot: Container[str] = (),
@@ -235,8 +236,8 @@ def _has_cidr(state: ClusterState, name: str) -> bool:
     return bool(node and node.spec.pod_cidr)
 
 
-def _label_and_taint_warnings(cluster: Cluster, state: ClusterState, unlisted: Iterable[Host]) -> Iterable[str]:
-    """Yield a warning for each ``unlisted`` host whose Node lacks labels or taints of its pool.
+def _label_and_taint_warnings(cluster: Cluster, state: ClusterState, unlisted: Iterable[Host]) -> Iterable[Finding]:
+    """Yield a finding for each ``unlisted`` host whose Node lacks labels or taints of its pool.
 
     An unlisted host is a node, but not a worker in the inventory. scaler does not change its Node.
     """
@@ -247,7 +248,6 @@ def _label_and_taint_warnings(cluster: Cluster, state: ClusterState, unlisted: I
         wanted_labels_and_taints = cluster.carried_by(host)
         missing = wanted_labels_and_taints.missing(node)
         if missing:
-            yield (
-                f"{host.name} is a node already and is left as it is: it has no {', no '.join(missing)}; "
-                "to set the labels and taints afterwards: scaler apply --plan"
-            )
+            message = f"it is a node already and is left as it is: it has no {', no '.join(missing)}"
+            fix = "to set the labels and taints: scaler apply --plan"
+            yield Finding.action("marks-missing", message, fix=fix, subject=host.name)

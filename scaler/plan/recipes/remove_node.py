@@ -18,6 +18,7 @@ from scaler.plan.recipes import hooks, service, together
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import Drain, NodeEntries, RecordedIdentity
     from scaler.plan.pods import Leaving
@@ -43,7 +44,7 @@ def plan(  # noqa: PLR0913 - all but two are named
     pods: Sequence[Leaving],
     drain: Drain,
     max_unavailable: int,
-    warnings: Sequence[str] = (),
+    warnings: Sequence[Finding] = (),
     network: bool = False,
     entries: NodeEntries | None = None,
 ) -> Plan:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model.findings import Finding
+
 if TYPE_CHECKING:
     from scaler.plan.plan import Plan
 
@@ -12,7 +14,8 @@ CHANGE = "replace-node"
 
 def plan(addition: Plan, removal: Plan) -> Plan:
     """Return both plans as one; either may be empty."""
-    joined = [f"{name} has joined already, in an earlier run of this replacement" for name in addition.present]
+    message = "it has joined already, in an earlier run of this replacement"
+    joined = [Finding.note("joined-already", message, subject=name) for name in addition.present]
     of_removal = {
         name: getattr(removal, name) for name in ("removes_from", "dead", "drain", "identities", "pods", "to_standby")
     }

@@ -9,6 +9,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes
 from scaler.gateways.timeouts import limit_text
+from scaler.model.findings import Finding
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.workers.flush import flush_nodes
 from scaler.verify import dns_placement
@@ -35,7 +36,7 @@ class SpreadDns(FixedDescription, NoUndo):
     description: tuple[str, ...]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Spread the DNS pods if they all run on one node; an error is only a warning, since the hosts work."""
+        """Spread the DNS pods if they all run on one node; an error fails no host, since the hosts work."""
         try:
             _wait_until_schedulable(context, hosts)
             placement = dns_placement.read(context.kube)
@@ -48,9 +49,10 @@ class SpreadDns(FixedDescription, NoUndo):
                 context.changed_hosts.update(host.name for host in receivers)
                 if problem := placement.on_one_node(all_nodes):
                     when = "once the nodes are verified, " if context.untested else ""
-                    context.warn(f"{problem.message}; {when}run: {problem.next}")
+                    context.warn(Finding.action("dns-on-one-node", problem.message, fix=f"{when}run: {problem.next}"))
         except ScalerError as e:
-            context.warn(f"DNS may run on one node: {e.message}; {e.hint or 'see: scaler status'}")
+            fix = e.hint or "see: scaler status"
+            context.warn(Finding.action("dns-on-one-node", f"DNS may run on one node: {e.message}", fix=fix))
         if context.plan.dns_nodes and not context.changed_hosts:
             context.step_result = "No DNS pod moved"
         return {}
@@ -75,7 +77,7 @@ def _spread(context: StepContext, placement: DnsPlacement, all_nodes: Sequence[N
 
 
 def replace_pods(context: StepContext) -> None:
-    """Replace the DNS pods of the nodes that the plan names, one at a time; an error is only a warning.
+    """Replace the DNS pods of the nodes that the plan names, one at a time; an error fails no host.
 
     After a restore, CoreDNS can answer from the old data for minutes: it waits longer after each failed watch.
     """
@@ -85,7 +87,8 @@ def replace_pods(context: StepContext) -> None:
         if placement := dns_placement.read(context.kube):
             _replace_each(context, placement)
     except ScalerError as e:
-        context.warn(f"DNS may answer from the old data for a few minutes: {e.message}")
+        message = f"DNS may answer from the old data for a few minutes: {e.message}"
+        context.warn(Finding.note("dns-not-restarted", message))
 
 
 def _replace_each(context: StepContext, placement: DnsPlacement) -> None:

@@ -1,4 +1,4 @@
-"""Run the operator's hooks: one that runs before a change may refuse it, all others can only warn."""
+"""Run the operator's hooks: one before a change may refuse it; any other that fails is reported as not done."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from scaler.gateways.kube import Kube, nodes
 from scaler.gateways.kube.kubeconfig_export import is_default, pinned_environment
 from scaler.gateways.local import process
 from scaler.gateways.timeouts import Exact
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import Fact, HookRan
 from scaler.plan.recipes.hooks import UNDO
 from scaler.steps.base import NoUndo
@@ -69,7 +70,7 @@ class HooksBefore(RunHooks):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run the hooks."""
-        return dict(_run_hooks(context, self.action, hosts))
+        return {each.subject: each.advice for each in _run_hooks(context, self.action, hosts)}
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Run the hooks that undo it; not undo-add for a host that stays a member, since it may delete the machine."""
@@ -79,12 +80,11 @@ class HooksBefore(RunHooks):
 
 
 class HooksAfter(RunHooks, NoUndo):
-    """Run all hooks, and warn of those that fail."""
+    """Run all hooks; one that fails does not stop the run, which then does not end with 0."""
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run the hooks."""
-        for name, why in _run_hooks(context, self.action, hosts):
-            context.warn(f"{name}: {why}")
+        context.warn(*_run_hooks(context, self.action, hosts))
         return {}
 
 
@@ -98,14 +98,12 @@ def check_programs(plan: AnyPlan, cluster: Cluster | CloudCluster) -> None:
             process.must_exist(f"hook {hook.name}", hook.command[0], cluster.directory)
 
 
-def _run_hooks(context: StepContext, action: HookAction, hosts: Sequence[Host]) -> Iterator[tuple[str, str]]:
+def _run_hooks(context: StepContext, action: HookAction, hosts: Sequence[Host]) -> Iterator[Finding]:
     return run_hooks(context, action, (_describe_host(context, host) for host in hosts))
 
 
-def run_hooks(
-    context: _HookContext, action: HookAction, hosts: Iterable[Mapping[str, object]]
-) -> Iterator[tuple[str, str]]:
-    """Yield each host for which a hook fails, with the reason. One program runs at a time: it may edit a file."""
+def run_hooks(context: _HookContext, action: HookAction, hosts: Iterable[Mapping[str, object]]) -> Iterator[Finding]:
+    """Yield a finding for each hook that fails for a host. One program runs at a time: it may edit a file."""
     hooks = [hook for hook in context.cluster.settings.hooks if action in hook.at]
     # A hook that hangs would take its timeout again for each host.
     broken: dict[Hook, str] = {}
@@ -129,11 +127,11 @@ def run_hooks(
             if status == 0:
                 continue
             if may_refuse:
-                hint = "resolve what it reports" if status else "repair it, or raise its timeout in the inventory"
-                yield name, f"hook {hook.name} refused {action}: {why} ({hint})"
+                fix = "resolve what it reports" if status else "repair it, or raise its timeout in the inventory"
+                yield Finding.unmet("hook-refused", f"hook {hook.name} refused {action}: {why}", fix=fix, subject=name)
                 break
-            hint = f"run it by hand with this on its standard input: {json.dumps(request)}"
-            yield name, f"hook {hook.name} failed at {action}: {why} ({hint})"
+            fix = f"run it by hand with this on its standard input: {json.dumps(request)}"
+            yield Finding.unmet("hook-failed", f"hook {hook.name} failed at {action}: {why}", fix=fix, subject=name)
 
 
 def _call_hook(

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways.ansible.templates import render
-from scaler.gateways.local import user_files
+from scaler.gateways.local import git_ignore, user_files
 from scaler.gateways.local.files import write_atomically
 from scaler.host import disk
 from scaler.install.credentials import CA_NAMES, must_be_private, read_pair, render_kubeconfig
+from scaler.model.findings import Finding
 from scaler.pki import bundles
 from scaler.pki.certificates import (
     CLIENT,
@@ -34,15 +35,18 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-def warnings(settings: Settings) -> Iterator[str]:
-    """Yield a warning for each CA above one of the cluster's: what any CA below it issues is accepted, too."""
+def warnings(settings: Settings) -> Iterator[Finding]:
+    """Yield a refusal for each file with a CA above the cluster's: what any CA below it issues is accepted, too."""
     for path in (settings.pki_dir / f"{name}.crt" for name in CA_NAMES):
         bundle = user_files.read_pem(path) if path.is_file() else b""
         own = bundles.own_cas(bundle)
         if above := [each.subject.rfc4514_string() for each in bundles.certificates(bundle) if each not in own]:
-            yield (
-                f"{path} has a chain: the cluster also accepts client certificates of {' and '.join(above)} and of "
-                "every CA below; the cluster's own CA alone is enough in that file"
+            yield Finding.loss(
+                "ca-chain",
+                f"the file has a chain: the cluster would also accept client certificates of {' and '.join(above)} "
+                "and of every CA below",
+                fix="keep only the certificate of the cluster's own CA in that file",
+                subject=str(path),
             )
 
 
@@ -64,6 +68,7 @@ class CreatePki(NoUndo):
         del hosts
         settings, now = context.cluster.settings, context.clock.now()
         pki = settings.pki_dir
+        git_ignore.ignore_credentials(context.cluster)
         disk.make_directories(pki, 0o700)
         for name in CA_NAMES:
             if not (pki / f"{name}.crt").exists() and not (pki / f"{name}.key").exists():

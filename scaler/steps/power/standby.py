@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING
 from scaler.drivers import power
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
-from scaler.gateways.ssh import LostError, host_script, is_away
+from scaler.gateways.ssh import LostError, host_script, is_away, is_unanswered
 from scaler.gateways.timeouts import Exact
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import PowerOnIntent, facts_of_type
 from scaler.model.run_state import RunState
 from scaler.preflight import refusals, warnings_in
@@ -77,7 +78,7 @@ class RunPreflight(FixedDescription, NoUndo):
 
 
 class PowerOffHosts(FixedDescription, NoUndo):
-    """Ensure that the hosts on standby with ``standby_power: off`` are off; a failure is left for later."""
+    """Ensure that the hosts on standby with ``standby_power: off`` are off; a failure does not undo the removal."""
 
     title = "Shut down hosts"
     description = ("Run systemctl poweroff on the host if its BMC answers, and wait until that reports it as off.",)
@@ -87,7 +88,8 @@ class PowerOffHosts(FixedDescription, NoUndo):
         names = {host.name for host in hosts}
         idle = [host for host in context.cluster.waiting() if host.name in names and host.off_on_standby]
         for name, why in failures_on(idle, lambda host: _shut_down(context, host)).items():
-            context.postpone(name, f"it may still be running: {why}")
+            fix = "once its BMC works, run on the host: systemctl poweroff"
+            context.postpone(name, Finding.unmet("not-shut-down", f"it may still be running: {why}", fix=fix))
         return {}
 
 
@@ -113,9 +115,20 @@ def _ssh_error(context: StepContext, host: Host) -> str:
     return ""
 
 
+def _answers(context: StepContext, host: Host) -> bool:
+    """Return whether sshd answers; a host that refuses the login is running too."""
+    try:
+        context.ssh.run(host, ["true"], timeout=20)
+    except UnreachableError as e:
+        if not is_away(e):
+            raise
+        return not is_unanswered(e)
+    return True
+
+
 def _power_on(context: StepContext, host: Host) -> None:
     """Switch ``host`` on if SSH does not answer and its BMC reports it as off."""
-    if _ssh_error(context, host) and power.state(context.cluster, host) == "off":
+    if not _answers(context, host) and power.state(context.cluster, host) == "off":
         context[_POWERED_ON].add(host.name)
         context.note(PowerOnIntent(powered_on=host.name))
         power.switch(context.cluster, host, "on")
@@ -150,7 +163,7 @@ def _shut_down(context: StepContext, host: Host) -> None:
     hint = "check that its power settings are those of this machine"
     # A host whose BMC does not work could not be powered on again.
     if power.state(cluster, host) == "off":
-        if not _ssh_error(context, host):
+        if _answers(context, host):
             raise StepError(f"{power.title(host)} reports that it is off, but SSH answers", hint=hint)
         return
     # The host has no Node by now; this file is the source of a Node's system UUID.

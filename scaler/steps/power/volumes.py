@@ -9,6 +9,7 @@ from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes, pods, resources
 from scaler.gateways.timeouts import limit_text
+from scaler.model.findings import Finding
 from scaler.steps.base import FixedDescription, failures_on
 from scaler.steps.host_identity import is_same
 
@@ -51,7 +52,8 @@ def _release(context: StepContext, host: Host) -> None:
     context.kube.patch(resources.NODES, host.name, {"status": {"volumesInUse": None}}, subresource="status")
     if left := wait_while(context.clock, lambda: pods.attachments(context.kube, host.name), timeout=_SECONDS, every=1):
         why = f"{len(left)} volumes are still attached after {limit_text(_SECONDS)}"
-        context.postpone(host.name, f"{why}: scaler kubectl -- get volumeattachments")
+        fix = "see: scaler kubectl -- get volumeattachments"
+        context.postpone(host.name, Finding.unmet("volumes-attached", why, fix=fix))
 
 
 def _set_taint(context: StepContext, host: Host, *, wanted: bool) -> None:

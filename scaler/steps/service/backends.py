@@ -11,17 +11,21 @@ from scaler.drivers.worker_backends.edits import SectionEdit
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes
+from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import Exact
 from scaler.model import traffic_signal
+from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
+from scaler.model.summaries import without_name
 from scaler.steps.base import FixedDescription, StepContext, hosts_except
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Collection, Iterator, Sequence
 
     from scaler.drivers.worker_backends.sections import ServerSection
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.plan import Plan
     from scaler.steps.context import Failures, RunContext
 
 CATCH_UP = "when it is back, update its worker backends: scaler apply"
@@ -76,7 +80,7 @@ def disable(context: RunContext, names: Sequence[str]) -> dict[str, str]:
         return {}
     hosts = [context.plan.host(name) for name in names]
     needed: dict[str, str] = {}
-    with editing(context) as section_edits:
+    with editing(context, must_reach=balancers_for(context.cluster, context.plan.reachable(hosts))) as section_edits:
         ready = [node for node in nodes(context.kube) if node.ready]
         serving_names = {node.name for node in ready if not traffic_signal.has_taint(node)}
         for edit in section_edits:
@@ -105,7 +109,7 @@ def disable_before_stop(context: RunContext, names: Sequence[str]) -> None:
                 f"{name} is not removed: {why}",
                 hint="repair or enable another server there, or add managed: false to its entry of worker_backends",
             )
-        context.warn(f"requests fail while {name} is stopped: {why}")
+        context.warn(Finding.note("last-backend-stopped", f"requests fail while it is stopped: {why}", subject=name))
 
 
 def wait_for_connections(context: RunContext) -> None:
@@ -129,7 +133,8 @@ def _wait_until_closed(context: StepContext, section: ServerSection, host: Host,
     seconds = section.entry.drain_seconds if section.entry else 0
     left = Exact(max(0.0, since + seconds - context.clock.monotonic()))
     if wait_while(context.clock, lambda: running & read(), timeout=left, every=1):
-        context.warn(f"{section} still has connections to {host.name} after {seconds} s (drain_seconds)")
+        message = f"{section} still has connections to {host.name} after {seconds} s (drain_seconds)"
+        context.warn(Finding.note("connections-left", message))
 
 
 def enable(context: RunContext, names: Sequence[str]) -> None:
@@ -164,8 +169,13 @@ def _has_sections(context: RunContext) -> TypeGuard[StepContext]:
 
 
 @contextmanager
-def editing(context: StepContext, balancers: Sequence[Host] = ()) -> Iterator[list[SectionEdit]]:
-    """Provide an empty edit of each managed section, by default on all load balancers, and carry them out."""
+def editing(
+    context: StepContext, balancers: Sequence[Host] = (), *, must_reach: Collection[str] = ()
+) -> Iterator[list[SectionEdit]]:
+    """Provide an empty edit of each managed section, by default on all load balancers, and carry them out.
+
+    Raises StepError if a load balancer in ``must_reach`` may be running, but cannot be changed.
+    """
     balancers = hosts_except(balancers or context.cluster.managed_balancers, context.plan.dead)
     down = context[DOWN_BALANCERS]
     readings = on_each(hosts_except(balancers, down), partial(sections.read, context.ssh, context.cluster))
@@ -173,14 +183,14 @@ def editing(context: StepContext, balancers: Sequence[Host] = ()) -> Iterator[li
     for balancer in balancers:
         reading = down.get(balancer.name) or readings[balancer.name]
         if isinstance(reading, ScalerError):
-            _postpone(context, balancer, reading)
+            _postpone(context, balancer, reading, must_reach)
         else:
             section_edits += [SectionEdit(section) for section in reading]
     # The edits of other sections stay empty, so that a reload sends nothing to their servers that are down.
     yield [edit for edit in section_edits if edit.section.is_managed]
     # One after another, so that a change that breaks a load balancer reaches no second one.
     for balancer in balancers:
-        with _skipping_if_lost(context, balancer):
+        with _skipping_if_lost(context, balancer, must_reach):
             own_edits = [edit for edit in section_edits if edit.section.balancer == balancer]
             edits.write(context.ssh, own_edits)
             if any(edit.changed or edit.added for edit in own_edits):
@@ -206,23 +216,47 @@ def _wait_until_up(context: StepContext, edit: SectionEdit, started_at: float) -
 
     wait_while(context.clock, is_pending, timeout=_UP_SECONDS, every=0.5)
     if down:
-        context.warn(f"{section.balancer.name} uses {', '.join(down)} only once its health check passes")
+        message = f"it uses {', '.join(down)} only once its health check passes"
+        context.warn(Finding.note("backend-check-fails", message, subject=section.balancer.name))
 
 
 @contextmanager
-def _skipping_if_lost(context: StepContext, balancer: Host) -> Iterator[None]:
+def _skipping_if_lost(context: StepContext, balancer: Host, must_reach: Collection[str] = ()) -> Iterator[None]:
     try:
         yield
     except UnreachableError as error:
-        _postpone(context, balancer, error)
+        _postpone(context, balancer, error, must_reach)
     except StepError as error:
         raise StepError(f"{balancer.name}: {error.message}", hint=error.hint) from error
 
 
-def _postpone(context: StepContext, balancer: Host, error: ScalerError) -> None:
+def _postpone(context: StepContext, balancer: Host, error: ScalerError, must_reach: Collection[str]) -> None:
+    if balancer.name in must_reach and not is_silent(error):
+        raise StepError(f"{balancer.name}: its worker backends cannot be changed: {error.message}", hint=error.hint)
     if balancer.name not in context[_POSTPONED] and balancer not in context.plan.leaving:
         context[_POSTPONED].add(balancer.name)
-        context.postpone(balancer.name, f"{error.message.removeprefix(f'{balancer.name}: ')}; {CATCH_UP}")
+        context.postpone(balancer.name, not_updated(context.cluster, context.plan, balancer.name, error))
+
+
+def not_updated(cluster: Cluster, plan: Plan, name: str, error: ScalerError) -> Finding:
+    """Return that the load balancer ``name`` keeps its lines; only one that does not answer at all serves no client."""
+    why = without_name(name, error.message)
+    if is_silent(error):
+        return Finding.action("balancer-down", why, fix=CATCH_UP, subject=name)
+    message = f"its worker backends are not updated: {why}"
+    fix = f"{error.hint or 'repair it'}; then: scaler apply"
+    if name in balancers_for(cluster, plan.hosts):
+        return Finding.unmet("backends-not-updated", message, fix=fix, subject=name)
+    return Finding.action("backends-not-updated", message, fix=fix, subject=name)
+
+
+def balancers_for(cluster: Cluster, hosts: Sequence[Host]) -> set[str]:
+    """Return the names of the load balancers with a managed section for the pool of one of ``hosts``."""
+    names: set[str] = set()
+    for entry in cluster.settings.managed_backends:
+        if any(entry.pool in {None, host.pool} for host in hosts):
+            names.update(balancer.name for balancer in cluster.balancers_of(entry))
+    return names
 
 
 DELETE_BACKENDS = DeleteBackends()

@@ -11,6 +11,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes, resources
 from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import scaled
+from scaler.model.findings import Finding
 from scaler.model.state import STARTUP_TAINT
 from scaler.model.summaries import host_list, shown
 from scaler.plan.drain.scheduling import tolerates
@@ -56,7 +57,8 @@ def report(context: RunContext, names: Sequence[str], *, were_tainted: bool = Fa
         wait_while(context.clock, poll_for_delayed_pods, timeout=timeout, every=0.5)
     except ScalerError as e:
         node_list = shown(host_list(names))
-        context.warn(f"the pods of DaemonSets are not checked on {node_list}: {e.message}")
+        message = f"the pods of DaemonSets are not checked on {node_list}: {e.message}"
+        context.warn(Finding.action("daemonsets-unchecked", message, fix="see: scaler kubectl -- get daemonsets -A"))
     for name, pods in unready_by_node.items():
         _warn_of_pods(context, name, pods)
 
@@ -77,11 +79,11 @@ def _warn_of_pods(context: RunContext, name: str, pods: Sequence[UnreadyPod]) ->
     for pod in pods:
         if pod.failed:
             command = f"scaler kubectl -- -n {pod.namespace} describe pod {pod.name}"
-            context.warn(f"{name}: {_describe(pod)}; see: {command}")
+            context.warn(Finding.action("daemonset-fails", _describe(pod), fix=f"see: {command}", subject=name))
     starting = [pod.daemonset for pod in pods if not pod.failed]
     if starting:
-        command = f"scaler kubectl -- get pods -A --field-selector spec.nodeName={name}"
-        context.warn(f"{name}: DaemonSets are still starting: {', '.join(starting)}; see: {command}")
+        message = f"DaemonSets are still starting: {', '.join(starting)}"
+        context.warn(Finding.note("daemonsets-starting", message, subject=name))
 
 
 def require(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -11,11 +12,13 @@ from scaler.facts.credentials import ClusterIdentity
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.ssh import host_script, on_each
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 from scaler.preflight import probe
 from scaler.preflight.leftovers import OF_WORKERS
 from scaler.preflight.routes import overlapping
 from scaler.steps import units
 from scaler.steps.host_identity import recorded_identity
+from scaler.steps.workers import cluster_secrets
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -41,6 +44,10 @@ class Detached(NamedTuple):
 
     parts: Parts
     credentials: HostCredentials
+    # A Node or a kubeconfig shows that it is a node of this cluster.
+    is_node: bool
+    # scaler runs on that host.
+    is_here: bool
     leftovers: tuple[str, ...] = ()
     services: tuple[str, ...] = ()
 
@@ -62,49 +69,81 @@ def with_credentials(
     hosts: Sequence[Host],
     known: Mapping[str, RecordedIdentity],
     group: str,
-    warn: Callable[[str], None] = lambda _: None,
+    warn: Callable[[Finding], None] = lambda _: None,
 ) -> dict[str, RecordedIdentity]:
     """Return ``known`` with the credentials that will be deleted on each of ``hosts``, which leave ``group``.
 
     ``warn`` is called for each CA key that stays on a host.
     """
-    stopping = set(node_parts.CONTROL_PLANE) if group == "masters" else set()
-    if not cluster.has_stacked_etcd:
+    stopping = {"workers": set(), "masters": set(node_parts.CONTROL_PLANE), "etcd": {"etcd"}}[group]
+    if group == "masters" and not cluster.has_stacked_etcd:
         stopping.discard("etcd")
-    foreign = [host for host in hosts if not known[host.name].receipt]
+    leaving = {host.name for host in hosts}
+
+    def with_files(host: Host) -> RecordedIdentity:
+        identity = known[host.name]
+        found = _inspect(ssh, cluster, host, identity, stopping)
+        keys = _deletable_keys(ssh, cluster, host, found, leaving)
+        for path in _kept_ca_keys(found, keys):
+            warn(Finding.impact("ca-key-stays", f"it keeps the CA key {path} for now", subject=host.name))
+        own = found.credentials.own if found.is_node and group != "etcd" else ()
+        return identity.model_copy(update={"credentials": (*own, *keys)})
+
     result = dict(known)
-    for name, node in on_each(foreign, lambda host: _inspect(ssh, cluster, host, known[host.name], stopping)).items():
-        if isinstance(node, ScalerError):
-            raise PreflightError(node.message, hint=f"{node.hint or 'repair it first'}; nothing was changed")
-        result[name] = known[name].model_copy(update={"credentials": node.credentials.own if node else ()})
-        if node:
-            for key in node.credentials.ca_keys:
-                warn(f"{name} keeps the CA key {key.path}: delete it afterwards, once you have another copy")
+    for name, identity in on_each([host for host in hosts if not known[host.name].receipt], with_files).items():
+        if isinstance(identity, ScalerError):
+            raise PreflightError(identity.message, hint=f"{identity.hint or 'repair it first'}; nothing was changed")
+        result[name] = identity
     return result
 
 
-def describe(plan: Plan, names: Sequence[str]) -> Iterator[str]:
+def delete_keys(context: StepContext, host: Host) -> None:
+    """Delete the cluster's keys on ``host`` whose other copy still exists, and report the CA keys that stay."""
+    found = _inspect(context.ssh, context.cluster, host, recorded_identity(context.plan, host.name))
+    leaving = {each.name for each in context.plan.leaving}
+    keys = _deletable_keys(context.ssh, context.cluster, host, found, leaving)
+    cluster_secrets.delete(context, host, keys)
+    for path in _kept_ca_keys(found, keys):
+        fix = "delete it there, once you have another copy and nothing on the host needs it"
+        context.warn(Finding.action("ca-key-left", f"it keeps the CA key {path}", fix=fix, subject=host.name))
+
+
+def _kept_ca_keys(found: Detached, deleted: Collection[str]) -> list[str]:
+    return [key.path for key in found.credentials.ca_keys if key.path not in deleted]
+
+
+def _deletable_keys(ssh: Ssh, cluster: Cluster, host: Host, found: Detached, leaving: Collection[str]) -> list[str]:
+    """Return the keys with a verified copy; none if a component may still use them, or ``pki_dir`` is on that host."""
+    if found.parts.control_plane or found.is_here:
+        return []
+    return cluster_secrets.copied_keys(ssh, cluster, host, found.credentials, leaving)
+
+
+def describe(names: Sequence[str]) -> Iterator[str]:
     """Yield what is done on the hosts called ``names``."""
     yield f"{', '.join(names)}: set up by another installer."
     yield "Verify that it is the same machine, stop Kubernetes' containers, and unmount the kubelet's volumes."
     yield "Delete kube-proxy's rules. Stop and disable its local load balancer, unless that serves something else."
-    for name in names:
-        if paths := recorded_identity(plan, name).credentials:
-            yield f"On {name}, delete these kubeconfigs and keys: {', '.join(paths)}."
     yield "Keep its other files. Report what is left of the node, and what to remove before it can join again."
+
+
+def describe_credentials(plan: Plan) -> Iterator[str]:
+    """Yield the credentials that are deleted on each host of another installer."""
+    for host in plan.leaving:
+        if paths := recorded_identity(plan, host.name).credentials:
+            yield f"On {host.name}, delete these kubeconfigs and keys: {', '.join(paths)}."
 
 
 def prepare(context: StepContext, host: Host) -> Detached | None:
     """Stop the local load balancer of ``host``, and return what else it has; None if it may not be the cluster's."""
-    known = recorded_identity(context.plan, host.name)
-    found = _inspect(context.ssh, context.cluster, host, known)
-    if found is None:
+    found = _inspect(context.ssh, context.cluster, host, recorded_identity(context.plan, host.name))
+    if not found.is_node:
         return None
     installed_units, installed_paths = context.installer.workers.leftovers(host)
     services = list(installed_units)
     if balancer := local_balancer.find(context.ssh, host, found.parts.server):
         services.append(balancer.unit)
-        if balancer.dedicated and not (found.parts.control_plane or _is_here(known)):
+        if balancer.dedicated and not (found.parts.control_plane or found.is_here):
             units.stop(context, host, balancer.unit)
     leftovers = [
         *OF_WORKERS,
@@ -119,8 +158,8 @@ def prepare(context: StepContext, host: Host) -> Detached | None:
 
 def _inspect(
     ssh: Ssh, cluster: Cluster, host: Host, known: RecordedIdentity, stopping: Collection[str] = ()
-) -> Detached | None:
-    """Read the node's parts on ``host``; return None if neither a Node nor a kubeconfig shows that it is ours.
+) -> Detached:
+    """Read the node's parts and the credentials on ``host``.
 
     The components in ``stopping`` will not run any more when its credentials are deleted.
     """
@@ -130,7 +169,7 @@ def _inspect(
     parts = parts._replace(control_plane=tuple(name for name in parts.control_plane if name not in stopping))
     identity = ClusterIdentity(admin.ca.decode(), admin.server)
     found = credentials.inspect(ssh, host, parts, identity, spared=str(config) if _is_here(known) else "")
-    return Detached(parts, found) if known.uid or found.is_of_cluster else None
+    return Detached(parts, found, is_node=bool(known.uid) or found.is_of_cluster, is_here=_is_here(known))
 
 
 def _is_here(known: RecordedIdentity) -> bool:
@@ -144,29 +183,25 @@ def _outermost(paths: Iterable[str]) -> tuple[str, ...]:
     return tuple(path for path in every if every.keys().isdisjoint(map(str, PurePosixPath(path).parents)))
 
 
-def report_leftovers(context: StepContext, name: str, found: Detached, run: HostRun, etcd_advice: str) -> None:
-    """Report what the operator has to delete or stop on host ``name``: one task per line, the most urgent first."""
+def report_leftovers(context: StepContext, name: str, found: Detached, run: HostRun) -> None:
+    """Report what the operator has to delete or stop on host ``name``, the most urgent first."""
     context.retract(name)
-    left, ca_keys = found.credentials.others, found.credentials.ca_keys
+    left = found.credentials.others
+    if left:
+        context.measures.setdefault("credentials_left", {})[name] = [each._asdict() for each in left]
+    for each in left:
+        if each not in found.credentials.ca_keys:
+            message = f"it keeps {each.path} ({each.gives})"
+            context.postpone(name, Finding.action("credential-left", message, fix="delete it there"))
+    if found.services:
+        fix = f"unless something else needs them, run there: systemctl disable --now {' '.join(found.services)}"
+        context.postpone(name, Finding.action("services-left", "services of the node still run", fix=fix))
     reported = [result for result in run.results.values() if "leftovers" in result]
     output: Mapping[str, Any] = reported[0] if reported else {"leftovers": [], "routes": []}
     routes = dict.fromkeys(text for text, _ in overlapping(output["routes"], context.cluster.settings))
-    leftovers = [*output["leftovers"], *(f"route {text}" for text in routes)]
-    if not (found.parts.units or left or leftovers or found.services or etcd_advice):
-        return
-    lines = [
-        f"the host still has a CA key: delete {each.path} ({each.gives}), once you have another copy"
-        for each in ca_keys
-    ]
-    lines += filter(None, ["another installer set up the host, so scaler left its other files", etcd_advice])
-    lines += [f"delete {each.path} ({each.gives})" for each in left if each not in ca_keys]
-    if left:
-        context.measures.setdefault("credentials_left", {})[name] = [each._asdict() for each in left]
-    if found.services:
-        lines.append(f"stop and disable these services, unless something else needs them: {', '.join(found.services)}")
-    if leftovers:
-        lines.append(f"before you add {name} again, remove: {', '.join(leftovers)}; then restart its container runtime")
-    context.postpone(name, ";\n  ".join(lines))
+    if leftovers := [*output["leftovers"], *(f"route {text}" for text in routes)]:
+        finding = _blocks_return(name, leftovers)
+        context.postpone(name, replace(finding, fix=f"{finding.fix}; then restart its container runtime"))
 
 
 def report_member(context: StepContext, host: Host) -> None:
@@ -178,4 +213,9 @@ def report_member(context: StepContext, host: Host) -> None:
     failed = "its remaining files cannot be listed"
     occupied = host_script.read(context.ssh, host, "paths.read_occupied", {"paths": paths}, _Occupied, failed=failed)
     if occupied.paths:
-        context.postpone(host.name, f"before you add {host.name} again, remove: {', '.join(occupied.paths)}")
+        context.postpone(host.name, _blocks_return(host.name, occupied.paths))
+
+
+def _blocks_return(name: str, leftovers: Iterable[str]) -> Finding:
+    fix = f"before you add {name} again, remove: {', '.join(leftovers)}"
+    return Finding.action("files-left", "another installer's files stay", fix=fix)

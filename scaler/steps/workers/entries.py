@@ -16,6 +16,7 @@ from scaler.install.workers import IPV6_ADDRESSES, POD_CIDRS
 from scaler.model import entry_lines
 from scaler.model.endpoints import by_family, split_pair
 from scaler.model.entry_lines import node_line
+from scaler.model.findings import Finding
 from scaler.model.worker_model import NodeValues, fill_placeholders, is_for_peers, peer_values, placeholder
 from scaler.plan.plan import NodeEntries
 from scaler.steps.base import NoUndo
@@ -247,11 +248,11 @@ class RemoveEntries(NoUndo):
             if isinstance(left, ScalerError):
                 failures[name] = left.message
             elif left:
-                context.postpone(
-                    etc_hosts.PATH, f"delete {', '.join(left)} on {name}: scaler keeps lines written by hand"
-                )
+                message = f"lines that were written by hand still name {', '.join(left)} on {name}"
+                context.postpone(etc_hosts.PATH, Finding.action("host-name-left", message, fix="delete them"))
         for name, why in failures.items():
-            context.postpone(name, f"delete the name or route of {', '.join(nodes)} there: {why}")
+            fix = f"delete the name or route of {', '.join(nodes)} there"
+            context.postpone(name, Finding.action("entries-left", why, fix=fix))
         return {}
 
 

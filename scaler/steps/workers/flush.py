@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.gateways.ssh import host_script
+from scaler.model.findings import Finding
 from scaler.steps.base import failures_on
 
 if TYPE_CHECKING:
@@ -15,10 +16,12 @@ if TYPE_CHECKING:
 
 
 def flush_nodes(context: StepContext, hosts: Sequence[Host]) -> None:
-    """Flush the certificates and images of ``hosts``; a failure is a warning, since the kernel soon does it too."""
+    """Flush the certificates and images of ``hosts``; a failure is only a note, since the kernel soon does it too."""
 
     def flush(host: Host) -> None:
         host_script.must_change(context.ssh, host, "node.joining.flush", {}, failed="the flush failed")
 
     for name, reason in failures_on(hosts, flush).items():
-        context.warn(f"the newest files of {name} may not be on its disk yet: {reason}")
+        context.warn(
+            Finding.note("not-flushed", f"its newest files may not be on its disk yet: {reason}", subject=name)
+        )

@@ -12,6 +12,7 @@ from scaler.gateways.local.files import sha256
 from scaler.gateways.ssh import on_each
 from scaler.install import settings_record
 from scaler.install.installer import node_installer
+from scaler.model.findings import Finding
 from scaler.steps import send_ahead
 from scaler.steps.base import hosts_except, run_playbook
 from scaler.steps.workers.issue_credentials import delete_token_or_warn
@@ -68,7 +69,8 @@ class InstallNode:
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop the units and restore the host's previous state; a node that was installed before stays."""
         if _was_installed_before(context, host):
-            context.warn(f"{host.name} was installed as a node before this run: its files and services stay")
+            message = "it was installed as a node before this run: its files and services stay"
+            context.warn(Finding.note("installed-before", message, subject=host.name))
             return
         variables = {host.name: {"scaler_pod_networks": pod_networks(context)}}
         if failures := run_playbook(context, REMOVAL, "workers", [host], variables):
@@ -88,7 +90,8 @@ def _record_settings(context: StepContext, hosts: Sequence[Host]) -> None:
         for digest, names in names_by_digest.items():
             context.kube.annotate(names, {settings_record.ANNOTATION: digest})
     except ScalerError as error:
-        context.warn(f"cannot record the settings of the new nodes: {error.message}; to record them: scaler apply")
+        message = f"cannot record the settings of the new nodes: {error.message}"
+        context.warn(Finding.action("settings-not-recorded", message, fix="to record them: scaler apply"))
 
 
 def _keeps_control_plane(context: StepContext, host: Host) -> bool:

@@ -8,6 +8,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.kube import resources
 from scaler.install.installer import node_installer
 from scaler.install.workers import TOKEN_IDS
+from scaler.model.findings import Finding
 from scaler.steps.context import NoUndo
 
 if TYPE_CHECKING:
@@ -61,7 +62,8 @@ def delete_token_or_warn(context: StepContext, host_name: str) -> None:
     try:
         delete_token(context, host_name)
     except ScalerError as e:
-        context.warn(f"the bootstrap token of {host_name} was not deleted, and expires within minutes: {e.message}")
+        message = f"its bootstrap token was not deleted, and expires within minutes: {e.message}"
+        context.warn(Finding.note("token-not-deleted", message, subject=host_name))
 
 
 ISSUE_CERTIFICATES = IssueCertificates()

@@ -10,6 +10,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import ForbiddenError, resources
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import limit_text
+from scaler.model.findings import Finding
 from scaler.pki import approval
 from scaler.steps.workers.smoke_tests import clean_up
 from scaler.verify import checks
@@ -51,16 +52,18 @@ def start_pod(context: StepContext, names: Sequence[str], change: str) -> PodTes
     why = wait_while(context.clock, faults, timeout=NODE_SECONDS, every=1.0)
     if not any(node.ready for node in nodes):
         # These hosts are no nodes, or were not Ready before either.
-        context.warn("; ".join(why))
+        context.warn(*(Finding.note("node-unusable", fault) for fault in why))
         nodes[:] = [node for node in candidates(context.kube, (), ()) if node.ready][:_TRIED]
         why = _move_usable_first(context, nodes) if nodes else why
         if preferred and nodes and not why:
-            context.warn(f"the pod that verifies {change} runs on {nodes[0].name} instead")
+            context.warn(
+                Finding.note("other-test-node", f"the pod that verifies {change} runs on {nodes[0].name} instead")
+            )
     if why:
         why = [*why, f"waited {limit_text(NODE_SECONDS)}"]
         raise StepError(f"no node can run a pod: {'; '.join(why)}", hint="find the cause: scaler status")
     if not nodes:
-        context.warn(f"no pod was started to verify {change}: no node is Ready")
+        _report_unverified(context, change, "no node is Ready")
     return _run_pod(context, nodes[0].name, change) if nodes else PodTest()
 
 
@@ -103,18 +106,23 @@ def _run_pod(context: StepContext, node: str, change: str) -> PodTest:
         verification.begin()
         (result,) = verification.verify([node], [], lambda _: None)
         if result.failed and _lacks_image(where):
-            context.warn(f"no pod was started to verify {change}: {node} cannot pull {context.verify_image}")
+            _report_unverified(context, change, f"{node} cannot pull {context.verify_image}")
         elif result.failed:
             return PodTest(failure=reasons(result))
         elif result.checks[0].outcome == "not run":
-            context.warn(f"no pod was started to verify {change} on {node}: {result.checks[0].reason}")
+            _report_unverified(context, change, f"{node}: {result.checks[0].reason}")
         else:
             return PodTest(node)
     except RefusedError as e:
-        context.warn(f"no pod was started to verify {change}: {e.message}")
+        _report_unverified(context, change, e.message)
     finally:
         clean_up(context)
     return PodTest()
+
+
+def _report_unverified(context: StepContext, change: str, why: str) -> None:
+    message = f"no pod was started to verify {change}: {why}"
+    context.warn(Finding.unmet("change-unverified", message, fix="once that is fixed: scaler verify"))
 
 
 def _lacks_image(where: ScratchNamespace) -> bool:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.gateways.kube import pods, resources
 from scaler.model import traffic_signal
+from scaler.model.findings import Finding
 from scaler.model.node_marks import Marks, MarksChange, all_marks
 from scaler.model.state import Node, Taint
 from scaler.plan.drain.scheduling import is_evicted_by
@@ -45,10 +46,9 @@ def _revert_once(context: StepContext, name: str, change: MarksChange) -> None:
     reverse = MarksChange(removed=change.added, added=returning - evicting, new_record=change.old_record)
     _patch_if_needed(context, body, reverse)
     for taint in evicting.words:
-        context.warn(
-            f"{name} does not get the taint {taint} back, since that would evict pods; "
-            f"to set it anyway: scaler kubectl -- taint node {name} {taint}"
-        )
+        message = f"it does not get the taint {taint} back, since that would evict pods"
+        fix = f"to set it anyway: scaler kubectl -- taint node {name} {taint}"
+        context.warn(Finding.action("taint-not-restored", message, fix=fix, subject=name))
 
 
 def _patch_if_needed(context: StepContext, body: JsonObject, change: MarksChange) -> None:

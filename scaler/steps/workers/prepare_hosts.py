@@ -10,6 +10,7 @@ from scaler.gateways.ssh import host_script
 from scaler.host.change.prepare import INSTALL, LOCK_SECONDS
 from scaler.model import kernel_packages, systems
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 from scaler.plan.recipes import prepare_hosts
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
 
@@ -50,7 +51,8 @@ def _prepare(context: StepContext, host: Host, planned: Preparation | None) -> N
         preparation = preflight.preparations(_repeat_checks(context, host)).get(host.name)
         if preparation is None:
             return
-        context.warn(f"{host.name} needs a preparation that was not known before its boot: {preparation.text}")
+        message = f"it needs a preparation that was not known before its boot: {preparation.text}"
+        context.warn(Finding.note("prepared-after-boot", message, subject=host.name))
     _apply_preparation(context, host, preparation)
     # Only now is it known which versions the packages have.
     _must_pass_checks(context, host)

@@ -13,11 +13,12 @@ from scaler.gateways.ansible.payload import CACHE, SENT_AHEAD
 from scaler.gateways.kube import pods
 from scaler.gateways.ssh import on_each
 from scaler.install import installer
+from scaler.model.findings import Finding
 from scaler.steps import send_ahead
-from scaler.steps.base import NoUndo, hosts_except, run_playbook
+from scaler.steps.base import NoUndo, failures_on, hosts_except, run_playbook
 from scaler.steps.etcd import fence
 from scaler.steps.host_identity import is_detached, other_owner, read_identity, recorded_identity
-from scaler.steps.workers import detach_host
+from scaler.steps.workers import cluster_secrets, detach_host
 from scaler.steps.workers.network import pod_networks
 from scaler.steps.workers.prefetch_hosts import prefetch
 
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.gateways.ansible.playbooks import HostRun
+    from scaler.install.installer import Installer
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
@@ -64,8 +66,11 @@ class ResetHosts(NoUndo):
         if lines and plan.removes_from != "etcd":
             lines.append("Restore its sysctls. The runtime's images stay, and kernel modules until its next boot.")
         if foreign:
-            lines += detach_host.describe(plan, foreign)
-        return lines + [f"{name} is permanently lost: {_left_on_lost_host(plan)}." for name in plan.dead]
+            lines += detach_host.describe(foreign)
+        lines += detach_host.describe_credentials(plan)
+        if plan.removes_from != "workers" and _foreign_hosts(installer.choose(settings), plan, plan.leaving):
+            lines.append("Delete the data of the etcd member that was removed on it, if any.")
+        return lines + [f"{name} is permanently lost: {_left_on_lost_host(plan).advice}." for name in plan.dead]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Verify that each host is the one in the plan, then reset it; permanently lost hosts are not contacted."""
@@ -76,6 +81,8 @@ class ResetHosts(NoUndo):
             context.step_result = "Hosts not reset (permanently lost)"
         refusals = on_each(existing, lambda host: _refusal(context, host))
         failures = {name: why.message if isinstance(why, ScalerError) else why for name, why in refusals.items() if why}
+        of_other_installer = _foreign_hosts(context.installer, plan, hosts_except(existing, failures))
+        failures |= failures_on(of_other_installer, lambda host: _delete_secrets(context, host))
         foreign = [
             h for h in existing if h.name not in failures and is_detached(context.installer.workers, plan, h.name)
         ]
@@ -97,7 +104,6 @@ class ResetHosts(NoUndo):
         }
         for name, found in detached.items():
             variables[name]["scaler_detach"] = found.variables
-        etcd_advice = _data_left(context) if plan.removes_from == "etcd" or context.has_stacked_etcd else ""
         for group in _RESET_AS[plan.removes_from or "workers"]:
             left = [host for host in existing if host.name not in failures]
             if group == "loadbalancers":
@@ -107,16 +113,33 @@ class ResetHosts(NoUndo):
                 run_playbook(context, _PLAYBOOKS[group], group, left, variables, results=results) if left else {}
             )
             for name in detached.keys() - failures.keys() if group == "workers" else ():
-                detach_host.report_leftovers(context, name, detached[name], results[name], etcd_advice)
+                detach_host.report_leftovers(context, name, detached[name], results[name])
         _delete_last_pods(context, hosts_except(existing, failures))
         _delete_sent_binaries(context, hosts_except(existing, failures))
-        for host in existing:
-            reported = host.name in detached and plan.removes_from != "etcd"
-            if etcd_advice and not (reported or recorded_identity(plan, host.name).receipt):
-                context.postpone(host.name, etcd_advice)
-                if plan.removes_from == "etcd" and host.name not in failures:
-                    detach_host.report_member(context, host)
+        if plan.removes_from == "etcd":
+            for host in hosts_except(of_other_installer, failures):
+                detach_host.report_member(context, host)
         return failures
+
+
+def has_foreign_hosts(chosen: Installer, group: str) -> bool:
+    """Return whether a host of ``group`` without scaler's receipt was set up by another installer."""
+    return group in chosen.workers.detached_groups or bool(chosen.masters.data_left)
+
+
+def _foreign_hosts(chosen: Installer, plan: Plan, hosts: Sequence[Host]) -> list[Host]:
+    """Return those of ``hosts`` that can be reached, and that another installer set up."""
+    if not has_foreign_hosts(chosen, plan.removes_from):
+        return []
+    return [host for host in plan.reachable(hosts) if not recorded_identity(plan, host.name).receipt]
+
+
+def _delete_secrets(context: StepContext, host: Host) -> None:
+    """Delete what gives access to the whole cluster on a host of another installer."""
+    detach_host.delete_keys(context, host)
+    group = context.plan.removes_from
+    if group == "etcd" or (group == "masters" and context.has_stacked_etcd):
+        cluster_secrets.delete_etcd_data(context, host)
 
 
 def _delete_last_pods(context: StepContext, hosts: Sequence[Host]) -> None:
@@ -140,11 +163,6 @@ def _may_have(context: StepContext, hosts: Sequence[Host], path: str) -> list[Ho
     return [host for host in hosts if absent[host.name] is not True]
 
 
-def _data_left(context: StepContext) -> str:
-    """Return what the operator has to delete on a leaving host that scaler did not install."""
-    return "" if context.plan.removes_from == "workers" else context.installer.masters.data_left
-
-
 def _fill_caches(context: StepContext, hosts: Sequence[Host]) -> None:
     """Cache what each host needs to join again, while it is still installed there and does not have to be sent."""
     workers = context.installer.workers
@@ -152,7 +170,8 @@ def _fill_caches(context: StepContext, hosts: Sequence[Host]) -> None:
     complete = on_each(hosts, lambda host: workers.is_prefetched(context.ssh, context.store, settings, host))
     failures = prefetch(context, "workers", [host for host in hosts if complete[host.name] is not True])
     for name, why in failures.items():
-        context.postpone(name, f"it joins again with all its files sent: {why}")
+        message = f"it joins again with all its files sent: {why}"
+        context.postpone(name, Finding.action("not-prefetched", message, fix=f"scaler prefetch {name}"))
 
 
 def _report_lost_hosts(context: StepContext, hosts: Sequence[Host]) -> None:
@@ -171,22 +190,19 @@ def _refusal(context: StepContext, host: Host) -> str:
     if found.machine_id != known:
         return f"it is another machine than was planned for (machine-id {found.machine_id}, not {known})"
     wrong = other_owner(found, host, context.cluster.name)
-    if not wrong and found.claim is None and (found.files or _data_left(context)):
-        context.postpone(
-            host.name,
-            "scaler did not install it and does not know which files to remove: they stay, with "
-            f"{_HOLDS[group]}; its units are stopped and disabled",
-        )
+    is_foreign_member = group != "workers" and context.installer.masters.data_left
+    if not wrong and found.claim is None and (found.files or is_foreign_member):
+        message = f"scaler did not install it and does not know which files to remove: they stay, with {_HOLDS[group]}"
+        fix = "delete them, or reinstall the host; its units are stopped and disabled"
+        context.postpone(host.name, Finding.action("foreign-files-left", message, fix=fix))
     return wrong
 
 
-def _left_on_lost_host(plan: Plan) -> str:
+def _left_on_lost_host(plan: Plan) -> Finding:
     """Return what a permanently lost host of ``plan`` still has."""
-    what = _HOLDS[plan.removes_from or "workers"]
-    return (
-        f"it was never contacted and still holds {what}; a certificate stays valid until it expires, so keep the host "
-        "off the network, or reinstall it first"
-    )
+    message = f"it was never contacted and still holds {_HOLDS[plan.removes_from or 'workers']}"
+    fix = "a certificate stays valid until it expires, so keep the host off the network, or reinstall it first"
+    return Finding.action("lost-host-has-keys", message, fix=fix)
 
 
 RESET_HOSTS = ResetHosts()

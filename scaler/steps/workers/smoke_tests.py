@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
 from scaler.model.verification import Result
+from scaler.model.verify_pods import RUN_LABEL
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.context import UntestedError
 from scaler.steps.service import start_daemons
@@ -19,7 +21,7 @@ from scaler.verify.checks import ClusterFeatures, dual_stack
 from scaler.verify.checks.addresses import REACHES_ADDRESSES
 from scaler.verify.checks.services import DNS_ANSWERS
 from scaler.verify.namespace import ScratchNamespace, blocks_joins
-from scaler.verify.peers import PEERS, candidates, choose_peers
+from scaler.verify.peers import candidates, choose_peers, unusable_peers
 from scaler.verify.verification import Verification, reasons
 
 if TYPE_CHECKING:
@@ -70,8 +72,7 @@ def run_smoke_tests(
     """
     # A peer is another node that runs a test pod, as the other end of the network checks.
     peers = choose_peers(context.kube, names, existing, least_preferred, hosts)
-    for faulty_peer_warning in peers.faulty.values():
-        context.warn(faulty_peer_warning)
+    context.warn(*peers.faulty.values())
     try:
         dns_caches = dns.wait_for_caches(context.kube, context.clock, names)
         run_checks = partial(_run_checks, context, names, peers, existing, dns_caches)
@@ -87,7 +88,7 @@ def run_smoke_tests(
 
     passed_results = [result for result in results if not result.failed]
     _warn_of_unverified_features(context, passed_results)
-    old_node_names = {node.name for node in existing} - set(names)
+    old_node_names = {node.name for node in existing} - {*names, *context.plan.dead}
     for result in passed_results:
         _record_skipped_checks(context, result, old_node_names)
     return {result.node: reasons(result) for result in results if result.failed}
@@ -138,14 +139,10 @@ def _only_lost_the_api(result: NodeResult) -> bool:
 def _tolerate_blocked_addresses_on_master(context: RunContext, result: NodeResult) -> NodeResult:
     """Count the check of the setting ``verify_addresses`` as "not run" if it failed on a master.
 
-    The allow-lists of these addresses often have only workers. A check that is "not run" causes only a warning.
+    The allow-lists of these addresses often have only workers.
     """
     failure = result.find(REACHES_ADDRESSES.name, "failed")
-    if failure is None:
-        return result
-    matching_nodes = nodes(context.kube, [result.node])
-    is_master = any(node.is_master for node in matching_nodes)
-    if not is_master:
+    if failure is None or not _is_master(context, result.node):
         return result
     check_as_not_run = failure.model_copy(update={"outcome": "not run"})
     # with_checks replaces the earlier result of the same check.
@@ -224,7 +221,22 @@ def _warn_of_unverified_features(context: RunContext, results: Sequence[NodeResu
     for result in results:
         skipped = result.find(REACHES_ADDRESSES.name, "not run")
         if skipped:
-            _warn_unverified(context, "access to verify_addresses", [result.node], skipped.reason)
+            context.warn(_unverified_addresses(context, result.node, skipped.reason))
+
+
+def _unverified_addresses(context: RunContext, name: str, why: str) -> Finding:
+    """Return that the node ``name`` has not reached ``verify_addresses``, which only workers must."""
+    message = f"access to verify_addresses is not verified: {why}"
+    fix = f"once that is fixed: scaler verify {name}"
+    if _is_master(context, name):
+        return Finding.note("addresses-unverified", message, subject=name)
+    if context.plan.allow_untested:
+        return Finding.action("addresses-unverified", message, fix=fix, subject=name)
+    return Finding.unmet("addresses-unverified", message, fix=fix, subject=name)
+
+
+def _is_master(context: RunContext, name: str) -> bool:
+    return any(node.is_master for node in nodes(context.kube, [name]))
 
 
 def _warn_of_skipped_group(context: RunContext, results: Sequence[NodeResult], *, group: str, feature: str) -> None:
@@ -241,9 +253,9 @@ def _warn_of_skipped_group(context: RunContext, results: Sequence[NodeResult], *
 
 
 def _warn_unverified(context: RunContext, feature: str, names: Sequence[str], why: str) -> None:
-    """Warn that ``feature`` is not verified on the nodes ``names``."""
-    node_list = shown(host_list(names))
-    context.warn(f"{feature} is not verified on {node_list}: {why}; test it later: scaler verify {names[0]}")
+    """Report that ``feature`` is not verified on the nodes ``names``, since it is broken in the whole cluster."""
+    message = f"{feature} is not verified on {shown(host_list(names))}: {why}"
+    context.warn(Finding.action("cluster-feature-broken", message, fix=f"once that is fixed: scaler verify {names[0]}"))
 
 
 def _run_checks(
@@ -255,7 +267,7 @@ def _run_checks(
 ) -> list[NodeResult]:
     """Start one pod on each of ``names`` and ``peers``, run all checks, and always clean up.
 
-    An error in the first round of checks is raised. An error while failed checks are repeated causes only a warning.
+    An error in the first round of checks is raised. An error while failed checks are repeated keeps their results.
     """
     scratch = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
     features = _read_features(context, names)
@@ -281,10 +293,11 @@ def _run_checks(
         first_round_finished = bool(results)
         if not first_round_finished:
             raise
-        context.warn(f"the network checks were not repeated with other nodes: {e.message}")
+        message = f"the network checks were not repeated with other nodes: {e.message}"
+        context.warn(Finding.note("checks-not-repeated", message))
     finally:
         _clean_up_or_warn(context, scratch.namespace)
-    _warn_of_unusable_peers(context, verification.unusable)
+    context.warn(*unusable_peers(verification.unusable))
     return results
 
 
@@ -314,8 +327,7 @@ def _usable_old_nodes(
 ) -> list[Node]:
     """Return the old nodes on which a check can be repeated; the peers that were used already come first."""
     tested_nodes = {result.node for result in results}
-    unusable_peers = set(verification.unusable)
-    excluded_names = tested_nodes | unusable_peers
+    excluded_names = tested_nodes | set(verification.unusable)
     usable_by_name = {node.name: node for node in existing if node.name not in excluded_names}
     used_peers: list[str] = []
     for result in results:
@@ -339,22 +351,9 @@ def _warn_of_single_stack_pods(context: RunContext, verification: Verification, 
         _warn_unverified(context, "the second IP family", names, "Services have two families, but test pods only one")
 
 
-def _warn_of_unusable_peers(context: RunContext, reason_by_node: Mapping[str, str]) -> None:
-    """Warn about the first few unusable peers with their reasons, and list the others in one more warning."""
-    names = list(reason_by_node)
-    # PEERS is the usual number of peers in a test.
-    max_detailed_warnings = PEERS
-    for name in names[:max_detailed_warnings]:
-        context.warn(f"node {name} cannot take part in the smoke tests: {reason_by_node[name]}")
-    further_names = names[max_detailed_warnings:]
-    if further_names:
-        node_list = shown(host_list(further_names))
-        context.warn(f"more nodes cannot take part in the smoke tests: {node_list}")
-
-
 def _leave_for_verify(context: RunContext, name: str, skipped_checks: str, why: str) -> None:
-    """Record that the node ``name`` is untested, with the command that tests it later."""
-    context.untested[name] = f"{skipped_checks} did not run: {why}; once that is fixed: scaler verify {name}"
+    """Record that the node ``name`` is untested."""
+    context.untested[name] = f"{skipped_checks} did not run: {why}"
 
 
 def _clean_up_or_warn(context: RunContext, namespace: str) -> None:
@@ -362,21 +361,38 @@ def _clean_up_or_warn(context: RunContext, namespace: str) -> None:
     try:
         clean_up(context)
     except ScalerError as e:
-        context.warn(f"the test objects in namespace {namespace} were not deleted: {e.message}")
+        message = f"the test objects in namespace {namespace} were not deleted: {e.message}"
+        fix = f"scaler kubectl -- -n {namespace} delete pods,services -l {RUN_LABEL}={context.run}"
+        if not context.verify_pods.namespace:
+            fix = f"scaler kubectl -- delete namespace {namespace}"
+        context.warn(Finding.action("test-objects-left", message, fix=fix))
 
 
 def clean_up(context: RunContext) -> None:
     """Delete the test objects of this run and of the runs that it resumes, if they exist."""
     for run in context.runs:
         scratch = ScratchNamespace(context.kube, context.clock, run, context.verify_pods)
-        why_still_terminating = scratch.clean_up()
-        if why_still_terminating:
-            context.warn(why_still_terminating)
+        if still_terminating := scratch.clean_up():
+            context.warn(still_terminating)
 
 
 def _joining_nodes(context: StepContext, names: Sequence[str]) -> list[str]:
     """Return the ``names`` of the nodes that are joining; a node that was rebooted or upgraded is not new."""
     return [node.name for node in nodes(context.kube, names) if RUN_ANNOTATION in node.metadata.annotations]
+
+
+def _keep_untested_cordoned(context: StepContext, names: Sequence[str]) -> Failures:
+    """Return the joining nodes on which basic checks did not run; they stay cordoned, and are not rolled back."""
+    untested = [name for name in names if name in context.untested]
+    if not untested or context.plan.allow_untested:
+        return {}
+    failures = {name: context.untested.pop(name) for name in _joining_nodes(context, untested)}
+    resume = f"scaler runs resume {context.run}"
+    for name in failures:
+        context.held[name] = (
+            f"its node stays cordoned; repeat the tests: {resume}; or continue without them: {resume} --allow-untested"
+        )
+    return failures
 
 
 class RunSmokeTests:
@@ -406,6 +422,7 @@ class RunSmokeTests:
             last_choice = [node.name for node in others]
         failures = run_smoke_tests(context, names, possible_peers, last_choice, context.cluster.hosts())
 
+        failures |= _keep_untested_cordoned(context, names)
         passed = [name for name in names if name not in failures]
         failures |= readiness.wait_until_stable(context, passed)
         stable_hosts = [host for host in hosts if host.name not in failures]

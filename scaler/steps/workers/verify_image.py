@@ -10,6 +10,7 @@ from scaler.gateways.ssh import on_each
 from scaler.install.installer import choose, image_client
 from scaler.install.reference.images import has_image, import_image
 from scaler.model import imported_images
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -29,7 +30,7 @@ def describe(plan: Plan, settings: Settings) -> list[str]:
 def provide(context: StepContext, names: Iterable[str]) -> list[str]:
     """Import the image on the nodes ``names``, and on the running workers that the plan names; return those workers.
 
-    A failure is only a warning, since the node may still pull the image.
+    A failure is only a note, since the node may still pull the image.
     """
     image = _imported(context.cluster.settings)
     if image is None:
@@ -39,7 +40,8 @@ def provide(context: StepContext, names: Iterable[str]) -> list[str]:
     hosts = [known[name] for name in (*names, *peers) if name in known]
     for name, result in on_each(hosts, lambda host: _import(context, host, image)).items():
         if isinstance(result, ScalerError):
-            context.warn(f"{image.name} was not imported on {name}: {result.with_hint}")
+            message = f"{image.name} was not imported: {result.with_hint}"
+            context.warn(Finding.note("image-not-imported", message, subject=name))
     return peers
 
 

@@ -106,6 +106,8 @@ def _dns_answers(target: CheckTarget) -> str | Absent:
 
 # The DNS server in the pod's resolv.conf, which may be a node-local cache, resolves kubernetes.default.
 DNS_ANSWERS = ShellCheck("dns-answers", "node", _dns_answers, group="dns", full=False)
+# A Service of type LoadBalancer gets an address, which answers from this node.
+LOAD_BALANCER = ApiCheck("load-balancer", "services", _load_balancer, needs=("main", "balanced"))
 
 CHECKS = (
     DNS_ANSWERS,
@@ -119,8 +121,7 @@ CHECKS = (
     ),
     # A headless Service lists this node's pod by its own address.
     ApiCheck("headless", "services", _headless, needs=("main", "headless")),
-    # A Service of type LoadBalancer gets an address, which answers from this node.
-    ApiCheck("load-balancer", "services", _load_balancer, needs=("main", "balanced")),
+    LOAD_BALANCER,
     # A NodePort on other nodes forwards to the pod on this node.
     ShellCheck(
         "node-port",
