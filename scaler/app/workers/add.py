@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler import preflight
 from scaler.app import addresses
 from scaler.app.joining import amendments
 from scaler.app.workers.examination import Examination, examine
@@ -15,7 +16,7 @@ from scaler.model import versions
 from scaler.model.summaries import host_list
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import NodeState
-from scaler.preflight import NEXT_STEP, Finding, as_text, refusals, warnings_in
+from scaler.preflight import NEXT_STEP, HostFinding, refusals, warnings_in
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
@@ -32,7 +33,7 @@ class CheckedPlan(NamedTuple):
     """Hold a plan, the findings of its preflight, and the hosts that were refused (with ``keep_going``)."""
 
     plan: Plan
-    findings: tuple[Finding, ...]
+    findings: tuple[HostFinding, ...]
     refused: dict[str, str]
 
 
@@ -64,7 +65,7 @@ def prepare(
         hint = NEXT_STEP
         if passing_names:
             hint += "; --keep-going would add the others: " + host_list(passing_names)
-        raise PreflightError(as_text(examined.findings), hint=hint)
+        raise preflight.error(examined.findings, hint)
 
     accepted = [host for host in hosts if host.name not in refused]
     plan = plan_join(session, state, accepted, examined)
@@ -74,7 +75,7 @@ def prepare(
 def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], examined: Examination) -> Plan:
     """Return the plan that adds ``hosts``, which passed preflight, with the warnings about them and the network."""
     names = {host.name for host in hosts}
-    findings = [finding for finding in examined.findings if finding.host in names]
+    findings = [finding for finding in examined.findings if finding.subject in names]
     network = examined.network
     warnings = [*network.warnings, *warnings_in(findings)]
     rejoins = {name: rejoin for name, rejoin in examined.rejoins.items() if name in names}
@@ -104,7 +105,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     return plan.model_copy(update={"marks": saved_labels_and_taints})
 
 
-def _examine_after_boot(session: Session, hosts: Sequence[Host]) -> tuple[Finding, ...]:
+def _examine_after_boot(session: Session, hosts: Sequence[Host]) -> tuple[HostFinding, ...]:
     """Return the findings of preflight for ``hosts``, which did not answer when the plan was made."""
     state = kube.inspect(session.kube)
     return examine(session, hosts, state, booted=True).findings

@@ -20,7 +20,7 @@ from scaler.model.summaries import as_lines, host_list
 from scaler.plan import inheritance, pool_marks
 from scaler.plan.drain import outages
 from scaler.plan.drain.forecast import outage_obstacles
-from scaler.plan.drain.obstacles import Cause, Obstacle, refuse
+from scaler.plan.drain.obstacles import Cause, refuse
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes import replace_node
 from scaler.plan.recipes.add_node import must_not_be_master
@@ -156,7 +156,7 @@ def _with_forecast(session: Session, state: ClusterState, plan: Plan, old: Node,
     pending = {pod.key: pod for pod in predicted if pod.pending}
     if old.ready and not drain.allow_pending:
         remedy = f"change the workloads, or the labels and taints that {new.name} inherits (--no-inherit KEY)"
-        refuse([Obstacle(old.name, Cause.room, f"{key} ({pod.reason})", remedy) for key, pod in pending.items()])
+        refuse([Cause.room.on(old.name, f"{key} ({pod.reason})", remedy) for key, pod in pending.items()])
     refuse(outage_obstacles(predicted) if drain.no_outage else ())
     usable = any(node.takes_pods for node in after.nodes if node.name != old.name)
     message = f"no node is left that takes pods without tolerations: {new.name} is tainted"

@@ -148,7 +148,7 @@ def _examine_standby(
     refusals = dict([*_contradicting(cluster, state, hosts), *invalid.items(), *failed])
     examined = examine(session, [host for host in hosts if host.name not in refusals], state, progress)
     refusals |= preflight.refusals(examined.findings)
-    doubts = Counter(finding.host for finding in examined.findings if finding.warning)
+    doubts = Counter(finding.subject for finding in preflight.warnings_in(examined.findings))
     last_joins = failed_joins.read(session.kube, cluster)
     return [
         StandbyCandidate(

@@ -203,7 +203,12 @@ def plan(
         hosts=tuple(hosts_by_name[name] for name in names_to_add),
         steps=hooks.around(cluster, steps, first_action="before-add"),
         present=tuple(present),
-        warnings=(*warnings, *build.warnings, *_label_and_taint_warnings(cluster, state, unlisted_hosts)),
+        warnings=(
+            *warnings,
+            *build.warnings,
+            *_rotation_notes(reference_node),
+            *_label_and_taint_warnings(cluster, state, unlisted_hosts),
+        ),
         spared=spare(cluster, "nodes", "load balancers", "etcd"),
         untouched=build.entries.untouched if build.entries else "",
         inherited_variables=existing.inherited_variables,
@@ -234,6 +239,14 @@ def _is_ipv6(cidr: str) -> bool:
 def _has_cidr(state: ClusterState, name: str) -> bool:
     node = state.node(name)
     return bool(node and node.spec.pod_cidr)
+
+
+def _rotation_notes(source: FromModel | None) -> list[Finding]:
+    """Return a note if the model's certificates do not rotate; ``status`` reports them before they expire."""
+    if source is None or not (source.model.kubelet.serving or source.model.kube_proxy):
+        return []
+    message = f"not all certificates of new nodes rotate; before {source.expires}, run: scaler certs renew"
+    return [Finding.note("certificates-do-not-rotate", message)]
 
 
 def _label_and_taint_warnings(cluster: Cluster, state: ClusterState, unlisted: Iterable[Host]) -> Iterable[Finding]:

@@ -6,6 +6,7 @@ A host is shut down over SSH, never by its BMC: with a wrong address, that would
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from scaler.drivers import power
@@ -67,14 +68,9 @@ class RunPreflight(FixedDescription, NoUndo):
         if context.preflight is None:
             raise StepError("the plan was not made in this session", hint="run the same command again")
         findings = context.preflight(hosts)
-        for warning in warnings_in(findings):
-            if warning not in context.plan.warnings:
-                context.warn(warning)
-        with_remedies = []
-        for finding in findings:
-            message = f"{finding.message} ({finding.remedy})"
-            with_remedies.append(finding.model_copy(update={"message": message}))
-        return _record_unusable(context, refusals(with_remedies))
+        context.warn(*warnings_in(findings))
+        with_fixes = [replace(finding, message=f"{finding.message} ({finding.fix})") for finding in findings]
+        return _record_unusable(context, refusals(with_fixes))
 
 
 class PowerOffHosts(FixedDescription, NoUndo):

@@ -58,7 +58,7 @@ def _prepare(context: StepContext, host: Host, planned: Preparation | None) -> N
     _must_pass_checks(context, host)
 
 
-def _repeat_checks(context: StepContext, host: Host) -> Sequence[preflight.Finding]:
+def _repeat_checks(context: StepContext, host: Host) -> Sequence[preflight.HostFinding]:
     """Run the preflight checks again that have asked for a preparation of ``host``."""
     recheck = context.rechecks.get(host.name)
     return recheck() if recheck else []
@@ -93,13 +93,11 @@ def _apply_preparation(context: StepContext, host: Host, preparation: Preparatio
 def _must_pass_checks(context: StepContext, host: Host) -> None:
     """Raise StepError if ``host`` still needs a preparation, or fails a check; report new warnings."""
     findings = _repeat_checks(context, host)
-    errors = [finding for finding in findings if finding.preparation or not finding.warning]
+    errors = [finding for finding in findings if finding.preparation or finding.fails]
     if errors:
-        why = "; ".join(f"{error.message} ({error.remedy})" for error in errors)
+        why = "; ".join(f"{error.message} ({error.fix})" for error in errors)
         raise StepError(f"fails preflight after its preparation: {why}")
-    for warning in preflight.warnings_in(findings):
-        if warning not in context.plan.warnings:
-            context.warn(warning)
+    context.warn(*preflight.warnings_in(findings))
 
 
 PREPARE_HOSTS = PrepareHosts()
