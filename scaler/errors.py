@@ -80,6 +80,12 @@ class PartialError(ScalerError):
     kind = "partial"
 
 
+class UnmetError(PartialError):
+    """No step has failed, but a part of the request is not done or not verified; there is nothing to roll back."""
+
+    kind = "unmet"
+
+
 class InputError(ScalerError):
     """An option, an argument or a file is wrong; nothing was changed."""
 

@@ -67,11 +67,12 @@ class ChangeOptions(NamedTuple):
     prepare: bool
     allow_untested: bool
     yes: bool
+    allow_outdated: bool = False
 
     @property
     def is_reviewed(self) -> bool:
-        """Whether a person sees the plan before it runs."""
-        return not runs_as_job() and (self.plan_only or bool(self.expect) or not self.yes)
+        """Whether an outdated inventory may be planned: a person sees the plan, or an option accepts that."""
+        return not runs_as_job() and (self.plan_only or not self.yes or self.allow_outdated)
 
 
 class PlanDigest(NamedTuple):
@@ -155,6 +156,10 @@ class Change:
     # The plan that the user has confirmed, with the actions of its proposal.
     _confirmed: tuple[AnyPlan, object] | None = None
     _outcomes: list[Outcome] = field(default_factory=list)
+    # Findings that hold only until the change is done, which are for the prompt and for --plan.
+    _planned_findings: list[Finding] = field(default_factory=list)
+    # The findings about runs that were unfinished when the command began.
+    _unfinished: list[Finding] = field(default_factory=list)
 
     def on_hosts(
         self,
@@ -295,7 +300,8 @@ class Change:
         try:
             following, result = perform()
         except _REFUSALS as e:
-            self.report.warn(f"{failed} cannot be replaced: {e.message}")
+            message = f"{failed} cannot be replaced: {e.message}"
+            self.report.warn(Finding.unmet("no-spare-host", message, fix=e.hint))
             return False
         # A repair may have turned to another worker.
         if following.leaving == plan.leaving:
@@ -325,7 +331,7 @@ class Change:
         """Check one round of a combined plan, before that is confirmed."""
         plan = plan.model_copy(update={"allow_untested": self.options.allow_untested})
         if update := self._check_plan(session, plan, _installer_tracker(session, plan)):
-            self.report.warn(f"{update.name}: {update.text}")
+            self._planned_findings += update.findings
         self._predict_admission(session, plan)
 
     def run_round(self, session: sessions.Session, plan: Plan, committer: Committer | None) -> Outcome:
@@ -354,7 +360,9 @@ class Change:
         return outcome
 
     def _report_findings(self, plan: AnyPlan, outcome: Outcome) -> None:
-        """Report the findings of a run and its ``plan``; drop what earlier runs have postponed on removed hosts."""
+        """Report the findings of a run and its ``plan``; drop the earlier ones that the run has settled."""
+        if self._unfinished:
+            self.report.retract(set(self._unfinished).difference(history.unfinished_findings(plan.cluster)))
         removed = filter(plan.is_leaving, outcome.succeeded)
         for name, earlier in product(removed, self._outcomes):
             self.report.retract(earlier.postponed.get(name, ()))
@@ -365,14 +373,14 @@ class Change:
 
     def _predict_admission(self, session: Runner, plan: AnyPlan) -> None:
         """With --plan, warn if the cluster would refuse the plan's test pods; a real run checks that when it starts."""
-        if self.options.plan_only and (warning := pod_admission.predict(session, plan)):
-            self.report.warn(warning)
+        if self.options.plan_only:
+            self.report.warn(*pod_admission.predict(session, plan))
 
     def _check_plan(self, session: Runner, plan: AnyPlan, installer_tracker: Tracker | None) -> Update | None:
         """Check that ``plan`` can run, and return the planned update of the installer's inventory, if any.
 
         ``installer_tracker`` maintains the inventory of the installer that built the cluster.
-        If the plan is not going to run, an InputError is only a warning.
+        If the plan is not going to run, an InputError is only a finding.
         """
         self._check_running_workers(session, plan)
         try:
@@ -383,7 +391,7 @@ class Change:
             will_run = not self.options.plan_only and not plan.empty
             if will_run:
                 raise
-            self.report.warn(e.message)
+            self.report.warn(Finding.action("plan-cannot-run", e.message, fix=e.hint))
         return None
 
     def _check_running_workers(self, session: Runner, plan: AnyPlan) -> None:
@@ -403,7 +411,7 @@ class Change:
                 proposal = proposal._replace(installer_update=installer_tracker.planned())
             except InputError as e:
                 # No reason to leave a change incomplete: the lines for the installer are printed at the end.
-                self.report.warn(e.message)
+                self.report.warn(Finding.note("installer-not-edited", e.message))
         return self.confirm_and_run(session, proposal, installer_tracker, committer)
 
     def check_inventory(self, session: Runner, plan: AnyPlan) -> tuple[Tracker | None, Committer | None]:
@@ -421,8 +429,7 @@ class Change:
         committer = None
         if self.options.commit:
             committer = Committer(session.cluster, plan)
-            for warning in committer.warnings():
-                self.report.warn(warning)
+            self.report.warn(*committer.warnings())
         return _installer_tracker(session, plan), committer
 
     def check_digest(self, session: Runner, proposal: Proposal) -> None:
@@ -444,6 +451,7 @@ class Change:
             # If the command has planned again, the earlier confirmation no longer applies.
             self.report.confirmed_plan = None
             self.show(session, proposal)
+            self.report.warn(*proposal.plan.findings)
             raise _plan_changed_error(session.name, proposal, digest, expected)
         self.report.digest = PlanDigest(digest, is_expected=is_expected, is_for_review=self.options.plan_only)
 
@@ -470,13 +478,15 @@ class Change:
         """
         refuse(of_kind(proposal.plan.findings, FindingKind.loss))
         self.check_digest(session, proposal)
+        if proposal.installer_update:
+            self._planned_findings += proposal.installer_update.findings
         self._show_and_confirm(session, proposal)
         if proposal.run is None:
             # The findings of a combined plan's rounds follow when these have run.
             self.report.warn(*proposal.plan.warnings)
         if self.options.plan_only:
-            self.report.warn(*proposal.plan.findings)
-            self._report_planned_update(proposal.installer_update)
+            self.report.warn(*proposal.plan.findings, *self._planned_findings)
+            self.report.installer_update = proposal.installer_update
             return None
         observers: list[Observer] = [observer for observer in (installer_tracker, committer) if observer]
         # This observer prints the progress of the run.
@@ -505,15 +515,9 @@ class Change:
         if self.options.plan_only or is_later_plan or not proposal.needs_confirmation:
             return
         _user_must_be_able_to_run(proposal.plan)
-        self.confirm(proposal.plan.findings)
+        self.confirm([*proposal.plan.findings, *self._planned_findings])
         self._confirmed = proposed
         self.report.confirmed_plan = proposal.plan
-
-    def _report_planned_update(self, update: Update | None) -> None:
-        """Add the plan's effect on the installer that built the cluster to the result of --plan."""
-        self.report.installer_update = update
-        if update:
-            self.report.warn(f"{update.name}: {update.text}")
 
     def _update_installer(self, installer_tracker: Tracker) -> None:
         """Update the inventory of the installer that built the cluster; report its lines of all runs of the command."""
@@ -575,8 +579,7 @@ class Change:
             # If the change is refused and the inventory is out of date, this adds that likely cause to the error.
             checkout.explaining_refusals(session, applies_edits=self.applies_edits),
         ):
-            for warning in session.warnings:
-                self.report.warn(warning)
+            self.report.warn(*session.warnings)
             yield session
 
     @contextmanager
@@ -605,18 +608,21 @@ class Change:
         return lock.locked(cluster, command)
 
     def _warn_of_unfinished(self, cluster: str) -> None:
-        """Warn if an earlier run is unfinished; the command can continue, since it reads the current state."""
-        if warning := history.unfinished_warning(cluster):
-            self.report.warn(warning)
+        """Report the runs that are unfinished; the command can continue, since it reads the current state."""
+        if not self._outcomes:
+            self._unfinished = history.unfinished_findings(cluster)
+            self.report.warn(*self._unfinished)
 
     def _warn_of_other_machines(self, session: Runner) -> None:
         """Warn if the runs of other machines cannot be read, or if another run is changing the cluster now."""
         # Machines that run scaler share the journals of their runs through the Kubernetes API.
         if session.has_api:
             _warn_of_shared_journals(self.report, session)
-        if other_run := session.other_run:
+        # Without --plan, the Lease decides whether the change may run.
+        if self.options.plan_only and (other_run := session.other_run):
             description = other_run.describe(session.clock.now())
-            self.report.warn(f"another run is changing cluster {session.name}: {description}")
+            message = f"another run is changing cluster {session.name}: {description}"
+            self.report.warn(Finding.action("other-run", message, fix="plan again when it has ended"))
 
 
 def read_runs(report: ChangeReport, session: Runner) -> list[Run]:
@@ -627,12 +633,9 @@ def read_runs(report: ChangeReport, session: Runner) -> list[Run]:
 
 
 def _warn_of_shared_journals(report: ChangeReport, session: Runner) -> None:
-    """Report, once, a problem with the journals that machines share through the cluster."""
-    shared_journals = session.shared_journals
-    if not shared_journals:
-        return
-    if shared_journals.warning:
-        report.warn(shared_journals.warning)
+    """Report a problem with the journals that machines share through the cluster."""
+    if shared_journals := session.shared_journals:
+        report.warn(*shared_journals.findings)
 
 
 def _installer_tracker(session: sessions.Session, plan: Plan) -> Tracker | None:

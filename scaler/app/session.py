@@ -43,6 +43,7 @@ from scaler.install.binaries import kubectl_binary
 from scaler.install.installer import choose as choose_installer
 from scaler.model.clouds import CloudCluster
 from scaler.model.endpoints import join_host_port
+from scaler.model.findings import Finding
 from scaler.plan.earlier_rounds import EarlierRounds
 from scaler.plan.plan import Plan
 from scaler.steps.base import StepContext, hosts_except
@@ -79,7 +80,7 @@ class Session(Runner):
     routes: Routes = field(default_factory=Routes)
     planning: PlanningState = field(default_factory=PlanningState)
     # About the inventory's hosts, for every command.
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Finding, ...] = ()
     # HOST:PORT of the API server that is used in place of the kubeconfig's.
     server: str = ""
     has_failed_over: bool = False
@@ -136,7 +137,8 @@ class Session(Runner):
             self.has_failed_over = True
             self.load(self.cluster)
             failed = endpoint.server_of(self.cluster.settings.admin_kubeconfig)
-            self.warnings += (f"the API does not answer at {failed}; using {server}",)
+            message = f"the API does not answer at {failed}; using {server}"
+            self.warnings += (Finding.action("endpoint-down", message, fix="see scaler status"),)
 
     def allow_preparation(self) -> None:
         """Let scaler turn swap off and install packages on new hosts, as with --prepare."""
@@ -248,7 +250,7 @@ class Session(Runner):
         plan = Plan(change=change, cluster=self.cluster.name, hosts=tuple(hosts), steps=(), adds_to=adds_to, dead=dead)
         return self.context(plan)
 
-    def with_skipped_balancers(self, plan: Plan, warnings: Sequence[str] = ()) -> Plan:
+    def with_skipped_balancers(self, plan: Plan, warnings: Sequence[Finding] = ()) -> Plan:
         """Return a copy of ``plan`` that skips the load balancers that are down, and has further ``warnings``."""
         skipped = self.planning.skipped_balancers
         return plan.model_copy(update={"warnings": (*plan.warnings, *warnings), "skipped": skipped})
@@ -304,7 +306,7 @@ class Session(Runner):
     def begin_run(self, plan: AnyPlan, context: RunContext) -> None:
         """Record the inventory before a host gets it, since the run may be killed."""
         if applied_record.is_round_of_apply(plan) and not plan.empty:
-            context.warn(applied_record.add_run(self, context.run))
+            context.warn(*applied_record.add_run(self, context.run))
 
     def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
         """Run ``plan``, record its joins, and forget the cached dates of the certificates that it renews."""

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
-from scaler.cli.output import hints
 from scaler.cli.output.report import Output, Report, reporting
 from scaler.errors import AbortedError, InputError, PartialError
 
@@ -152,7 +151,7 @@ class ChangeCommand:
         return True
 
     def _print_plan(self, session: Runner, proposal: Proposal) -> None:
-        """Print the plan for people, with its effect on the installer that built the cluster."""
+        """Print the plan for people."""
         from scaler.cli.output import plan_view
 
         if self.flags.output is not Output.text:
@@ -163,11 +162,6 @@ class ChangeCommand:
             custom_printer()
         else:
             plan_view.show(proposal.plan, session.cluster, verbose=self.flags.verbose)
-        # An installer like Kubespray has its own inventory, which the plan may make outdated.
-        installer_update = proposal.installer_update
-        if installer_update and not self.flags.plan:
-            advice = hints.add_cluster_option(installer_update.text)
-            typer.secho(f"warning: {installer_update.name}: {advice}", fg="yellow")
 
     def _report_run(self, cluster: Cluster, plan: Plan, run: Outcome | None, refused: dict[str, str]) -> None:
         """Print the command's result, and the date by which certificates must be renewed, if there is one.

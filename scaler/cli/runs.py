@@ -24,6 +24,7 @@ from scaler.cli.options import (
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import ChangeCommand, changing, confirm, hosts_lost_in_maintenance
 from scaler.errors import InputError
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -80,9 +81,10 @@ def list_runs(
         matching = (known.unfinished() if unfinished else all_runs)[::-1]
         listed = matching[:count]
         data = {"runs": [runs_view.data(run, known) for run in listed], "warnings": []}
-        report.result(data, lambda: runs_view.show_list(name, listed, known))
         if flags.output is Output.text and any(known.is_unfinished(run) for run in matching[len(listed) :]):
-            report.warn("an older run is unfinished: scaler runs list --unfinished")
+            fix = "see scaler runs list --unfinished"
+            report.warn(Finding.action("run-unfinished", "an older run is unfinished", fix=fix))
+        report.result(data, lambda: runs_view.show_list(name, listed, known))
 
 
 @commands.command(epilog="Example: scaler runs show 20260301-0200 --cluster prod --html report.html")
@@ -161,7 +163,8 @@ def _resume_run(command: ChangeCommand, name: str, session: Session | CloudSessi
     if plan.empty:
         report.say(f"nothing of run {old_run.name} is missing")
     if isinstance(session, Session) and session.cluster.listed:
-        report.warn("only this round is resumed; for the others, with --prune if hosts are to leave: scaler apply")
+        fix = "for the others, with --prune if hosts are to leave: scaler apply"
+        report.warn(Finding.action("rounds-left", "only this round is resumed", fix=fix))
     _report_resumed(report, plan, new_run, plan_only=command.flags.plan)
 
 
@@ -267,7 +270,7 @@ def abandon(*, run: RunName, flags: Annotated[BasicChangeFlags, Without("verbose
             proposal = Proposal(
                 ready.plan,
                 partial(use_case.abandon, session, ready),
-                actions={"hosts": set(ready.later), "cordoned": ready.cordoned},
+                actions={"hosts": {each.subject for each in ready.plan.findings}, "cordoned": ready.cordoned},
                 custom_printer=partial(runs_view.show_abandonment, ready),
             )
             outcome = command.change.confirm_and_run(session, proposal)

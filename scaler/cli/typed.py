@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from typer.core import TyperArgument, TyperOption
 
 from scaler.errors import InputError
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -47,7 +48,7 @@ def expand_hosts(ctx: Context) -> None:
             ctx.meta[_DEFERRED_ERROR_KEY] = _empty_value_error(param.name.upper())
 
 
-def check(ctx: Context) -> Iterator[str]:
+def check(ctx: Context) -> Iterator[Finding]:
     """Check the typed command line, and yield a warning for each option that is repeated with another value.
 
     Raises InputError for an empty or ambiguous value, and for a list of hosts that ``expand_hosts`` could not split.
@@ -89,7 +90,7 @@ def _refuse_empty_arguments(ctx: Context, typed_words: Mapping[str, object]) -> 
                 raise _empty_value_error(param.name.upper())
 
 
-def _check_repeats(option: str, words: Sequence[str]) -> Iterator[str]:
+def _check_repeats(option: str, words: Sequence[str]) -> Iterator[Finding]:
     """Yield a warning if ``option`` was typed several times with different values, the ``words``.
 
     Raises InputError instead for an option that selects the machines to change.
@@ -101,7 +102,7 @@ def _check_repeats(option: str, words: Sequence[str]) -> Iterator[str]:
     message = f"{option} is given more than once: {', '.join(overridden)} and {last}"
     if option in _OPTIONS_THAT_SELECT_MACHINES:
         raise InputError(message, hint=f"give {option} once; run one command for each value")
-    yield f"{message}; only {last} is used"
+    yield Finding.action("option-repeated", f"{message}; only {last} is used", fix=f"give {option} once")
 
 
 def _check_value(option: str, word: str, value: object) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.model.findings import Finding
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -69,7 +71,7 @@ _MANAGED_RULES = (
 )
 
 
-def warnings(command: str, context: Context) -> list[str]:
+def warnings(command: str, context: Context) -> list[Finding]:
     """Return a warning for each option on the command line that has no effect."""
     given_options = list(_options_on_command_line(context))
     hosts = context.params.get("hosts") or [context.params.get("new")]
@@ -99,11 +101,11 @@ def _options_on_command_line(context: Context) -> Iterator[str]:
             yield param.opts[0]
 
 
-def _warnings_of(rules: tuple[_Unused, ...], command: str, given_options: list[str]) -> Iterator[str]:
+def _warnings_of(rules: tuple[_Unused, ...], command: str, given_options: list[str]) -> Iterator[Finding]:
     """Yield a warning for each of the given options that one of the ``rules`` lists as unused."""
     for rule in rules:
         if not rule.applies_to(command, given_options):
             continue
         for option in given_options:
             if option in rule.options.split():
-                yield f"{option} has no effect: {rule.reason}"
+                yield Finding.action("option-unused", f"{option} has no effect: {rule.reason}", fix="leave it out")

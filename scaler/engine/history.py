@@ -15,6 +15,7 @@ from scaler.engine.shared import index
 from scaler.engine.shared.copies import merge_copies
 from scaler.engine.undo import commit_reason
 from scaler.errors import InputError
+from scaler.model.findings import Finding
 from scaler.model.status import RunSnapshot
 from scaler.plan.plan import AnyPlan, Plan
 
@@ -283,12 +284,12 @@ def summarize(all_runs: Sequence[Run]) -> tuple[RunSnapshot, ...]:
     )
 
 
-def unfinished_warning(cluster: str) -> str:
-    """Return the warning to show before a change if earlier runs are unfinished, else an empty string."""
-    lines = []
+def unfinished_findings(cluster: str) -> list[Finding]:
+    """Return a finding for each run that has ended and is unfinished."""
+    findings = []
     for summary in summaries(cluster):
         if not summary.running:
             command = " ".join([summary.change, *summary.hosts])
-            what_to_do = summary.next
-            lines.append(f"run {summary.run} ({command}) is unfinished: {what_to_do}")
-    return "\n".join(lines)
+            message = f"run {summary.run} ({command}) is unfinished"
+            findings.append(Finding.action("run-unfinished", message, fix=summary.next))
+    return findings

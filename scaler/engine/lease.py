@@ -341,4 +341,4 @@ def hold_lease(
         try:
             lease.release()
         except ScalerError as e:
-            warn(f"the lease could not be released ({e.message}); it expires within {seconds} s, then: {UNLOCK}")
+            warn(f"the lease could not be released ({e.message}); it expires within {seconds} s")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from scaler.errors import PreflightError
 from scaler.gateways.kube import KubeError
 from scaler.gateways.local.scaler_process import runs_as_job
+from scaler.model.findings import Finding
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.state import Taint
 from scaler.plan.plan import Plan
@@ -38,23 +39,24 @@ class Connected(Protocol):
         """Return the client of the API."""
 
 
-def predict(session: Connected, plan: AnyPlan) -> str:
-    """Try the test pods of a plan that is only shown, and create nothing; return a warning, or raise PreflightError."""
+def predict(session: Connected, plan: AnyPlan) -> list[Finding]:
+    """Try the test pods of a plan that is only shown, and create nothing; return a doubt, or raise PreflightError."""
     needed = _needed_pods(session, plan)
     if needed is None:
-        return ""
+        return []
     namespace = _scratch_namespace(session, "plan")
-    return _try_all(plan, needed, lambda pods: admission.predict(namespace, pods), will_run=False)
+    doubt = _try_all(plan, needed, lambda pods: admission.predict(namespace, pods), will_run=False)
+    return [Finding.note("test-pods-refused", doubt)] if doubt else []
 
 
-def try_test_pods(session: Connected, plan: AnyPlan, run: str) -> str:
+def try_test_pods(session: Connected, plan: AnyPlan, run: str) -> list[Finding]:
     """Raise PreflightError if the cluster refuses the test pods that ``plan`` needs.
 
-    The pods are tried in a scratch namespace. Returns the warning from its clean-up; empty if there is none.
+    The pods are tried in a scratch namespace. Returns the findings of its clean-up.
     """
     needed = _needed_pods(session, plan)
     if needed is None:
-        return ""
+        return []
     namespace = _scratch_namespace(session, f"{run}-plan")
     opened = False
 
@@ -76,7 +78,7 @@ def try_test_pods(session: Connected, plan: AnyPlan, run: str) -> str:
         # A namespace that the user has configured is never deleted.
         if opened and namespace.temporary:
             clean_up_warning = namespace.clean_up()
-    return clean_up_warning
+    return [clean_up_warning] if clean_up_warning else []
 
 
 def _scratch_namespace(session: Connected, run: str) -> ScratchNamespace:

@@ -190,11 +190,9 @@ class Engine:
 
     def _finish(self, succeeded: tuple[str, ...]) -> Outcome:
         """Send the run's last event, and return the outcome."""
-        # A smoke test that could not run is left to the operator: it is a finding of the outcome.
-        why_untested_by_host = self._context.untested
-        for name, why in why_untested_by_host.items():
+        for name, why in self._context.untested.items():
             if name not in self._failed_hosts:
-                self._context.postpone(name, why)
+                self._context.postpone(name, _untested(self._context.plan, name, why))
         outcome = Outcome(
             run=self._run,
             succeeded=succeeded,
@@ -213,14 +211,11 @@ class Engine:
         return outcome
 
     def _send_end(self, outcome: Outcome) -> None:
-        """Send the last event, with the status, the warnings and the work that is left for later."""
+        """Send the last event, with the status and the findings."""
         message = "some hosts failed" if outcome.failed else "done"
         data: dict[str, Any] = {"status": "failed" if outcome.failed else "done"}
-        notes = [f"warning: {warning}" for warning in outcome.warnings]
-        # ``outcome.later`` has the work left to the operator, by host, like updating a load balancer that was down.
-        notes += [f"later: {name}: {why}" for name, why in outcome.later.items()]
-        if notes:
-            data["notes"] = notes
+        if outcome.findings:
+            data["notes"] = [f"{each.kind.label}: {each}" for each in outcome.findings]
         self._send("run-ended", hosts=outcome.succeeded, message=message, data=data)
 
     def _succeeded_hosts(self) -> tuple[str, ...]:
@@ -398,12 +393,12 @@ class Engine:
         self._report_not_undone(host.name, f"{why}; the next run continues", failed_step)
 
     def _report_undo_result(self, name: str) -> None:
-        """Add the result of an undo to the failure of the host ``name``; if the host has not failed, warn of it."""
+        """Add the result of an undo to the failure of the host ``name``; if the host has not failed, it is a note."""
         result, self._context.undo_result = self._context.undo_result, ""
         if result and name in self._failed_hosts:
             self._failed_hosts[name] += f"\n{result}"
-        else:
-            self._context.warn(result)
+        elif result:
+            self._context.warn(Finding.note("host-rolled-back", result))
 
     def _why_kept(self, name: str) -> str | None:
         """Return why the host ``name`` must not be rolled back; None if it may be."""
@@ -467,3 +462,11 @@ class Engine:
             raise
         except (Exception, SystemExit):  # noqa: BLE001 - rich exits the program when its output is closed
             self._observers.remove(observer)
+
+
+def _untested(plan: AnyPlan, name: str, why: str) -> Finding:
+    """Return the finding about smoke tests that could not run on the node ``name``."""
+    fix = f"once that is fixed: scaler verify {name}"
+    if plan.allow_untested:
+        return Finding.action("node-untested", why, fix=fix)
+    return Finding.unmet("node-untested", why, fix=fix)

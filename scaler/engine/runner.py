@@ -24,7 +24,6 @@ from scaler.engine.shared.upload import Uploader
 from scaler.errors import ScalerError
 from scaler.gateways.kube import lease as leases
 from scaler.gateways.local.process import alive
-from scaler.model.findings import as_finding
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
@@ -137,8 +136,7 @@ class Runner(Protocol):
         run = new_run_id(self.clock.now())
         context = self.context(plan, run)
         # Fail before any change if the cluster would refuse the pods of the smoke test.
-        cleanup_warning = pod_admission.try_test_pods(self, plan, run)
-        context.warn(cleanup_warning)
+        context.warn(*pod_admission.try_test_pods(self, plan, run))
         # Earlier runs are continued host by host, which does not apply to a cloud's node pools.
         changes_cloud_pools = plan.of_pools
         past_runs = [] if changes_cloud_pools else history.runs(self.name)
@@ -177,8 +175,7 @@ class Runner(Protocol):
                 try:
                     outcome = act(engine)
                 except ScalerError as e:
-                    if uploader.warning:
-                        e.earlier_findings += (as_finding(uploader.warning),)
+                    e.earlier_findings += uploader.findings
                     raise
                 return _with_upload_results(outcome, uploader)
 
@@ -258,12 +255,9 @@ class Runner(Protocol):
 
 
 def _with_upload_results(outcome: Outcome, uploader: Uploader) -> Outcome:
-    """Return ``outcome`` with the time that the upload of its journal took, and with the upload's warning."""
+    """Return ``outcome`` with the time that the upload of its journal took, and with the upload's findings."""
     measures = {**outcome.measures, "shared_journal_seconds": round(uploader.seconds, 3)}
-    findings = outcome.findings
-    if uploader.warning:
-        findings += (as_finding(uploader.warning),)
-    return replace(outcome, measures=measures, findings=findings)
+    return replace(outcome, measures=measures, findings=outcome.findings + uploader.findings)
 
 
 def new_run_id(now: datetime) -> str:

@@ -25,6 +25,11 @@ class FindingKind(StrEnum):
     # It only explains: it is shown with --verbose, and in JSON.
     note = "note"
 
+    @property
+    def label(self) -> str:
+        """Return the word before such a finding in text for people."""
+        return {"loss": "refused", "unmet": "not done", "action": "later", "note": "note"}[self]
+
 
 @dataclass(frozen=True)
 class Finding:

@@ -64,7 +64,9 @@ def envelope(result: Result) -> dict[str, Any]:
     (line,) = result.stdout.splitlines()
     output: dict[str, Any] = json.loads(line)
     expected = TYPES if output["ok"] else {**TYPES, "error": dict}
-    assert {key: type(value) for key, value in output.items()} == expected
+    assert {key: type(value) for key, value in output.items() if key != "findings"} == expected
+    for finding in output.get("findings", ()):
+        assert finding.keys() == {"kind", "cause", "message", "fix", "subject", "option"}
     assert output["schema"] == "scaler/v1"
     assert output["command"] == "add-node"
     assert output["exit_code"] == result.exit_code

@@ -6,6 +6,7 @@ That is a run without hosts and steps which resumes the unfinished one, so older
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.session import Session
@@ -17,6 +18,7 @@ from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import nodes, released_pods
 from scaler.gateways.parallel import catch_error
 from scaler.model import traffic_signal
+from scaler.model.findings import Finding
 from scaler.plan.catalog.changes import ABANDON, ADD_COMMANDS, REMOVE_COMMANDS
 from scaler.plan.catalog.steps import has_tag
 from scaler.plan.plan import Plan
@@ -27,7 +29,7 @@ from scaler.steps.etcd.health import peer_url
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Sequence
 
     from scaler.engine.events import Observer
     from scaler.engine.run import Engine, Outcome
@@ -40,11 +42,10 @@ if TYPE_CHECKING:
 
 
 class Abandonment(NamedTuple):
-    """The end of ``run``; ``later`` is what each of its hosts still needs, and it has ``cordoned`` nodes."""
+    """The end of ``run``; the findings of ``plan`` are what its hosts still need, and it has ``cordoned`` nodes."""
 
     run: Run
     plan: AnyPlan
-    later: dict[str, str]
     cordoned: tuple[str, ...]
     # By node: those of the steps that have taken it out of service that are undone.
     undone_steps: dict[str, list[str]]
@@ -73,13 +74,10 @@ def prepare(session: Runner, run: Run, all_runs: Sequence[Run]) -> Abandonment:
     if isinstance(session, Session) and isinstance(intended, Plan):
         _must_leave_no_member(session, run, intended, busy)
         plan = Plan(change=ABANDON, cluster=session.name, hosts=(), steps=(), adds_to="", resumes=run.name)
-        later = {name: _still_needed(session.cluster, intended, intended.host(name)) for name in busy}
+        later = [_still_needed(session.cluster, intended, intended.host(name)) for name in busy]
     else:
         plan = PoolPlan(change=ABANDON, cluster=session.name, hosts=(), steps=(), wants=Wants(), resumes=run.name)
-        later = dict.fromkeys(busy, "sizes and autoscaling limits stay as the run left them: scaler pool list")
-        replacement = intended.wants.replacement if isinstance(intended, PoolPlan) else None
-        if replacement and replacement.autoscale_command:
-            later[replacement.pool.name] = f"its autoscaler may be off; turn it on: {replacement.autoscale_command}"
+        later = list(_left_in_pools(intended, busy))
     same_cluster.must_match(session.cluster, plan)
     undone_steps = {}
     for node in existing:
@@ -90,9 +88,21 @@ def prepare(session: Runner, run: Run, all_runs: Sequence[Run]) -> Abandonment:
         # A cloud's load balancers check their nodes themselves.
         why_out = _why_no_traffic(session, node, runs) if stopping and isinstance(session, Session) else ""
         undone_steps[node.name] = list(filter(_runs_hooks, stopping)) if why_out else stopping
-        if advice := _way_back(node.name, why_out, is_cordoned=node.name in cordoned):
-            later[node.name] = "; ".join(filter(None, [advice, later.get(node.name)]))
-    return Abandonment(run, plan, later, cordoned, {name: steps for name, steps in undone_steps.items() if steps})
+        if way_back := _way_back(node.name, why_out, is_cordoned=node.name in cordoned):
+            later.insert(0, way_back)
+    plan = plan.model_copy(update={"warnings": tuple(later)})
+    return Abandonment(run, plan, cordoned, {name: steps for name, steps in undone_steps.items() if steps})
+
+
+def _left_in_pools(plan: AnyPlan, busy: Iterable[str]) -> Iterator[Finding]:
+    """Yield what the ``busy`` pools and machines of ``plan`` still need."""
+    for name in busy:
+        message = "sizes and autoscaling limits stay as the run left them"
+        yield Finding.action("run-abandoned", message, fix="see scaler pool list", subject=name)
+    replacement = plan.wants.replacement if isinstance(plan, PoolPlan) else None
+    if replacement and replacement.autoscale_command:
+        fix = f"turn it on: {replacement.autoscale_command}"
+        yield Finding.action("autoscaler-off", "its autoscaler may be off", fix=fix, subject=replacement.pool.name)
 
 
 def _stopping_steps(name: str, runs: Sequence[Run]) -> list[str]:
@@ -120,22 +130,28 @@ def _why_no_traffic(session: Session, node: Node, runs: Sequence[Run]) -> str:
     return "it has not passed its smoke tests" if any(has_tag(step, "smoke-tests") for step in unpassed) else ""
 
 
-def _way_back(name: str, why_out: str, *, is_cordoned: bool) -> str:
-    """Return the commands after which the node ``name`` gets pods and traffic again; empty if it needs none."""
+def _way_back(name: str, why_out: str, *, is_cordoned: bool) -> Finding | None:
+    """Return how the node ``name`` gets pods and traffic again; None if it needs no command for that."""
     uncordon = f"scaler kubectl -- uncordon {name}"
     if why_out and is_cordoned:
-        return f"its node stays cordoned and gets no traffic, as {why_out}; once it works: {uncordon}; scaler repair"
-    if why_out:
-        return f"its node gets no traffic, as {why_out}; once it works and is not cordoned: scaler repair"
-    return f"its node stays cordoned; once it works: {uncordon}" if is_cordoned else ""
+        message = f"its node stays cordoned and gets no traffic, as {why_out}"
+        fix = f"once it works: {uncordon}; scaler repair"
+    elif why_out:
+        message = f"its node gets no traffic, as {why_out}"
+        fix = "once it works and is not cordoned: scaler repair"
+    elif is_cordoned:
+        message = "its node stays cordoned"
+        fix = f"once it works: {uncordon}"
+    else:
+        return None
+    return Finding.action("node-out-of-service", message, fix=fix, subject=name)
 
 
 def abandon(session: Runner, prepared: Abandonment, observers: Iterable[Observer]) -> Outcome:
     """Record the end of the run for all machines; its cordons are an operator's from now on."""
     run = new_run_id(session.clock.now())
     context = session.context(prepared.plan, run)
-    for name, advice in prepared.later.items():
-        context.postpone(name, advice)
+    context.warn(*prepared.plan.findings)
 
     def act(engine: Engine) -> Outcome:
         _put_back(session, context, prepared)
@@ -157,7 +173,8 @@ def _put_back(session: Runner, context: RunContext, prepared: Abandonment) -> No
         if name in hosts:
             _, why = undo(replace(context, plan=intended), hosts[name], begun, announce=lambda _: None)
             if why:
-                context.warn(f"{name} is still out of service: {why}")
+                message = f"it is still out of service: {why}"
+                context.warn(Finding.unmet("node-out-of-service", message, fix="run scaler repair", subject=name))
 
 
 def _must_leave_no_member(session: Session, run: Run, plan: Plan, busy: Collection[str]) -> None:
@@ -177,17 +194,20 @@ def _must_leave_no_member(session: Session, run: Run, plan: Plan, busy: Collecti
             )
 
 
-def _still_needed(cluster: Cluster, plan: Plan, host: Host) -> str:
+def _still_needed(cluster: Cluster, plan: Plan, host: Host) -> Finding:
     """Return what ``plan`` has left undone on ``host``, with the command that does it."""
     name = host.name
+    left = partial(Finding.action, "run-abandoned", subject=name)
     if advice := plan.kind.abandon_advice:
-        return advice[-1 if name in cluster.control_plane else 0].format(host=name)
+        fix = advice[-1 if name in cluster.control_plane else 0].format(host=name)
+        return left(f"its {plan.change} is incomplete", fix=fix)
     if plan.removes(host):
         dead = " --dead" if name in plan.dead else ""
-        return f"its removal is incomplete; to finish it: scaler {REMOVE_COMMANDS[plan.removes_from]} {name}{dead}"
+        command = f"scaler {REMOVE_COMMANDS[plan.removes_from]} {name}{dead}"
+        return left("its removal is incomplete", fix=f"to finish it: {command}")
     given = name if name in cluster.hosts() else f"{host.connection.address} --name {name}"
     listed = cluster.hosts().get(name)
     if host.pool and plan.adds_to == "workers" and not (listed and listed.pool):
         given += f" --pool {host.pool}"
     command = "scaler init" if plan.creates_cluster else f"scaler {ADD_COMMANDS[plan.adds_to]} {given}"
-    return f"its join is incomplete; to finish it: {command}"
+    return left("its join is incomplete", fix=f"to finish it: {command}")

@@ -18,6 +18,7 @@ from scaler.engine.earlier_runs import EarlierRuns, earlier_runs, merge_steps
 from scaler.engine.undo import commit_reason
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import nodes
+from scaler.model.findings import Finding
 from scaler.model.pods import released_on
 from scaler.model.summaries import host_list
 from scaler.plan.catalog.changes import ROLLBACK
@@ -122,8 +123,8 @@ def prepare(
     return PreparedRollback(run, plan, {host.name: begun[host.name] for host in hosts}, keeps, before, context.plan)
 
 
-def _released_pods(context: StepContext, undone_steps: Mapping[str, Sequence[str]]) -> list[str]:
-    """Return a warning for each pod that a drain has left released, and that the rollback gives back."""
+def _released_pods(context: StepContext, undone_steps: Mapping[str, Sequence[str]]) -> list[Finding]:
+    """Return the effect on each pod that a drain has left released, and that the rollback gives back."""
     drained = [name for name, steps in undone_steps.items() if any(has_tag(step, "drains") for step in steps)]
     try:
         existing = nodes(context.kube, drained) if drained else []
@@ -131,7 +132,11 @@ def _released_pods(context: StepContext, undone_steps: Mapping[str, Sequence[str
         # A rollback may be what brings the API back.
         return []
     effect = "its Deployment gets it back, and deletes one of the two pods"
-    return [f"{node.name}: pod {key} is released; {effect}" for node in existing for key in released_on(node)]
+    return [
+        Finding.impact("pod-released", f"pod {key} is released; {effect}", subject=node.name)
+        for node in existing
+        for key in released_on(node)
+    ]
 
 
 def _undoable_plan(run: Run, all_runs: Sequence[Run]) -> Plan:

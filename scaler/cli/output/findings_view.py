@@ -12,20 +12,15 @@ if TYPE_CHECKING:
 
     from scaler.model.findings import Finding
 
-# In the order of the output: what someone must do comes last.
-_LABELS = {
-    FindingKind.note: "note",
-    FindingKind.loss: "warning",
-    FindingKind.unmet: "not done",
-    FindingKind.action: "later",
-}
+# What someone must do comes last.
+_ORDER = (FindingKind.note, FindingKind.loss, FindingKind.unmet, FindingKind.action)
 
 
 def lines(findings: Sequence[Finding], *, verbose: bool) -> Iterator[str]:
     """Yield the lines of ``findings``; those of notes only if ``verbose``."""
-    for kind, label in _LABELS.items():
+    for kind in _ORDER:
         if verbose or kind is not FindingKind.note:
-            yield from _folded(of_kind(findings, kind), f"{label}: ", verbose=verbose)
+            yield from _folded(of_kind(findings, kind), f"{kind.label}: ", verbose=verbose)
 
 
 def impact(findings: Iterable[Finding], *, verbose: bool) -> list[str]:

@@ -12,7 +12,9 @@ from scaler.cli.output.console import paragraph
 from scaler.cli.output.hints import add_cluster_option
 from scaler.cli.output.report import Output
 from scaler.engine.events import ANNOUNCED
+from scaler.engine.lease import UNLOCK
 from scaler.gateways.local import terminal
+from scaler.model.findings import Finding
 from scaler.model.summaries import FEW, by_host, host_list, shown, without_name
 from scaler.plan.catalog.steps import has_tag
 
@@ -91,8 +93,7 @@ class ProgressPrinter:
         elif event.kind == "notice":
             paragraph(self._report.err, event.message)
         elif event.kind == "lease-left":
-            # The run could not release the cluster's Lease.
-            paragraph(self._report.err, f"warning: {event.message}", "yellow")
+            self._report.warn(Finding.action("lease-left", event.message, fix=f"then: {UNLOCK}"))
         else:
             self._print_outcome(event)
 

@@ -21,7 +21,7 @@ from typer._click.globals import get_current_context
 
 from scaler.cli import typed, unused_options
 from scaler.cli.output import findings_view, hints, streams
-from scaler.errors import AbortedError, NotNowError, PartialError, ScalerError
+from scaler.errors import AbortedError, NotNowError, ScalerError, UnmetError
 from scaler.gateways import pins
 from scaler.model.findings import Finding, FindingKind, as_error, as_finding, later_of, of_kind, warnings_of
 from scaler.model.redaction import SECRETS
@@ -149,6 +149,8 @@ class Report:
         """
         if error and self.commit_error:
             self.warn(Finding.unmet("commit-failed", self.commit_error.message, fix=self.commit_error.hint))
+        if self.installer_update:
+            self.warn(*self.installer_update.findings)
         error = error or self.commit_error or self._error_of_findings()
         if error:
             self.warn(*error.earlier_findings, *error.findings)
@@ -165,7 +167,7 @@ class Report:
         unmet = of_kind(self.findings, FindingKind.loss, FindingKind.unmet)
         if self.is_plan_only or not unmet:
             return None
-        return as_error(unmet, PartialError)
+        return as_error(unmet, UnmetError)
 
     def file_result(self, data: dict[str, Any], text: str) -> None:
         """Print a file that the user has requested, like a kubeconfig; it would not work with a placeholder."""
@@ -230,9 +232,12 @@ class Report:
             data |= self._texts_of_findings(data)
         if self._reports_commit:
             data["commit"] = self.commit_id or None
-        if self.installer_update:
-            data["later"] = {**data.get("later", {}), **self._installer_advice()}
-            data["installer"] = hints.in_data(self.installer_update.model_dump(), key="later")
+        if update := self.installer_update:
+            data["installer"] = hints.in_data(update.model_dump(), key="later")
+            if update.state == "planned":
+                data["warnings"] = [*data.get("warnings", ()), f"{update.name}: {update.text}"]
+            else:
+                data["later"] = {**data.get("later", {}), update.name: update.text}
         return data
 
     def _texts_of_findings(self, data: dict[str, Any]) -> dict[str, Any]:
@@ -241,30 +246,21 @@ class Report:
         in_plan = set((data.get("plan") or {}).get("warnings", ()))
         if warnings := [text for text in warnings_of(self.findings) if text not in in_plan]:
             texts["warnings"] = list(dict.fromkeys([*warnings, *data.get("warnings", ())]))
-        if later := later_of(self.findings):
+        # A job's record has a list of its own under that key.
+        is_by_subject = isinstance(data.get("later", {}), dict)
+        if is_by_subject and (later := later_of(self.findings)):
             texts["later"] = {**data.get("later", {}), **later}
         return texts
 
     def _print_ending(self) -> None:
-        """Print the last lines of a result: the plan's digest, the commit, and the advice about the installer."""
+        """Print the last lines of a result: the plan's digest, the commit, and an edit for the installer."""
         # The digest of a plan that does not run is printed, so that the user can pass it to --expect after a review.
         if self.digest and self.digest.is_for_review:
             typer.echo(f"digest: {self.digest.value}")
         if self.commit_id:
             typer.echo(f"committed the inventory as {self.commit_id[:12]}; to share it: git push")
-        for installer_name, advice in self._installer_advice().items():
-            # Not wrapped, so that its lines can be copied.
-            typer.secho(f"later: {installer_name}: {hints.add_cluster_option(advice)}", fg="yellow")
-
-    def _installer_advice(self) -> dict[str, str]:
-        """Return {installer name: advice} on updating the third-party installer that built the cluster.
-
-        The result is empty if there is no advice, or if the change was only planned.
-        """
-        update = self.installer_update
-        if update is None or update.state == "planned":
-            return {}
-        return {update.name: update.text}
+        if self.installer_update and self.installer_update.state == "done":
+            typer.echo(f"{self.installer_update.name}: {self.installer_update.edit_text}")
 
     def _format_for_people(self, message: str) -> str:
         """Return ``message`` for people: long lists shortened unless --verbose, and the cluster added to commands."""
@@ -323,7 +319,5 @@ def _check_command_line(report: Report) -> None:
     if context is None:
         return
     # The module ``typed`` checks the command line as the user typed it.
-    repeated_option_warnings = list(typed.check(context))
-    unused_option_warnings = unused_options.warnings(report.command, context)
-    for warning in repeated_option_warnings + unused_option_warnings:
-        report.warn(warning)
+    report.warn(*typed.check(context))
+    report.warn(*unused_options.warnings(report.command, context))

@@ -15,7 +15,7 @@ from scaler.model.redaction import SECRETS
 from scaler.model.summaries import by_host, host_list, shown
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterator, Sequence
 
     from scaler.app.runs.abandon import Abandonment
     from scaler.app.runs.rollback import PreparedRollback
@@ -219,23 +219,14 @@ def show_rolled_back(outcome: Outcome | None) -> None:
         out().print(f"done: rolled back on {shown(host_list(outcome.succeeded)) or 'no host'} (run {outcome.run})")
 
 
-def _show_later(later: Mapping[str, str]) -> None:
-    for name, what in later.items():
-        paragraph(out(), f"later: {name}: {what}", "yellow")
-
-
 def show_abandonment(prepared: Abandonment) -> None:
-    """Print which run will be given up, and what it leaves behind."""
+    """Print which run will be given up."""
     run = prepared.run
     console = out()
     console.print(f"Plan: give up run {run.name} ({run.change}) on cluster {prepared.plan.cluster}", style="bold")
     returning = ", ".join(prepared.returning)
     changed = f"DaemonSets and traffic return to {returning}." if returning else "No host is changed."
     console.print(f"{changed} The run can then be neither resumed nor rolled back, and blocks no job.")
-    hosts_by_advice: dict[str, list[str]] = {}
-    for name, advice in prepared.later.items():
-        hosts_by_advice.setdefault(advice, []).append(name)
-    _show_later({", ".join(names): advice for advice, names in hosts_by_advice.items()})
 
 
 def abandonment_data(prepared: Abandonment, outcome: Outcome | None) -> dict[str, Any]:
@@ -243,7 +234,7 @@ def abandonment_data(prepared: Abandonment, outcome: Outcome | None) -> dict[str
     return {
         "run": outcome.run if outcome else None,
         "abandons": prepared.run.name,
-        "later": prepared.later,
+        "later": {},
         "changed": outcome is not None,
     }
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal
 
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -42,9 +43,23 @@ class Update(Value):
     notes: tuple[str, ...] = ()
 
     @property
+    def edit_text(self) -> str:
+        """The message, with the lines below it."""
+        lines = [each.text(done=self.state == "done") for each in self.lines]
+        return "\n  ".join([self.message, *lines])
+
+    @property
     def text(self) -> str:
         """The message, with the lines and the notes below it."""
-        return "\n  ".join([self.message, *(each.text(done=self.state == "done") for each in self.lines), *self.notes])
+        return "\n  ".join([self.edit_text, *self.notes])
+
+    @property
+    def findings(self) -> list[Finding]:
+        """What the operator has to do; each text has its own next step."""
+        findings = [Finding.action("installer-differs", note, fix="") for note in self.notes]
+        if self.state != "done":
+            findings.insert(0, Finding.action("installer-inventory", self.edit_text, fix=""))
+        return [each.about(self.name) for each in findings]
 
 
 def usual_lines(installer: ClusterTool, changes: Iterable[RoleChange]) -> Iterator[InventoryLine]:

@@ -12,6 +12,7 @@ from scaler.engine.shared.index import IndexEntry
 from scaler.errors import ScalerError
 from scaler.gateways.kube import ForbiddenError, journals, lease
 from scaler.gateways.local.files import write_atomically
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -42,13 +43,16 @@ class SharedJournals:
         return isinstance(self.error, ForbiddenError)
 
     @property
-    def warning(self) -> str:
-        """Return the warning about a failed download; empty if the download succeeded."""
+    def findings(self) -> tuple[Finding, ...]:
+        """Return a finding if the download has failed."""
         if self.error is None:
-            return ""
+            return ()
         if self.forbidden:
-            return f"journals are not shared with other machines: {self.error.message}"
-        return f"runs of other machines may be missing: {self.error.message}"
+            message = f"journals are not shared with other machines: {self.error.message}"
+            fix = self.error.hint or "resume or roll back its runs only on this machine"
+            return (Finding.action("journal-not-shared", message, fix=fix),)
+        message = f"runs of other machines may be missing: {self.error.message}"
+        return (Finding.action("journals-not-read", message, fix="once the API answers: scaler runs list"),)
 
 
 def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> SharedJournals:

@@ -24,6 +24,7 @@ from scaler.gateways.inventory.definitions import last_modified_ns
 from scaler.gateways.kube import ForbiddenError, InvalidError, applied, journals
 from scaler.gateways.kube.journals import InventoryChange, InventoryOrigin, JournalSummary, StoredJournal
 from scaler.gateways.timeouts import scaled
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import Intent
 from scaler.plan.catalog.steps import has_tag
 from scaler.plan.endpoint_change import EndpointChange, summarize_move
@@ -181,15 +182,18 @@ class Uploader:
         self._cluster_exists = not context.plan.creates_cluster
 
     @property
-    def warning(self) -> str:
-        """Return the warning that the last upload of the journal failed; empty if it did not fail."""
-        if self._upload_error is None:
-            return ""
-        reason = self._upload_error.message
-        if isinstance(self._upload_error, _PERMANENT_ERRORS):
-            return f"the journal of this run is not shared with other machines: {reason}"
+    def findings(self) -> tuple[Finding, ...]:
+        """Return a finding if the last upload of the journal has failed."""
+        error = self._upload_error
+        if error is None:
+            return ()
+        if isinstance(error, _PERMANENT_ERRORS):
+            message = f"the journal of this run is not shared with other machines: {error.message}"
+            fix = error.hint or "resume or roll back its runs only on this machine"
+            return (Finding.action("journal-not-shared", message, fix=fix),)
         # The next run on this machine repeats the upload.
-        return f"other machines see the end of this run only after the next run on this one: {reason}"
+        message = f"other machines see the end of this run only after the next run on this one: {error.message}"
+        return (Finding.note("journal-shared-late", message),)
 
     def on_event(self, event: Event) -> None:
         """Upload the journal if that is allowed and due at ``event``, and add the time taken to ``seconds``."""

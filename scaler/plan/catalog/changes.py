@@ -501,7 +501,7 @@ HOST_CHANGES = {
             "restore_verified",
             "restore_finished",
         },
-        abandon_advice=("its restore is incomplete; to finish it: scaler restore",),
+        abandon_advice=("to finish it: scaler restore",),
     ),
     ROLLBACK: ChangeEntry("undoes-run", replan=None, rollback_by=None, fields=()),
     ABANDON: ChangeEntry("ends-run", replan=None, rollback_by=None, fields=()),

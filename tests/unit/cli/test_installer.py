@@ -60,8 +60,8 @@ def before_step(monkeypatch: pytest.MonkeyPatch, step: Any, act: Callable[[], ob
 
 @pytest.mark.usefixtures("live")
 def test_the_plan_and_the_result_have_the_lines_and_what_not_to_run() -> None:
-    for option, label in (("--plan", "warning: kubeasz: "), ("--yes", "later: kubeasz: ")):
-        text = invoke_cli("add-node", "n1", option).stdout.rpartition(label)[2]
+    for option in ("--plan", "--yes"):
+        text = invoke_cli("add-node", "n1", option).stdout.partition("later: kubeasz: ")[2]
         assert "Do not run ezctl" in text
         assert f"\n  add to [kube_node]: {N1}\n" in text
         assert "removes rotateCertificates on n1" in text
@@ -73,7 +73,7 @@ def test_programs_get_the_lines_as_data_and_as_text() -> None:
     assert lines(planned) == lines(done) == [("add", "kube_node", N1)]
     assert (planned["installer"]["state"], done["installer"]["state"]) == ("planned", "pending")
     assert N1 in planned["warnings"][-1]
-    assert (planned["later"], N1 in done["later"]["kubeasz"]) == ({}, True)
+    assert N1 in done["later"]["kubeasz"]
 
 
 @pytest.mark.parametrize("installer", ["", "none"])
@@ -132,7 +132,7 @@ def test_a_removal_keeps_the_comment_and_prints_no_password(live: FakeSession, f
 def test_a_wrong_file_is_refused_before_any_change(live: FakeSession, file: Path, text: str | None, why: str) -> None:
     use(live, "kubeasz", file)
     file.write_text(text) if text else file.unlink()
-    assert why in invoke_cli("add-node", "n1", "--plan").stderr
+    assert why in invoke_cli("add-node", "n1", "--plan").stdout
     result = invoke_cli("add-node", "n1", "--yes")
     assert (result.exit_code, why in result.stderr) == (3, True), result.output
     assert "n1" not in live.fakes.kube.of("Node")

@@ -112,7 +112,7 @@ def test_count_limits_the_list_to_the_newest_and_warns_of_an_older_unfinished_ru
         finished(f"b{number}", 29 - number, "n2")
     assert (listed("--count", "2"), listed("--count", "1", "--unfinished")) == (["b24", "b23"], ["a"])
     assert len(listed()) == 26
-    assert "unfinished" in invoke("list", "--count", "2").stderr
+    assert "unfinished" in invoke("list", "--count", "2").stdout.splitlines()[-1]
     assert "unfinished" not in invoke("list", "--count", "26").stderr
 
 
@@ -204,7 +204,8 @@ REMOVAL: dict[str, Any] = {
 )
 def test_a_rollback_is_offered_only_if_it_is_possible(more: dict[str, Any], step: str, *, offered: bool) -> None:
     write("a", 1, plan("n1", **more), ("step-intent", {"step": step, "hosts": ("n1",)}))
-    for hint in (data("show", "a")["next"], history.unfinished_warning(CLUSTER), history.summaries(CLUSTER)[0].next):
+    (unfinished,) = history.unfinished_findings(CLUSTER)
+    for hint in (data("show", "a")["next"], unfinished.fix, history.summaries(CLUSTER)[0].next):
         assert "scaler runs resume a" in hint
         assert ("runs rollback" in hint) == offered
 

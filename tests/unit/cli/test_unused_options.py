@@ -120,7 +120,7 @@ def test_each_option_is_used_or_gets_a_warning_or_is_refused(cluster: str, kind:
         assert warned_of(run(*(name for name in used if name != left_out)).output) == set()
         given = [name for name in unused if name != left_out]
         done = run(*given)
-        assert (done.exit_code, warned_of(done.stderr)) == (run().exit_code, set(given))
+        assert (done.exit_code, warned_of(done.stdout)) == (run().exit_code, set(given))
     for name in refused:
         done = run(name)
         assert (done.exit_code, warned_of(done.output)) == (3, set()), name

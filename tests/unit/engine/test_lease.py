@@ -251,7 +251,7 @@ def test_a_lease_that_cannot_be_released_is_reported(kube: LossyKube) -> None:
     with hold_lease(lease(kube, "ctl1"), SECONDS, never_follow, warnings.append):
         kube.down = "connection refused"
     assert warnings[0] == naming("released", "connection refused")
-    assert "scaler unlock --i-checked" in warnings[0]
+    assert "expires within 60 s" in warnings[0]
 
 
 def test_the_lease_is_released_after_a_failure_and_an_interruption(kube: LossyKube) -> None:
