@@ -54,7 +54,7 @@ def unit(cluster: Cluster, options: ServerOptions, *, user: str, directory: Path
         for option, path in zip(("--cert", "--key", "--client-ca"), files, strict=True):
             argv += [option, str(path)]
     argv += ["--metrics-listen", str(options.metrics)] if options.metrics else []
-    argv += options.drain.options()
+    argv += options.drain.arguments()
     argv += ["--allow-untested"] if options.allow_untested else []
     service_user = find_user(user)
     edited = file.resolve().parent if (file := cluster.settings.installer_inventory) else None

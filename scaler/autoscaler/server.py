@@ -14,10 +14,11 @@ from scaler.autoscaler.groups import Groups
 from scaler.autoscaler.metrics import Counters, pages, serve_pages
 from scaler.autoscaler.poller import Poller
 from scaler.autoscaler.state_file import StateFile, lock_server
-from scaler.autoscaler.worker import DrainOptions, RequestWorker, WorkerClients
+from scaler.autoscaler.worker import RequestWorker, WorkerClients
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.local.scaler_process import ScalerProcess
+from scaler.model.drain import Drain
 from scaler.model.endpoints import join_host_port
 
 if TYPE_CHECKING:
@@ -75,7 +76,7 @@ class ServerOptions(NamedTuple):
     listen: Endpoint
     certificates: Certificates | None
     metrics: Endpoint | None = None
-    drain: DrainOptions = DrainOptions()
+    drain: Drain = Drain()
     allow_untested: bool = False
 
 

@@ -18,33 +18,12 @@ if TYPE_CHECKING:
     from scaler.autoscaler.model import Batch, GroupSnapshot
     from scaler.gateways.clock import Clock
     from scaler.gateways.local.scaler_process import ChildProcess, CommandResult
+    from scaler.model.drain import Drain
 
 _IDLE_SECONDS = 10.0
 _BUSY_SECONDS = 2.0
 # The autoscaler requests changes group by group, in separate calls. Wait for all of them, so that they share one run.
 _GATHER_SECONDS = 1.0
-
-
-class DrainOptions(NamedTuple):
-    """How to drain nodes. The autoscaler has drained them before, so these options are for the pods that are left."""
-
-    timeout: str = "300"
-    force: bool = False
-    allow_volume_loss: bool = False
-    allow_emptydir_loss: bool = False
-
-    def argv(self, hosts: int) -> list[str]:
-        """Return the options of remove-node."""
-        return ["--to-standby", "--max-unavailable", str(hosts), *self.options()]
-
-    def options(self) -> list[str]:
-        """Return the options for draining that the server itself was started with."""
-        flags = {
-            "--force": self.force,
-            "--allow-volume-loss": self.allow_volume_loss,
-            "--allow-emptydir-loss": self.allow_emptydir_loss,
-        }
-        return ["--timeout", self.timeout, *(flag for flag, given in flags.items() if given)]
 
 
 class WorkerClients(NamedTuple):
@@ -69,7 +48,7 @@ class RequestWorker:
         cluster: str,
         groups: Groups,
         clients: WorkerClients,
-        drain: DrainOptions,
+        drain: Drain,
         *,
         say: Callable[[str], None],
         count_run: Callable[[str, int, float], None] = lambda *_: None,
@@ -218,7 +197,8 @@ class RequestWorker:
         common = ["--cluster", self._argument, "--yes", "--output", "json"]
         if batch.verb == "add-node":
             return ["add-node", *batch.hosts, *self._join_options, *common]
-        return ["remove-node", *batch.hosts, *self._drain.argv(len(batch.hosts)), *common]
+        all_at_once = ["--max-unavailable", str(len(batch.hosts))]
+        return ["remove-node", *batch.hosts, "--to-standby", *all_at_once, *self._drain.arguments(), *common]
 
 
 def result_of(result: CommandResult) -> RunResult:

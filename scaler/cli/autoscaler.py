@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from scaler.autoscaler.server import ServerOptions
 
 
+# The Cluster Autoscaler has drained a node before it is removed, so no pod is left that has to fit elsewhere.
 _DrainFlags = Annotated[BasicDrainFlags, Without("allow_pending", "no_outage", "surge_for_budgets", "ignore_budgets")]
 
 
@@ -140,13 +141,8 @@ def _server_options(flags: _ServerFlags, drain_flags: DrainFlags, *, allow_untes
     """Return the settings of the server, from the options that serve and install share."""
     _require_grpc()
     from scaler.autoscaler import server as use_case
-    from scaler.autoscaler.worker import DrainOptions
-    from scaler.model.durations import of_option
 
-    of_option("--timeout", drain_flags.timeout)
-    drain = DrainOptions(
-        drain_flags.timeout, drain_flags.force, drain_flags.allow_volume_loss, drain_flags.allow_emptydir_loss
-    )
+    drain = drain_flags.to_drain()
     listen = use_case.parse_endpoint(flags.listen, "--listen")
     metrics = use_case.parse_endpoint(flags.metrics_listen, "--metrics-listen") if flags.metrics_listen else None
     files = {"--cert": flags.cert, "--key": flags.key, "--client-ca": flags.client_ca}

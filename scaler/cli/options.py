@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -15,12 +15,12 @@ from scaler.cli import names
 from scaler.cli.flag_groups import Without
 from scaler.cli.output.report import Output
 from scaler.errors import InputError
+from scaler.model import drain
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.model.inventory import Host
-    from scaler.plan.plan import Drain
 
 
 def _parse_digest(text: str) -> str:
@@ -126,76 +126,36 @@ InventoryChangeFlags = Annotated[ChangeFlags, Without("allow_untested", "prepare
 BasicChangeFlags = Annotated[InventoryChangeFlags, Without("commit")]
 
 
-@dataclass(frozen=True)
-class DrainFlags:
-    """The options of a command that drains nodes."""
+def _drain_field(option: drain.Option) -> tuple[str, object, object]:
+    """Return the name, the type and the default with which Typer offers ``option``."""
+    if option.is_duration:
+        duration = typer.Option(metavar="DURATION", help=option.offered.help)
+        return option.name, Annotated[str, duration], str(option.default)
+    flags = option.flag
+    if option.default:
+        flags += "/" + drain.argument(option.name, value=False)
+    return option.name, Annotated[bool, typer.Option(flags, help=option.offered.help)], option.default
 
-    timeout: Annotated[str, typer.Option(metavar="DURATION", help="Timeout for draining one node: 300, 5m, 1h30m.")] = (
-        "300"
-    )
-    force: Annotated[
-        bool,
-        typer.Option(
-            "--force", help="Also delete pods without a controller, and those that run once, like a Job's last try."
-        ),
-    ] = False
-    allow_emptydir_loss: Annotated[
-        bool, typer.Option("--allow-emptydir-loss", help="Accept the loss of emptyDirs, but of no PersistentVolume.")
-    ] = False
-    allow_volume_loss: Annotated[
-        bool, typer.Option("--allow-volume-loss", help="Accept the loss of emptyDirs and local PersistentVolumes.")
-    ] = False
-    allow_pending: Annotated[
-        bool, typer.Option("--allow-pending", help="Also evict pods that fit on no other node; they stay Pending.")
-    ] = False
-    no_outage: Annotated[
-        bool, typer.Option("--no-outage", help="Drain no node if a workload would have no Ready pod meanwhile.")
-    ] = False
-    surge_for_budgets: Annotated[
-        bool,
-        typer.Option(
-            "--surge-for-budgets",
-            help="Meet a budget that needs all replicas of a Deployment, like minAvailable: 1, with one more pod.",
-        ),
-    ] = False
-    ignore_budgets: Annotated[
-        bool,
-        typer.Option(
-            "--ignore-budgets",
-            help="Delete pods despite their PodDisruptionBudgets, as for a pool at zero; includes --allow-pending.",
-        ),
-    ] = False
-    ignore_daemonsets: Annotated[
-        bool,
-        typer.Option("--ignore-daemonsets/--no-ignore-daemonsets", help="Ignore pods managed by a DaemonSet."),
-    ] = True
-    keep_cordon: Annotated[
-        bool, typer.Option("--keep-cordon", help="Leave a node cordoned that could not be drained.")
-    ] = False
 
-    def to_drain(self) -> Drain:
+class DrainFlags(make_dataclass("DrainFields", map(_drain_field, drain.OPTIONS), frozen=True)):  # type: ignore[misc]
+    """The options of a command that drains nodes, as the user has typed them."""
+
+    def to_drain(self) -> drain.Drain:
         """Return the options as a plan holds them; raises InputError for a wrong value."""
-        from scaler.errors import InputError
         from scaler.model import durations
-        from scaler.plan.plan import Drain
 
-        if self.no_outage and self.ignore_budgets:
-            raise InputError("--no-outage cannot be combined with --ignore-budgets", hint="use one of them")
-        return Drain(
-            timeout=durations.of_option("--timeout", self.timeout),
-            force=self.force,
-            allow_volume_loss=self.allow_volume_loss,
-            ignore_daemonsets=self.ignore_daemonsets,
-            keep_cordon=self.keep_cordon,
-            allow_pending=self.allow_pending or self.ignore_budgets,
-            allow_emptydir_loss=self.allow_emptydir_loss,
-            surge_for_budgets=self.surge_for_budgets,
-            ignore_budgets=self.ignore_budgets,
-            no_outage=self.no_outage,
-        )
+        values = dict(vars(self))
+        for option in drain.OPTIONS:
+            if option.is_duration:
+                values[option.name] = durations.of_option(option.flag, values[option.name])
+        try:
+            return drain.Drain.of_options(values, spell=drain.flag)
+        except ValueError as e:
+            raise InputError(str(e), hint="use one of them") from e
 
 
-BasicDrainFlags = Annotated[DrainFlags, Without("ignore_daemonsets", "keep_cordon")]
+_ONLY_FOR_REMOVALS = [option.name for option in drain.OPTIONS if option.offered.is_only_for_removals]
+BasicDrainFlags = Annotated[DrainFlags, Without(*_ONLY_FOR_REMOVALS)]
 
 
 SshConfig = Annotated[

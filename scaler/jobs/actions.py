@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from typing import Annotated, Literal, Self
+from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 
-from pydantic import BeforeValidator, Field, model_validator
+from pydantic import BeforeValidator, Field, create_model, model_validator
 
 from scaler.model.base import WrittenValue
+from scaler.model.drain import OPTIONS, Drain
 from scaler.model.durations import Seconds
 from scaler.model.names import NUMBER_OR_SHARE, NodeName, Word
 from scaler.model.paths import AbsolutePath
@@ -78,26 +79,45 @@ class _ChangingAction(BaseAction):
         return True
 
 
-class DrainingAction(_ChangingAction):
+def _drain_keys(*, only_for_removals: bool) -> type[WrittenValue]:
+    """Return a model with a key for each option that all drains have, or that only those of removals have."""
+    keys: dict[str, Any] = {}
+    for option in OPTIONS:
+        if option.offered.is_only_for_removals == only_for_removals:
+            keys[option.name] = (Seconds | None, None) if option.is_duration else (bool, option.default)
+    return create_model("DrainKeys", __base__=WrittenValue, **keys)
+
+
+if TYPE_CHECKING:
+    # A type checker cannot know these keys, so code reads them from ``DrainingAction.drain``.
+    class _DrainKeys(WrittenValue): ...
+
+    class _RemovalKeys(WrittenValue): ...
+else:
+    _DrainKeys = _drain_keys(only_for_removals=False)
+    _RemovalKeys = _drain_keys(only_for_removals=True)
+
+
+class DrainingAction(_DrainKeys, _ChangingAction):
     """An action that may drain nodes, with the options of a drain."""
 
-    timeout: Seconds | None = None
-    force: bool = False
-    allow_pending: bool = False
-    allow_volume_loss: bool = False
-    allow_emptydir_loss: bool = False
-    surge_for_budgets: bool = False
-    ignore_budgets: bool = False
-    no_outage: bool = False
+    @property
+    def drain(self) -> Drain:
+        """The drain that its command plans."""
+        return Drain.of_options(self.drain_keys)
+
+    @property
+    def drain_keys(self) -> dict[str, Any]:
+        """The options of the drain that differ from their defaults."""
+        return self.model_dump(include={option.name for option in OPTIONS}, exclude_defaults=True)
 
     @model_validator(mode="after")
     def _has_possible_drain(self) -> Self:
-        if self.no_outage and self.ignore_budgets:
-            raise ValueError("no_outage cannot be combined with ignore_budgets")
+        Drain.of_options(self.drain_keys)
         return self
 
 
-class Scale(DrainingAction):
+class Scale(_RemovalKeys, DrainingAction):
     """Scale all workers of a self-managed cluster, or any pool: to a number, by a number, or into a range.
 
     ``partial`` is only for self-managed clusters. ``min``, ``max``, ``autoscaler``, ``rollback`` and ``verify`` are
@@ -187,7 +207,7 @@ class AddNode(_ChangingAction):
     allow_untested: bool = False
 
 
-class RemoveNode(DrainingAction):
+class RemoveNode(_RemovalKeys, DrainingAction):
     """Remove named workers."""
 
     do: Literal["remove-node"]
@@ -260,6 +280,7 @@ class VerifyNodes(BaseAction):
 
     do: Literal["verify"]
     hosts: tuple[NodeName, ...] = ()
+    with_load_balancer: bool = False
 
 
 class ShowStatus(BaseAction):

@@ -19,6 +19,7 @@ from scaler.jobs.actions import (
     ShowStatus,
     VerifyNodes,
 )
+from scaler.model.drain import argument, flag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -73,7 +74,7 @@ def for_people(argv: Sequence[str]) -> str:
     return shlex.join(["scaler", *argv[:option], *argv[option + 2 :]])
 
 
-def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for each action
+def _arguments(action: Action) -> tuple[str, ...]:
     match action:
         case Scale():
             return (
@@ -83,14 +84,10 @@ def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for ea
                 *_untested_option(action),
                 *_drain_options(action),
             )
-        case AddNode():
-            return ("add-node", *action.hosts, *_named_options(action))
         case RemoveNode():
             return ("remove-node", *action.hosts, *_drain_options(action))
-        case Reboot() | Repair() | Apply():
+        case AddNode() | Reboot() | Repair() | Apply() | VerifyNodes():
             return (action.do, *action.named_hosts, *_named_options(action))
-        case VerifyNodes():
-            return ("verify", *action.hosts)
         case SaveSnapshot():
             place = ("--directory", str(action.directory)) if action.directory else ()
             return ("snapshot", "--keep", str(action.keep), *place)
@@ -103,7 +100,7 @@ def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for ea
 def _named_options(action: BaseAction, keys: set[str] | None = None) -> Iterator[str]:
     """Yield an option with the key's name for each key that is set; by default for all keys of the action."""
     for key, value in action.model_dump(include=keys, exclude={"do", "hosts"}, exclude_defaults=True).items():
-        yield f"--{key.replace('_', '-')}" + ("" if value is True else f"={value}")
+        yield argument(key, value)
 
 
 def _untested_option(action: Action | None) -> tuple[str, ...]:
@@ -113,7 +110,7 @@ def _untested_option(action: Action | None) -> tuple[str, ...]:
 def _size_options(action: Scale) -> Iterator[str]:
     for key in ("workers", "pool", "to", "at_least", "at_most", "min", "max", "max_unavailable"):
         if (value := getattr(action, key)) is not None:
-            yield from (f"--{key.replace('_', '-')}", str(value))
+            yield from (flag(key), str(value))
 
 
 def _scale_options(action: Scale) -> Iterator[str]:
@@ -124,6 +121,8 @@ def _scale_options(action: Scale) -> Iterator[str]:
 
 
 def _drain_options(action: DrainingAction) -> Iterator[str]:
-    if action.timeout is not None:
-        yield from ("--timeout", f"{action.timeout}s")
-    yield from _named_options(action, set(DrainingAction.model_fields) - {"timeout"})
+    for key, value in action.drain_keys.items():
+        if isinstance(value, bool):
+            yield argument(key, value)
+        else:
+            yield from (flag(key), f"{value}s")

@@ -9,11 +9,13 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
+from dataclasses import asdict
 from pathlib import Path
 
 from pydantic import BaseModel, SecretStr
 
 from scaler.model import certificates, clouds, etcd_data, inventory, node_marks, pools, power, redaction, worker_model
+from scaler.model.drain import Drain
 from scaler.model.upgrade import HostUpgrade
 from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.plan import AnyPlan, CombinedPlan, FromModel, Plan
@@ -89,6 +91,8 @@ def _canonical(value: object, checkout: Path, name: str = "", *, of_inventory: b
     if isinstance(value, BaseModel):
         of_inventory |= isinstance(value, inventory.Host | inventory.Settings | clouds.Managed)
         value = _fields(value)
+    if isinstance(value, Drain):
+        value = asdict(value)
     if isinstance(value, Mapping):
         return {
             str(key): _canonical(item, checkout, str(key), of_inventory=of_inventory) for key, item in value.items()

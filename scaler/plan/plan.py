@@ -6,11 +6,13 @@ from datetime import date
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
-from pydantic import Field, field_serializer
+from pydantic import Field, field_serializer, field_validator
 
 from scaler.host.unit_paths import is_unit_file
 from scaler.model.base import AliasedValue, Value
 from scaler.model.certificates import Renewal
+from scaler.model.drain import OPTIONS
+from scaler.model.drain import Drain as Drain  # noqa: PLC0414 - TRANSITION
 from scaler.model.etcd import Database
 from scaler.model.etcd_data import Restore
 from scaler.model.findings import Finding, as_finding
@@ -102,45 +104,8 @@ class StepSpec(Value):
         return has_tag(self.step, *tags)
 
 
-# The options of a drain that accept a loss or a risk.
-RISKY_DRAIN_OPTIONS = (
-    "force",
-    "allow_volume_loss",
-    "allow_emptydir_loss",
-    "allow_pending",
-    "surge_for_budgets",
-    "ignore_budgets",
-)
-
-
-class Drain(AliasedValue):
-    """Options for draining a node, named as in ``kubectl drain``; ``timeout`` is in seconds.
-
-    With ``keep_cordon`` a node that could not be drained stays cordoned. With ``allow_pending`` pods are evicted
-    although they fit on no other node. With ``respect_annotations`` the annotations of autoscalers protect pods and
-    nodes, or accept a pod's loss. If the ``nodes_return``, as after a reboot, their local volumes are not lost.
-    The other fields are the command line's options of the same names.
-    """
-
-    timeout: int = Field(default=300, ge=1)
-    force: bool = False
-    allow_volume_loss: bool = Field(
-        default=False, validation_alias="delete_emptydir_data", serialization_alias="delete_emptydir_data"
-    )
-    ignore_daemonsets: bool = True
-    keep_cordon: bool = False
-    allow_pending: bool = False
-    respect_annotations: bool = True
-    nodes_return: bool = Field(default=False, exclude_if=lambda value: not value)
-    allow_emptydir_loss: bool = Field(default=False, exclude_if=lambda value: not value)
-    surge_for_budgets: bool = Field(default=False, exclude_if=lambda value: not value)
-    ignore_budgets: bool = Field(default=False, exclude_if=lambda value: not value)
-    no_outage: bool = Field(default=False, exclude_if=lambda value: not value)
-
-    @property
-    def may_lose_empty_dirs(self) -> bool:
-        """Return whether an option accepts the loss of emptyDirs."""
-        return self.allow_emptydir_loss or self.allow_volume_loss
+# TRANSITION: use Drain.risky_options.
+RISKY_DRAIN_OPTIONS = tuple(each.name for each in OPTIONS if each.offered.is_risky and each.name != "keep_cordon")
 
 
 class Reboots(Value):
@@ -232,6 +197,14 @@ class AnyPlan(AliasedValue):
     def findings(self) -> tuple[Finding, ...]:
         """Return what planning has found about all that the plan does."""
         return tuple(map(as_finding, self.warnings))
+
+    @field_validator("drain", mode="before")
+    @classmethod
+    def _read_released_drain(cls, stored: object) -> object:
+        if not isinstance(stored, dict):
+            return stored
+        # Journals of 0.4.0 and earlier have this option; now every drain respects annotations.
+        return {key: value for key, value in stored.items() if key != "respect_annotations"}
 
     @field_serializer("warnings")
     def _store_texts(self, findings: tuple[Finding | str, ...]) -> tuple[str, ...]:

@@ -8,9 +8,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.jobs import guards
-from scaler.jobs.actions import Scale
+from scaler.jobs.actions import DrainingAction, Scale
+from scaler.model.drain import Drain
 from scaler.model.sizes import SizeRange
-from scaler.plan.plan import RISKY_DRAIN_OPTIONS
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
@@ -27,14 +27,8 @@ def why_foreign(job: Job, plan: AnyPlan) -> str:
     named = action.named_hosts
     if named and (others := [host.name for host in plan.hosts if host.name not in named]):
         return f"it changes {', '.join(others)}"
-    planned = {name: getattr(plan.drain, name, False) for name in RISKY_DRAIN_OPTIONS}
-    # --ignore-budgets includes that option.
-    planned["allow_pending"] &= not planned["ignore_budgets"]
-    planned["allow_untested"] = plan.allow_untested
-    if options := [name for name, value in planned.items() if value > getattr(action, name, False)]:
-        return f"it has {', '.join(options)}"
-    if getattr(action, "no_outage", False) and plan.drain and not plan.drain.no_outage:
-        return "it lacks no_outage"
+    if why := _why_other_options(action, plan):
+        return why
     change = guards.planned_change({"plan": plan.to_json()})
     if isinstance(action, Scale) and isinstance(action.size, str):
         most_added, most_removed = max(0, action.change), max(0, -action.change)
@@ -42,6 +36,19 @@ def why_foreign(job: Job, plan: AnyPlan) -> str:
             return f"it adds {change.added} and removes {change.removed} nodes"
     why = _why_other_numbers(action, plan) if isinstance(plan, PoolPlan) else ""
     return why or guards.exceeds_max_change(job.guards, change)
+
+
+def _why_other_options(action: Action, plan: AnyPlan) -> str:
+    own = action.drain if isinstance(action, DrainingAction) else Drain()
+    planned = plan.drain or Drain()
+    options = [name for name in planned.risky_options if name not in own.risky_options]
+    if plan.allow_untested and not getattr(action, "allow_untested", False):
+        options.append("allow_untested")
+    if options:
+        return f"it has {', '.join(options)}"
+    if plan.drain and own.no_outage and not planned.no_outage:
+        return "it lacks no_outage"
+    return ""
 
 
 def _why_other_numbers(action: Action, plan: PoolPlan) -> str:

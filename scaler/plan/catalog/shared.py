@@ -5,6 +5,10 @@ of a key that is in neither table is replaced by a placeholder, like the command
 command or path that scaler would use: anyone who may write Secrets can edit a shared journal.
 """
 
+from dataclasses import fields
+
+from scaler.model.drain import Drain
+
 _OPERATION = {"change", "id", "pool", "target", "instances", "started", "request", "troubles", "more"}
 _LIMITS = {"on", "min", "max", "location_policy", "autoprovisioned"}
 _NEW_POOL = {"name", "size", "autoscaling", "machine", "version", "image"}
@@ -48,20 +52,7 @@ SHARED_KEYS = {
     "plan.hosts.connection": {"address"},
     "plan.steps": {"step", "hosts", "hooks", "preparations"},
     "plan.steps.preparations.*": {"packages", "swap_off"},
-    "plan.drain": {
-        "timeout",
-        "force",
-        "delete_emptydir_data",
-        "ignore_daemonsets",
-        "keep_cordon",
-        "allow_pending",
-        "respect_annotations",
-        "nodes_return",
-        "allow_emptydir_loss",
-        "surge_for_budgets",
-        "ignore_budgets",
-        "no_outage",
-    },
+    "plan.drain": {each.metadata.get("alias", each.name) for each in fields(Drain)},
     "plan.seen.*": {"uid", "machine_id", "receipt"},
     "plan.sizing": {"pool", "before", "wanted", "short", "passed_over", "chosen"},
     "plan.marks.*": {"labels", "taints", "annotations"},
@@ -222,6 +213,8 @@ LOCAL_KEYS = {
         "dns_nodes",
         "marks_changes",
     },
+    # Only journals of 0.4.0 and earlier have it.
+    "plan.drain": {"respect_annotations"},
     "plan.endpoint": {"kubeconfigs", "restarts", "objects", "workloads", "local_files"},
     "plan.upgrade": {"hosts", "digests", "dns"},
     "plan.settings_change": {"hosts", "annotations"},

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, Any
 from scaler.autoscaler.externalgrpc.messages import message
 from scaler.autoscaler.groups import Groups
 from scaler.autoscaler.state_file import StateFile
-from scaler.autoscaler.worker import DrainOptions, RequestWorker, WorkerClients
+from scaler.autoscaler.worker import RequestWorker, WorkerClients
 from scaler.errors import UnreachableError
 from scaler.gateways.clock import SystemClock, wait_while
+from scaler.model.drain import Drain
 from tests.fakes.fleet import FakeProcesses, Fleet
 
 if TYPE_CHECKING:
@@ -42,7 +43,7 @@ class Server:
             "prod",
             self.groups,
             clients,
-            DrainOptions("60", allow_volume_loss=True),
+            Drain(timeout=60, allow_volume_loss=True),
             say=self.output.append,
             count_run=lambda verb, code, _: self.ran.append((verb, code)),
         )

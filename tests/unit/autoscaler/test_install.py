@@ -11,11 +11,11 @@ import yaml
 from scaler.autoscaler import certificates, install
 from scaler.autoscaler.externalgrpc.server import Certificates
 from scaler.autoscaler.server import Endpoint, ServerOptions
-from scaler.autoscaler.worker import DrainOptions
 from scaler.errors import InputError
 from scaler.gateways.local import units
 from scaler.gateways.local.process import run
 from scaler.host import disk
+from scaler.model.drain import Drain
 from tests.unit import examples
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ def written(tmp_path: Path) -> Path:
     certificates.create_certificates(pki, ["10.0.0.5"], datetime.now(UTC))
     files = Certificates(pki / "server.crt", pki / "server.key", pki / "ca.crt")
     how = ServerOptions(
-        Endpoint("10.0.0.5", 8086), files, Endpoint("127.0.0.1", 8087), DrainOptions("10m", allow_volume_loss=True)
+        Endpoint("10.0.0.5", 8086), files, Endpoint("127.0.0.1", 8087), Drain(timeout=600, allow_volume_loss=True)
     )
     unit = service_unit(tmp_path, how)
     install.install(unit, now=False)
@@ -63,7 +63,7 @@ def test_the_unit_starts_the_server_with_the_given_options(written: Path, tmp_pa
         "--client-ca",
         str(tmp_path / "pki" / "ca.crt"),
     ]
-    assert argv[13:] == ["--metrics-listen", "127.0.0.1:8087", "--timeout", "10m", "--allow-volume-loss"]
+    assert argv[13:] == ["--metrics-listen", "127.0.0.1:8087", "--timeout=600", "--allow-volume-loss"]
 
 
 def test_the_unit_allows_untested_nodes_on_request(tmp_path: Path) -> None:

@@ -58,8 +58,7 @@ def test_requests_run_add_node_and_remove_node(start: Callable[[Fleet], Server])
         "--to-standby",
         "--max-unavailable",
         "2",
-        "--timeout",
-        "60",
+        "--timeout=60",
         "--allow-volume-loss",
     ]
     assert server.processes.started[1] == ["remove-node", "web-2", "web-3", *how, *common]

@@ -26,7 +26,7 @@ ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "no outage": (
         {"do": "reboot", "all": True, "no_outage": True, "surge_for_budgets": True},
-        "reboot --surge-for-budgets --no-outage --all --cluster prod --yes --output json",
+        "reboot --no-outage --surge-for-budgets --all --cluster prod --yes --output json",
     ),
     "cloud": (
         {"do": "scale", "pool": "web", "to": 6, "autoscaler": "pin", "rollback": True},

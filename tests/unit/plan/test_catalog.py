@@ -12,7 +12,7 @@ from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any, get_args, get_origin
 
 import pytest
-from pydantic import BaseModel
+from pydantic import BaseModel, TypeAdapter
 
 import scaler
 from scaler import steps
@@ -128,6 +128,8 @@ def stored_keys(annotation: Any, path: str) -> Iterator[str]:
                 yield f"{path}.{key}"
                 if key not in LOCAL_KEYS.get(path, ()):
                     yield from stored_keys(field.annotation, f"{path}.{key}")
+    if annotation is Drain:
+        yield from (f"{path}.{key}" for key in TypeAdapter(Drain).dump_python(Drain(), by_alias=True))
     if get_origin(annotation) is dict:
         yield f"{path}.*"
     for inner in get_args(annotation):
@@ -142,6 +144,8 @@ def test_each_key_of_a_plan_is_either_shared_or_local() -> None:
     shared |= {f"plan.{key}" for change in CHANGES for key in change.fields}
     shared |= {f"{path}.*" for path in SHARED_MAPPINGS if path.startswith("plan")}
     assert not shared & local
+    # Only released journals have it.
+    local.remove("plan.drain.respect_annotations")
     # Other machines must know that a reboot has a command, so it gets the placeholder.
     assert {*stored_keys(Plan, "plan"), *stored_keys(PoolPlan, "plan")} == {*shared, *local, "plan.reboot.command"}
 
