@@ -6,6 +6,7 @@ import ipaddress
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
+from scaler.gateways.local import git_ignore
 from scaler.gateways.local.files import write_atomically
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, check_ca, issue, new_ca
 
@@ -50,6 +51,7 @@ def _ca(directory: Path, now: datetime) -> tuple[Pair, list[Path]]:
 
 def _write(directory: Path, name: str, pair: Pair) -> list[Path]:
     certificate, key = directory / f"{name}.crt", directory / f"{name}.key"
+    git_ignore.ignore_file(key)
     write_atomically(key, pair.key, mode=0o600)
     write_atomically(certificate, pair.certificate)
     return [certificate, key]

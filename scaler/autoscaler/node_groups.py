@@ -221,7 +221,7 @@ def delete(snapshot: GroupSnapshot, state: State, group: str, nodes: Sequence[No
     for instance in leaving:
         node = snapshot.node(instance.host) if instance.state == "running" else None
         if protection := node and next(node_protections(node), None):
-            raise CallRefusedError("FAILED_PRECONDITION", f"{instance.host} stays: {protection.display_name}")
+            raise CallRefusedError("FAILED_PRECONDITION", f"{instance.host} stays: {protection.message}")
         failure = state.troubles.get(instance.host)
         if instance.state == "running" and failure and failure.until > now:
             raise CallRefusedError(

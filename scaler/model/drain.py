@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, fields, replace
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, NamedTuple, Self, get_type_hints
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple, Self, get_type_hints
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -64,9 +64,6 @@ class Drain:
     ] = False
     # The nodes return, as after a reboot, so their local volumes are not lost.
     nodes_return: bool = False
-
-    # TRANSITION
-    respect_annotations: ClassVar[bool] = True
 
     # TRANSITION
     def model_copy(self, update: Mapping[str, Any]) -> Self:

@@ -30,5 +30,8 @@ def fleet(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeReboots:
 
 def assert_read_whole(run: Run, journal: bytes) -> None:
     first, *later = map(json.loads, journal.rstrip(b"\0").splitlines())
-    assert contains(run.must_be_understood().model_dump(mode="json"), first.pop("data"))
+    plan = first.pop("data")
+    # Every drain respects annotations now.
+    (plan.get("drain") or {}).pop("respect_annotations", None)
+    assert contains(run.must_be_understood().model_dump(mode="json"), plan)
     assert contains([event.model_dump(mode="json") for event in run.events], [first, *later])

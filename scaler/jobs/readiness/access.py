@@ -69,6 +69,8 @@ def _needs(action: Action) -> Iterator[str]:
     if isinstance(action, Scale):
         allowed = action.allowed_sizes
         removes = allowed.most is not None if allowed else action.change < 0
+        # New nodes that fail the smoke tests are removed again.
+        removes |= action.verify and action.rollback
         if action.change > 0 or (allowed and allowed.least):
             yield "set-size"
         if action.limits.is_set or action.autoscaler in {"pin", "disable"}:
