@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 import typer
 
 from scaler.cli.output.report import Output, Report, reporting
-from scaler.errors import AbortedError, InputError, PartialError
+from scaler.errors import AbortedError, GuardError, InputError, PartialError, PreflightError
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
     from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
     from scaler.model.clouds import CloudCluster
-    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import Plan
     from scaler.plan.pool_plan import PoolPlan
@@ -97,7 +97,13 @@ class ChangeCommand:
         _, last_run = rounds[-1]
         error = error or outcome.error(last_run, {})
         data = _combine_rounds(rounds)
-        if error and (data["removed"] or data["rebooted"]) and not isinstance(error, AbortedError):
+        for name in data["removed"]:
+            if why := data["failed"].pop(name, ""):
+                self.report.warn(Finding.note("host-replaced", f"{name} is replaced: {why}"))
+        has_run = any(run for _, run in rounds)
+        # The exit code of a refusal would say that nothing was changed.
+        is_refused_late = has_run and isinstance(error, PreflightError | GuardError | InputError)
+        if error and (data["removed"] or data["rebooted"] or is_refused_late) and not isinstance(error, AbortedError):
             error = PartialError(error.message, hint=error.hint)
 
         def show() -> None:
@@ -222,7 +228,7 @@ def confirm(report: Report, planned: Sequence[Finding] = (), *, yes: bool) -> No
 
 
 def _combine_rounds(rounds: Sequence[Round]) -> dict[str, Any]:
-    """Return one result for programs: that of the last run, with the hosts and the warnings of all runs."""
+    """Return one result for programs: that of the last run, with the hosts of all runs."""
     from scaler.app.workers import next_spare
     from scaler.cli.output import outcome
     from scaler.plan.standby import FAILED_JOINS
@@ -245,18 +251,14 @@ def _combine_rounds(rounds: Sequence[Round]) -> dict[str, Any]:
 
 
 def _merge_results(results: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """Return the last of ``results``, with the hosts and the warnings of all; a replaced host has not failed."""
+    """Return the last of ``results``, with the hosts of all."""
     merged = dict(results[-1])
     merged["changed"] = any(result["changed"] for result in results)
-    for key in ("added", "removed", "rebooted", "warnings"):
+    for key in ("added", "removed", "rebooted"):
         merged[key] = []
         for result in results:
             merged[key] += result.get(key, ())
-    for key in ("failed", "later"):
-        merged[key] = {}
-        for result in results:
-            merged[key] |= result[key]
-    for name in merged["removed"]:
-        if why := merged["failed"].pop(name, ""):
-            merged["warnings"].append(f"{name} is replaced: {why}")
+    merged["failed"] = {}
+    for result in results:
+        merged["failed"] |= result["failed"]
     return merged

@@ -8,7 +8,7 @@ from rich.box import SIMPLE
 from rich.table import Table as RichTable
 
 from scaler.app.change_view import view_of
-from scaler.cli.output.console import out, paragraph
+from scaler.cli.output.console import out
 from scaler.engine.history import abandon_hint
 from scaler.errors import PartialError, ScalerError, StepError
 from scaler.model.summaries import as_lines, by_host, host_list, shown, without_name
@@ -96,7 +96,7 @@ def _failure_reasons(failed: Mapping[str, str], outcome: Outcome | None) -> Iter
 
 
 def show(outcome: Outcome | None, *, verbose: bool = False, lost: Collection[str] = ()) -> None:
-    """Print the hosts that succeeded, and the notes of the steps.
+    """Print the hosts that succeeded, and what the steps have measured.
 
     ``lost`` are the permanently lost hosts in a restore of etcd; they are not listed as done.
     """
@@ -107,45 +107,20 @@ def show(outcome: Outcome | None, *, verbose: bool = False, lost: Collection[str
         hosts = shown(host_list(succeeded), verbose=verbose)
         seconds = sum(outcome.seconds.values())
         out().print(f"done: {hosts} ({seconds:.1f} s, run {outcome.run})")
-    _show_measures(outcome.measures, verbose=verbose)
+    _show_measures(outcome.measures)
 
 
-def _show_measures(measures: Mapping[str, Any], *, verbose: bool) -> None:
+def _show_measures(measures: Mapping[str, Any]) -> None:
     """Print the values that the steps of a run have recorded for the operator."""
     seconds = measures.get("two_voters_seconds")
     if seconds is not None:
         out().print(f"etcd had two voting members, and tolerated no failure, for {seconds:.1f} s")
-    for note in _notes(measures):
-        paragraph(out(), f"note: {note}")
+    if snapshot := measures.get("snapshot"):
+        out().print(f"this run's snapshot of etcd is {snapshot}")
     # The key "sets" holds the table of control-plane membership.
     if "sets" in measures:
         membership = MembershipTable.model_validate(measures["sets"])
         _show_membership(membership)
-    if leftovers := measures.get("left_on_hosts"):
-        _show_leftovers(leftovers, verbose=verbose)
-
-
-def _show_leftovers(leftovers_by_host: Mapping[str, Collection[str]], *, verbose: bool) -> None:
-    """Print the things that a run has left on each host; without ``verbose``, similar notes are grouped."""
-    notes = []
-    for name, leftovers in leftovers_by_host.items():
-        note = f"note: {name} keeps {'; '.join(leftovers)}"
-        notes.append((name, note))
-    grouped_notes = by_host(notes)
-    paragraph(out(), shown(grouped_notes, verbose=verbose))
-
-
-def _notes(measures: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a note for each Node that a run has repaired, and for each copy of etcd's data that it has kept.
-
-    ``measures`` are the values that the steps of the run have recorded.
-    """
-    for name, repairs in sorted(measures.get("node_repairs", {}).items()):
-        yield f"{name}: {'; '.join(repairs)}"
-    for name, paths in sorted(measures.get("old_data", {}).items()):
-        yield f"{name} keeps etcd's old data, with all Secrets, until you delete {' and '.join(paths)}"
-    if snapshot := measures.get("snapshot"):
-        yield f"this run's snapshot of etcd is {snapshot}"
 
 
 def _show_membership(table: MembershipTable) -> None:
