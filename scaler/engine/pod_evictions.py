@@ -27,9 +27,8 @@ _NEWEST = 16
 
 def read_workload(session: Runner, state: ClusterState, names: Iterable[str] | None = None) -> Workload:
     """Return the workload with the pods of the nodes called ``names``, or of all nodes."""
-    masters = frozenset(host.name for host in getattr(session.cluster, "masters", ()))
     workload = pods.workload(session.kube, state.nodes, names, surge=session.cluster.settings.drain_surge)
-    return replace(workload, masters=masters, once_operated=_once_operated(session, workload))
+    return replace(workload, once_operated=_once_operated(session, workload))
 
 
 def _once_operated(session: Runner, workload: Workload) -> frozenset[str]:
@@ -73,6 +72,15 @@ def check_drain(
     # A joining node runs the DaemonSets of the node that it replaces.
     obstacles.refuse(result.obstacles if joining else warned.obstacles)
     return warned
+
+
+def must_keep_data(session: Runner, state: ClusterState, name: str, drain: Drain) -> None:
+    """Raise PreflightError if giving up the node ``name`` would lose a volume's data that ``drain`` does not allow.
+
+    This is for a host that scaler itself takes for lost, whose disks may well be intact.
+    """
+    found = forecast(read_workload(session, state, [name]), [name], drain).obstacles
+    obstacles.refuse([each for each in found if each.cause == obstacles.Cause.data])
 
 
 def _forecast_with_other_nodes(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime  # noqa: TC003 - pydantic reads it
 from typing import Any
 
-from pydantic import AliasPath, Field
+from pydantic import AliasChoices, AliasPath, Field
 
 from scaler.model.resources import HOST_PORT, ONE, Resources
 from scaler.model.selectors import NodeSelector, Selector
@@ -97,6 +97,7 @@ class VolumeMount(ApiObject):
 
     name: str
     read_only: bool = Field(default=False, alias="readOnly")
+    sub_path: str = Field(default="", validation_alias=AliasChoices("subPath", "subPathExpr"))
     propagation: str = Field(default="", alias="mountPropagation")
 
 
@@ -236,6 +237,11 @@ class Pod(ApiObject):
         return self.status.phase in {"Succeeded", "Failed"}
 
     @property
+    def is_evicted_by_drain(self) -> bool:
+        """Return whether a drain evicts it: static pods, those of DaemonSets and finished ones stay."""
+        return not (self.mirror or self.finished or (self.owner and self.owner.kind == "DaemonSet"))
+
+    @property
     def working(self) -> bool:
         """Return whether it is Ready and not being deleted, or has succeeded."""
         return self.status.phase == "Succeeded" or (self.ready and self.metadata.deleted is None)
@@ -254,6 +260,11 @@ class Pod(ApiObject):
     def claims(self) -> tuple[str, ...]:
         """Return NAMESPACE/NAME of the PersistentVolumeClaims that outlast it."""
         return tuple(f"{self.metadata.namespace}/{each.claim.name}" for each in self.spec.volumes if each.claim)
+
+    @property
+    def ephemeral_claims(self) -> tuple[str, ...]:
+        """Return NAMESPACE/NAME of the PersistentVolumeClaims that are deleted with it."""
+        return tuple(f"{self.key}-{each.name}" for each in self.spec.volumes if each.ephemeral is not None)
 
     @property
     def requests(self) -> Resources:

@@ -184,6 +184,11 @@ class PersistentVolume(ApiObject):
         return f"{claim.namespace}/{claim.name}" if claim and self.phase == "Bound" else ""
 
     @property
+    def path(self) -> str:
+        """Return the path of a local or hostPath volume on its node; empty for any other volume."""
+        return str((self.spec.local or self.spec.host_path or {}).get("path", ""))
+
+    @property
     def zonal(self) -> bool:
         """Return whether it is a disk of a zone, whose data is on no node."""
         if self.spec.local is not None or self.spec.host_path is not None or self.spec.nodes is None:
@@ -230,10 +235,9 @@ _Label = tuple[str, str] | None
 class Workload:
     """All Nodes, and the ``pods`` of those nodes that were read, by the node's name.
 
-    ``masters`` are the names of masters, whether or not their Nodes have the role. ``pinned`` are the UIDs of the
-    controllers whose pod template sets ``nodeName``. By UID, ``controllers`` has the ReplicaSets, StatefulSets and
-    Deployments of the pods, and ``ready`` each controller's Ready pods in the whole cluster, if that is known. If it
-    ``is_sample``, the cluster has more Nodes.
+    ``pinned`` are the UIDs of the controllers whose pod template sets ``nodeName``. By UID, ``controllers`` has the
+    ReplicaSets, StatefulSets and Deployments of the pods, and ``ready`` each controller's Ready pods in the whole
+    cluster, if that is known. If it ``is_sample``, the cluster has more Nodes.
     """
 
     nodes: Sequence[Node]
@@ -241,7 +245,6 @@ class Workload:
     volumes: Sequence[PersistentVolume] = ()
     budgets: Sequence[Budget] = ()
     jobs: Sequence[BatchJob] = ()
-    masters: frozenset[str] = frozenset()
     pinned: frozenset[str] = frozenset()
     controllers: Mapping[str, Replicated] = field(default_factory=dict)
     ready: Mapping[str, int] = field(default_factory=dict)
@@ -261,9 +264,19 @@ class Workload:
         return {node.name: node for node in self.nodes}
 
     @cached_property
+    def bound_volumes(self) -> dict[str, PersistentVolume]:
+        """The bound volumes, by NAMESPACE/NAME of their claims."""
+        return {volume.claim: volume for volume in self.volumes if volume.claim}
+
+    @cached_property
+    def host_claims(self) -> set[str]:
+        """NAMESPACE/NAME of the claims whose data is in a path of the node that mounts them."""
+        return {claim for claim, volume in self.bound_volumes.items() if volume.path}
+
+    @cached_property
     def by_claim(self) -> dict[str, PersistentVolume]:
         """The bound volumes that not all nodes can use, by NAMESPACE/NAME of their claims."""
-        return {volume.claim: volume for volume in self.volumes if volume.claim and volume.spec.nodes}
+        return {claim: volume for claim, volume in self.bound_volumes.items() if volume.spec.nodes}
 
     @cached_property
     def shared_claims(self) -> set[str]:

@@ -30,7 +30,7 @@ class Fate(StrEnum):
 class Leaving(Value):
     """A pod on a node that is drained, and the pod's predicted fate.
 
-    * ``loses``: the volumes whose data is lost with the node.
+    * ``loses``: the volumes whose data the pod does not find again.
     * ``on_host``: the paths of the pod's hostPath volumes.
     * ``pending``: the controller creates a replacement, but the replacement fits on no remaining node.
     * ``room_on``: a node with room for the replacement. With ``tight``, other pods may take that room first.
@@ -106,7 +106,7 @@ def as_lines(pods: Sequence[Leaving]) -> list[str]:
 
 
 def _with_details(pod: Leaving) -> str:
-    own = [f"loses {each}" for each in pod.loses] + [f"its data in {path} stays behind" for path in pod.on_host]
+    own = [f"loses {each}" for each in pod.loses]
     place = f"{'little room' if pod.tight else 'room'} on {pod.room_on}" if pod.room_on else ""
     again = "runs from its beginning" if pod.starts_elsewhere and pod.owner.startswith("Job/") else ""
     first = "its replacement starts first" if pod.surges else ""

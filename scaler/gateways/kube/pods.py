@@ -68,7 +68,7 @@ def workload(kube: Kube, nodes: Sequence[Node], names: Iterable[str] | None = No
 
 
 def _is_evictable(pod: Pod) -> bool:
-    return pod.owner is not None and pod.owner.kind != "DaemonSet" and not (pod.mirror or pod.finished)
+    return pod.owner is not None and pod.is_evicted_by_drain
 
 
 def _count_ready(
@@ -85,6 +85,12 @@ def _count_ready(
     for uid, each in replicated.items():
         counts[uid] = seen[uid] if are_all else max(seen[uid], each.ready or 0)
     return counts
+
+
+def pinned_controllers(kube: Kube, pods: Sequence[Pod]) -> frozenset[str]:
+    """Return the UIDs of those controllers of ``pods`` whose template sets nodeName."""
+    evictable = [pod for pod in pods if _is_evictable(pod)]
+    return _pinned(kube, evictable, controllers.read(kube, evictable))
 
 
 def _pinned(kube: Kube, pods: Sequence[Pod], replicated: Mapping[str, Replicated]) -> frozenset[str]:

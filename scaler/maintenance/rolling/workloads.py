@@ -4,21 +4,26 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import cache
+from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.engine.last_endpoints import EndpointReader, with_lost_endpoints
 from scaler.engine.pod_evictions import read_workload
 from scaler.gateways.kube import pods
 from scaler.model.findings import Finding
+from scaler.model.node_agents import DaemonRole
 from scaler.model.state import Condition
 from scaler.model.summaries import host_list
 from scaler.plan.drain import batches as drain_batches
-from scaler.plan.drain import fates, scheduling
+from scaler.plan.drain import scheduling
+from scaler.plan.drain.annotations import loses_empty_dirs
 from scaler.plan.drain.forecast import Forecast, forecast
+from scaler.plan.drain.node_data import empty_dir_losses
 from scaler.plan.drain.obstacles import Cause
 from scaler.plan.plan import RecordedIdentity
 from scaler.steps.drain import evicted, replacements
 from scaler.steps.host_identity import LEAVING_ANNOTATION
+from scaler.steps.service.exposure import Exposure
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -71,10 +76,30 @@ def predict_batches(  # noqa: PLR0913 - all but four are named
             total.pods.extend(result.pods)
             total.obstacles.extend(result.obstacles)
             total.warnings.extend(result.warnings)
+        if stops:
+            _add_daemon_losses(total, session, own, drain)
     else:
         total.batches.extend(batching(names))
     still_down = _still_down(session, later_state, returning, total.pods)
     return total._replace(obstacles=[*still_down, *total.obstacles])
+
+
+def _add_daemon_losses(total: RollingForecast, session: Session, own: Workload, drain: Drain) -> None:
+    """Add the emptyDirs of the DaemonSets' pods that are deleted before their nodes stop.
+
+    Without an option that accepts the loss, a pod is left to the shutdown, unless its clients would notice that.
+    """
+    exposure = cache(lambda: Exposure(session.kube))
+    for pod in chain.from_iterable(own.pods.values()):
+        if not pod.owner or pod.owner.kind != "DaemonSet" or pod.finished or not loses_empty_dirs(pod):
+            continue
+        losses = ", ".join(empty_dir_losses(pod).values())
+        if not drain.may_lose_empty_dirs:
+            if exposure().has_remote_clients(pod):
+                total.obstacles.append(Cause.empty_dir.on(pod.spec.node, f"{pod.key} ({losses})"))
+        elif exposure().role_of(pod) is not DaemonRole.network:
+            message = f"the pod of {own.title_of(pod)} loses {losses}"
+            total.warnings.append(Finding.impact("daemon-emptydir-lost", message, subject=pod.spec.node))
 
 
 def _emptiest_first(names: Sequence[str], own: Workload, fixed: Collection[str]) -> list[str]:
@@ -86,7 +111,7 @@ def _emptiest_first(names: Sequence[str], own: Workload, fixed: Collection[str])
         return list(names)
 
     def count_evicted(name: str) -> int:
-        return sum(not pod.stays for pod in fates.classify_pods(own.pods[name], ()))
+        return sum(pod.is_evicted_by_drain for pod in own.pods[name])
 
     emptiest = min(workers, key=count_evicted)
     ordered = [name for name in names if name != emptiest]

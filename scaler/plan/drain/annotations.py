@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.plan.drain.fates import empty_dir_losses
+from scaler.plan.drain.node_data import empty_dir_losses, host_path_losses
 from scaler.plan.drain.obstacles import Cause
 from scaler.plan.pods import Fate
 
@@ -22,6 +22,8 @@ SAFE_VOLUMES = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
 SCALE_DOWN_DISABLED = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
 DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
 _UNPROTECT = "remove the annotations that protect the nodes"
+_MOVE_DATA = "move the data to other storage"
+_TIE_TO_NODE = "keep the pods with their data, by a node selector or a PersistentVolume with a node affinity"
 
 
 def node_protections(node: Node, *, returns: bool = False) -> Iterator[Finding]:
@@ -29,6 +31,11 @@ def node_protections(node: Node, *, returns: bool = False) -> Iterator[Finding]:
     for key in (DO_NOT_DISRUPT,) if returns else (SCALE_DOWN_DISABLED, DO_NOT_DISRUPT):
         if found := _protecting_annotation(node.metadata.annotations, key, "false"):
             yield Cause.protected.on(node.name, f"the Node ({found})", _UNPROTECT)
+
+
+def node_obstacles(node: Node, drain: Drain) -> list[Finding]:
+    """Return the protections of ``node`` that the options in ``drain`` do not pass."""
+    return [] if drain.force else list(node_protections(node, returns=drain.nodes_return))
 
 
 def pod_protections(pod: Pod) -> Iterator[Finding]:
@@ -58,6 +65,11 @@ def pod_obstacles(leaving: Iterable[Leaving], pods: Mapping[str, Pod], drain: Dr
         yield from _loss_obstacles(without_accepted_losses(each, pod), empty_dir_losses(pod).values(), drain)
 
 
+def loses_empty_dirs(pod: Pod) -> bool:
+    """Return whether the deletion of ``pod`` loses an emptyDir that no annotation gives up."""
+    return not _accepted_losses(pod).issuperset(empty_dir_losses(pod).values())
+
+
 def _loss_obstacles(pod: Leaving, empty_dirs: Collection[str], drain: Drain) -> Iterator[Finding]:
     """Yield an obstacle for each loss of ``pod`` or its data that the options in ``drain`` do not allow.
 
@@ -72,25 +84,33 @@ def _loss_obstacles(pod: Leaving, empty_dirs: Collection[str], drain: Drain) -> 
     if pod.loses and not pod.stays and not drain.allow_volume_loss:
         blocker = f"{pod.key} ({', '.join(pod.loses)})"
         if any(loss not in empty_dirs for loss in pod.loses):
-            yield Cause.data.on(pod.node, blocker)
+            yield Cause.data.on(pod.node, blocker, _TIE_TO_NODE if drain.nodes_return else _MOVE_DATA)
         elif not drain.allow_emptydir_loss:
             yield Cause.empty_dir.on(pod.node, blocker)
 
 
 def without_accepted_losses(leaving: Leaving, pod: Pod) -> Leaving:
-    """Return ``leaving`` without the losses that the pod's safe-to-evict annotations accept.
-
-    The annotations can accept the loss of emptyDirs and of the pod itself, but never the loss of a persistent volume.
-    """
+    """Return ``leaving`` without the losses that the pod's safe-to-evict annotations accept."""
     annotations = pod.metadata.annotations
     if SAFE_TO_EVICT not in annotations and SAFE_VOLUMES not in annotations:
         return leaving
-    safe = annotations.get(SAFE_TO_EVICT, "").strip().lower() == "true"
-    named = {name.strip() for name in annotations.get(SAFE_VOLUMES, "").split(",")}
-    accepted = {loss for name, loss in empty_dir_losses(pod).items() if safe or name in named}
+    accepted = _accepted_losses(pod)
     loses = tuple(loss for loss in leaving.loses if loss not in accepted)
-    fate = Fate.moves if safe and leaving.fate in {Fate.bare, Fate.once} else leaving.fate
+    fate = Fate.moves if _is_safe_to_evict(pod) and leaving.fate in {Fate.bare, Fate.once} else leaving.fate
     return leaving.model_copy(update={"loses": loses, "fate": fate})
+
+
+def _accepted_losses(pod: Pod) -> set[str]:
+    """Return the losses that annotations accept: a hostPath only by its name, and never a PersistentVolume."""
+    names = {name.strip() for name in pod.metadata.annotations.get(SAFE_VOLUMES, "").split(",")}
+    if _is_safe_to_evict(pod):
+        names.update(empty_dir_losses(pod))
+    losses = empty_dir_losses(pod) | host_path_losses(pod)
+    return {loss for name, loss in losses.items() if name in names}
+
+
+def _is_safe_to_evict(pod: Pod) -> bool:
+    return pod.metadata.annotations.get(SAFE_TO_EVICT, "").strip().lower() == "true"
 
 
 def _protecting_annotation(annotations: Mapping[str, str], key: str, harmless: str) -> str:

@@ -9,7 +9,7 @@ from scaler.model import node_agents
 from scaler.model.node_agents import DaemonRole
 from scaler.model.pods import HOSTNAME, Pod
 from scaler.model.services import KubeService, is_serving, replica_labels
-from scaler.plan.drain import fates
+from scaler.plan.drain import node_data
 from scaler.plan.pods import Fate, Leaving
 
 if TYPE_CHECKING:
@@ -67,7 +67,7 @@ def _is_tied_to_node(workload: Workload, pod: Pod) -> bool:
     keys = set(pod.spec.node_selector)
     for term in pod.spec.affinity.nodes.terms if pod.spec.affinity.nodes else ():
         keys.update(rule.key for rule in (*term.expressions, *term.fields))
-    local_claims = fates.local_claims(workload, workload.by_claim.keys() & pod.claims)
+    local_claims = node_data.local_claims(workload, workload.by_claim.keys() & pod.claims)
     return bool(keys & {HOSTNAME, "metadata.name"} or local_claims)
 
 

@@ -1,4 +1,4 @@
-"""Classify the pods of leaving nodes by their fate in a drain, and find the data that is lost with the nodes."""
+"""Classify the pods of leaving nodes by their fate in a drain."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from scaler.plan.drain import scheduling
+from scaler.plan.drain.node_data import empty_dir_losses
 from scaler.plan.pods import Fate, Leaving
 
 if TYPE_CHECKING:
@@ -28,29 +29,6 @@ def describe_finalizers(node: Node) -> str:
         f"Node {node.name} is deleted only when its finalizers are removed: {', '.join(names)}; if their controller no "
         f"longer runs: scaler kubectl -- patch node {node.name} --patch {shlex.quote(patch)}"
     )
-
-
-def stranded_claims(workload: Workload, names: Collection[str]) -> dict[str, str]:
-    """Map each claim whose volume only the nodes ``names`` can use to the first such node.
-
-    The claims of ephemeral volumes are left out, since they are deleted with their pods in any case.
-    """
-    leaving = [workload.by_name[name] for name in sorted(names)]
-    pods = [pod for name in names for pod in workload.pods.get(name, ())]
-    ephemeral = {f"{pod.key}-{each.name}" for pod in pods for each in pod.spec.volumes if each.ephemeral is not None}
-    found = {}
-    for claim, volume in workload.by_claim.items():
-        selector = volume.spec.nodes
-        if selector and claim not in ephemeral:
-            here = next((node.name for node in leaving if selector.selects(node)), "")
-            if here and not any(selector.selects(node) for node in workload.nodes if node.name not in names):
-                found[claim] = here
-    return found
-
-
-def local_claims(workload: Workload, claims: Iterable[str]) -> set[str]:
-    """Return the ``claims`` whose data is stored on a node, not in a zonal volume."""
-    return {claim for claim in claims if not workload.by_claim[claim].zonal}
 
 
 def may_be_operated(pod: Pod) -> bool:
@@ -76,28 +54,25 @@ def operated_kinds(workload: Workload, pods: Iterable[Pod]) -> set[tuple[str, st
 
 def classify_pods(
     pods: Sequence[Pod],
-    local: Collection[str],
+    lost: Mapping[str, Sequence[str]],
     jobs: Sequence[BatchJob] = (),
     operated: Collection[tuple[str, str]] = (),
 ) -> tuple[Leaving, ...]:
     """Return the fate and the lost data of each pod.
 
-    ``local`` are the claims whose data is on the leaving nodes, and ``operated`` is a result of ``operated_kinds``.
+    ``lost`` is ``NodeData.by_pod``, and ``operated`` is a result of ``operated_kinds``.
     """
     evicted = Counter(pod.owner.uid for pod in pods if pod.owner and not (pod.finished or pod.metadata.deleted))
     by_uid = {job.metadata.uid: job for job in jobs}
-    found = (_classify_pod(pod, local, _why_not_restarted(pod, by_uid, evicted), operated) for pod in pods)
+    lost = dict(lost)  # TRANSITION
+    found = []
+    for pod in pods:
+        once = _why_not_restarted(pod, by_uid, evicted)
+        found.append(_classify_pod(pod, lost.get(pod.key, ()), once, operated))
     return tuple(sorted(found, key=lambda each: (each.node, each.key)))
 
 
-def empty_dir_losses(pod: Pod) -> dict[str, str]:
-    """Return the entries of ``Leaving.loses`` for the pod's emptyDirs, by name; one in memory keeps no data."""
-    return {volume.name: f"emptyDir {volume.name}" for volume in pod.spec.volumes if volume.is_empty_dir_on_disk}
-
-
-def _classify_pod(pod: Pod, local: Collection[str], once: str, operated: Collection[tuple[str, str]]) -> Leaving:
-    loses = list(empty_dir_losses(pod).values())
-    loses += [f"local volume of claim {claim.partition('/')[2]}" for claim in pod.claims if claim in local]
+def _classify_pod(pod: Pod, lost: Sequence[str], once: str, operated: Collection[tuple[str, str]]) -> Leaving:
     owner, fate = pod.owner, _fate(pod, once=bool(once))
     if fate is Fate.once and owner and (pod.metadata.namespace, owner.kind) in operated:
         fate = Fate.operated
@@ -108,7 +83,7 @@ def _classify_pod(pod: Pod, local: Collection[str], once: str, operated: Collect
         uid=pod.metadata.uid,
         fate=fate,
         owner=f"{owner.kind}/{owner.name}" if owner else "",
-        loses=tuple(loses),
+        loses=(*empty_dir_losses(pod).values(), *lost),
         on_host=tuple(str(v.host_path.get("path", "")) for v in pod.spec.volumes if v.host_path is not None),
         reason=once if fate is Fate.once else "",
         tolerates_cordon=fate in {Fate.moves, Fate.ordered} and scheduling.tolerates_cordon(pod),

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.model.findings import Finding
 from scaler.model.pods import HOSTNAME
 from scaler.plan.drain import annotations as drain_annotations
-from scaler.plan.drain import budgets, fates, outages, scheduling, surge
+from scaler.plan.drain import budgets, fates, node_data, outages, scheduling, surge
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.drain.obstacles import Cause
 from scaler.plan.drain.placement import PodPlacement, place_pods
@@ -45,36 +45,29 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
     ``joining`` means that a new node is added before the drain. The new node's size is not known, so no pod is packed.
     """
     pods = {pod.key: pod for name in names for pod in workload.pods[name]}
-    stranded = {} if drain.nodes_return else fates.stranded_claims(workload, names)
-    local = fates.local_claims(workload, stranded)
+    data = node_data.find(workload, names, drain)
     operated = fates.operated_kinds(workload, pods.values())
-    leaving = fates.classify_pods([*pods.values()], local, workload.jobs, operated)
+    leaving = fates.classify_pods([*pods.values()], data.by_pod, workload.jobs, operated)
     places = _place_pods(workload, names, _moving(leaving, pods), drain, joining=joining)
     leaving = tuple(_with_place(workload, pod, pods[pod.key], places.get(pod.key), drain) for pod in leaving)
     cramped = {key: place.why_not_beside for key, place in places.items()}
     leaving = outages.with_outages(workload, leaving, pods, cramped)
     evicted = [pods[pod.key] for pod in leaving if not pod.stays and not pods[pod.key].metadata.deleted]
-    used = {claim for pod in evicted for claim in pod.claims}
-    idle = {claim: node for claim, node in stranded.items() if claim not in used}
     found = [*drain_annotations.pod_obstacles(leaving, pods, drain)]
     warnings = []
     for node in (workload.by_name[name] for name in sorted(names)):
-        if not drain.force:
-            found += drain_annotations.node_protections(node, returns=drain.nodes_return)
+        found += drain_annotations.node_obstacles(node, drain)
         if node.metadata.finalizers and not drain.nodes_return:
             warnings.append(Finding.note("node-finalizers", describe_finalizers(node)))
-    for claim, name in idle.items():
-        volume = f"volume {workload.by_claim[claim].metadata.name} of claim {claim}"
-        if claim in local and not drain.allow_volume_loss:
-            found.append(Cause.data.on(name, volume))
-        warnings.append(Finding.impact("volume-stranded", f"no node that stays can use {volume}", subject=name))
+    found += data.obstacles
+    warnings += data.warnings
     # A pod that loses a local volume needs only --allow-volume-loss, not --allow-pending too. A pod that is already
     # down does not block the replacement of its node.
-    missing = [pod for pod in leaving if pod.pending and local.isdisjoint(pods[pod.key].claims)]
+    missing = [pod for pod in leaving if pod.pending and data.local.isdisjoint(pods[pod.key].claims)]
     for pod in (pod for pod in missing if pods[pod.key].working or not joining):
         if drain.nodes_return and not pod.returns and pods[pod.key].working:
             found.append(Cause.no_return.on(pod.node, pod.key, _return_hint(workload, pods[pod.key])))
-        if not drain.allow_pending and (joining or not _no_worker_stays(workload, names)):
+        if not drain.allow_pending:
             pinned = _is_pinned(workload, pods[pod.key])
             remedy = "remove nodeName from the workload's pod template" if pinned else _ROOM
             cause = Cause.down if drain.nodes_return else Cause.room
@@ -168,12 +161,6 @@ def _with_place(workload: Workload, leaving: Leaving, pod: Pod, place: PodPlacem
         "returns": drain.nodes_return and bool(place.why_pending) and not _return_hint(workload, pod),
     }
     return leaving.model_copy(update=changes)
-
-
-def _no_worker_stays(workload: Workload, names: Collection[str]) -> bool:
-    """Return whether only masters stay, and none of them takes ordinary pods."""
-    staying = (node for node in workload.nodes if node.name not in names)
-    return all((node.is_master or node.name in workload.masters) and not node.takes_pods for node in staying)
 
 
 def _obstacle(blocked: Blocked, drain: Drain, *, may_surge: bool) -> Finding:

@@ -6,7 +6,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.model.resources import Resources, quantity
-from scaler.plan.drain import fates, outages
+from scaler.plan.drain import fates, node_data, outages
 from scaler.plan.drain.annotations import without_accepted_losses
 from scaler.plan.pods import Fate
 
@@ -51,11 +51,14 @@ class Cost(NamedTuple):
 def costs(workload: Workload, names: Iterable[str]) -> dict[str, Cost]:
     """Return the drain cost of each node in ``names``."""
     volumes = _local_volumes(workload)
+    # Only the pod that mounts such a claim shows which node has its data.
+    unplaced = workload.host_claims - workload.by_claim.keys()
     result = {}
     for name in names:
         pods = {pod.key: pod for pod in workload.pods[name] if not (pod.metadata.deleted or pod.placeholder)}
         operated = fates.operated_kinds(workload, pods.values())
-        evicted = [each for each in fates.classify_pods([*pods.values()], (), operated=operated) if not each.stays]
+        lost = {key: node_data.persistent_losses(workload, pod, unplaced) for key, pod in pods.items()}
+        evicted = [each for each in fates.classify_pods([*pods.values()], lost, operated=operated) if not each.stays]
         requests, losses, blocked_by_budget = Resources(), volumes[name], 0
         for each in evicted:
             pod = pods[each.key]

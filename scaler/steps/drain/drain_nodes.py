@@ -21,9 +21,10 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import Exact
 from scaler.model.workload import Workload
 from scaler.plan import pods as plan_pods
-from scaler.plan.drain import obstacles
-from scaler.plan.drain.annotations import pod_obstacles
-from scaler.plan.drain.fates import classify_pods, local_claims, operated_kinds, stranded_claims
+from scaler.plan.drain import node_data, obstacles
+from scaler.plan.drain.annotations import node_obstacles, pod_obstacles
+from scaler.plan.drain.fates import classify_pods, operated_kinds
+from scaler.plan.drain.node_data import NodeData
 from scaler.plan.plan import Drain, Plan
 from scaler.steps.context import NoUndo
 from scaler.steps.drain import replacements
@@ -38,6 +39,7 @@ from scaler.steps.service.exposure import EXPOSURE
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Subject
     from scaler.model.pods import Pod
     from scaler.model.workload import BatchJob, PersistentVolume
@@ -79,8 +81,12 @@ class DrainNodes(NoUndo):
         by_name = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
         names = [host.name for host in hosts if host.name in by_name]
         failures = {name: not_planned(by_name[name]) for name in names if not is_same(context.plan, by_name[name])}
-        names = [name for name in names if name not in failures]
         drain = context.plan.drain or Drain()
+        for name in set(names).difference(context.plan.dead):
+            # An annotation may be newer than the plan.
+            if protections := node_obstacles(by_name[name], drain):
+                failures.setdefault(name, _refusal(protections))
+        names = [name for name in names if name not in failures]
         with_retries = partial(
             retry,
             context.clock,
@@ -126,6 +132,12 @@ def drain_in_parallel(context: RunContext, names: Sequence[str], *, replaced: bo
         elif result:
             failures[name] = result
     return failures
+
+
+def _refusal(found: Sequence[Finding]) -> str:
+    """Return why a node is not drained, with the next steps."""
+    messages = [each.message for each in obstacles.merge(found)]
+    return "; ".join([*messages, obstacles.next_steps(found)])
 
 
 def _delete_pods(context: RunContext, name: str) -> str:
@@ -180,7 +192,7 @@ class _Drain:
         self._not_ready: set[str] = set()
         self._jobs: list[BatchJob] = []
         self._volumes: list[PersistentVolume] | None = None
-        self._local: set[str] = set()
+        self._data = NodeData()
         # The UIDs of all pods that were seen here, and of those that replace an evicted one.
         self._seen: set[str] = set()
         self._returned: set[str] = set()
@@ -331,9 +343,9 @@ class _Drain:
         if new_uids:
             self._jobs = pods.jobs(self._kube, node_pods)
             self._volumes = None
-            self._local = self._local_claims(node_pods)
+            self._data = self._read_node_data(node_pods)
             self._operated |= operated_kinds(Workload((), {}), node_pods)
-        classified = classify_pods(node_pods, self._local, self._jobs, self._operated)
+        classified = classify_pods(node_pods, self._data.by_pod, self._jobs, self._operated)
         self._seen |= new_uids
         new_pods = [pod for pod in classified if pod.uid in new_uids]
         # The replacement of an evicted pod can come back to the cordoned node; it is not evicted again.
@@ -341,10 +353,9 @@ class _Drain:
         # There may be pods that are newer than the plan, and the operator chose the options for those in the plan.
         unchecked = [pod for pod in new_pods if pod.uid not in self._returned]
         by_key = {pod.key: pod for pod in node_pods}
-        refused = list(pod_obstacles(unchecked, by_key, self._drain))
+        refused = [*pod_obstacles(unchecked, by_key, self._drain), *self._data.obstacles]
         if refused:
-            messages = [each.message for each in obstacles.merge(refused)]
-            raise StepError("; ".join([*messages, obstacles.next_steps(refused)]))
+            raise StepError(_refusal(refused))
         return classified
 
     def _volumes_of(self, claims: set[str]) -> list[PersistentVolume]:
@@ -353,20 +364,21 @@ class _Drain:
             self._volumes = pods.persistent_volumes(self._kube)
         return [volume for volume in self._volumes or () if volume.claim in claims]
 
-    def _local_claims(self, node_pods: list[Pod]) -> set[str]:
-        """Return the claims of ``node_pods`` whose data is lost with the nodes that the plan removes."""
-        if self._drain.nodes_return:
-            return set()
-        claims = {claim for pod in node_pods for claim in pod.claims}
+    def _read_node_data(self, node_pods: list[Pod]) -> NodeData:
+        """Return the data of ``node_pods`` that is lost; the Nodes are read only if these pods may have any."""
+        volumes = self._volumes_of({claim for pod in node_pods for claim in (*pod.claims, *pod.ephemeral_claims)})
+        has_host_paths = any(node_data.host_path_losses(pod) for pod in node_pods if pod.is_evicted_by_drain)
+        has_paths = has_host_paths or any(volume.path for volume in volumes)
+        may_strand = not self._drain.nodes_return and any(volume.spec.nodes for volume in volumes)
+        if not (has_paths or may_strand):
+            return NodeData()
+        all_nodes = nodes(self._kube)
+        pinned = pods.pinned_controllers(self._kube, node_pods) if self._drain.nodes_return else frozenset()
+        workload = Workload(all_nodes, {self._name: node_pods}, volumes, pinned=pinned)
         plan = self._context.plan
-        volumes = [volume for volume in self._volumes_of(claims) if volume.spec.nodes]
-        if not volumes:
-            return set()
-        workload = Workload(nodes(self._kube), {}, volumes)
         leaving = {host.name for host in plan.hosts if host.name not in plan.joins}
         leaving.add(self._name)
-        stranded = stranded_claims(workload, leaving & workload.by_name.keys())
-        return local_claims(workload, stranded)
+        return node_data.find(workload, leaving & workload.by_name.keys(), self._drain)
 
     def _replaced(self) -> list[Pod]:
         """Return the moving pods whose replacements the drain waits for."""

@@ -14,6 +14,7 @@ from scaler.model import traffic_signal
 from scaler.model.findings import Finding
 from scaler.model.node_agents import DaemonRole
 from scaler.model.services import as_selector, is_serving
+from scaler.plan.drain.annotations import loses_empty_dirs
 from scaler.plan.plan import Drain
 from scaler.steps.host_identity import is_same
 from scaler.steps.service import placeholders, traffic
@@ -127,8 +128,8 @@ def _outlasts_reboot(context: RunContext, node: Node, daemonset: SiteDaemonSet, 
     # The node needs its network to become Ready. A taint that came after the pod would keep a new one away.
     if context[EXPOSURE].role_of(pod) is DaemonRole.network or not daemonset.selects(node):
         return True
-    has_data = any(volume.is_empty_dir_on_disk for volume in pod.spec.volumes)
-    return has_data and not drain.may_lose_empty_dirs and not context[EXPOSURE].has_remote_clients(pod)
+    # The plan has refused this for a pod with remote clients, unless the pod is newer than the plan.
+    return loses_empty_dirs(pod) and not drain.may_lose_empty_dirs
 
 
 def _wait_until_ended(context: RunContext, name: str, ending: Sequence[SiteDaemonSet]) -> None:

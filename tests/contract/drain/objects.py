@@ -80,6 +80,10 @@ def in_memory(*names: str) -> list[Json]:
     return [{"name": name, "emptyDir": {"medium": "Memory"}} for name in names]
 
 
+def host_paths(*paths: str) -> list[Json]:
+    return [{"name": f"host-{number}", "hostPath": {"path": path}} for number, path in enumerate(paths)]
+
+
 def claim(name: str) -> list[Json]:
     """Return the volume of a claim; it is ReadWriteOnce if its name begins with "rwo", and else ReadWriteMany."""
     return [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]

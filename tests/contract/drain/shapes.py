@@ -17,6 +17,7 @@ from tests.contract.drain.objects import (
     claim,
     daemon_set,
     deployment,
+    host_paths,
     in_memory,
     on_disk,
     owned_by,
@@ -34,7 +35,6 @@ if TYPE_CHECKING:
 
 EVERY_TAINT = [{"operator": "Exists"}]
 CRITICAL = [{"key": "CriticalAddonsOnly", "operator": "Exists"}]
-HOST_PATH = [{"name": "host", "hostPath": {"path": "/var/lib"}}]
 
 
 class Shape(NamedTuple):
@@ -81,7 +81,7 @@ def kube_prometheus(_: Site) -> Shape:
             deployment("prometheus-adapter", 2, rolling(1, 1), volumes=on_disk("tmpfs")),
             budget("prometheus-adapter", minAvailable=1),
             deployment("grafana", volumes=on_disk("grafana-storage")),
-            daemon_set("node-exporter", hostNetwork=True, volumes=HOST_PATH, tolerations=EVERY_TAINT),
+            daemon_set("node-exporter", hostNetwork=True, volumes=host_paths("/", "/sys"), tolerations=EVERY_TAINT),
         ]
     )
 
@@ -95,9 +95,11 @@ def istio(_: Site) -> Shape:
 
 def longhorn(site: Site) -> Shape:
     """longhorn/longhorn-manager: controller/instance_manager_controller.go and kubernetes_pdb_controller.go."""
-    objects = [deployment("csi-attacher", 3, volumes=HOST_PATH), budget("csi-attacher", minAvailable=1)]
+    socket = host_paths("/var/lib/kubelet/plugins/driver.longhorn.io")
+    host = host_paths("/", "/var/lib/longhorn/engine-binaries/", "/var/lib/longhorn/unix-domain-socket/")
+    objects = [deployment("csi-attacher", 3, volumes=socket), budget("csi-attacher", minAvailable=1)]
     for name in site.names:
-        manager = pod(name, "instance-manager", {"node": name}, nodeName=name, restartPolicy="Never", volumes=HOST_PATH)
+        manager = pod(name, "instance-manager", {"node": name}, nodeName=name, restartPolicy="Never", volumes=host)
         # Another group than Longhorn's, so that only the budget tells the pod from a batch job's.
         objects += [owned_by(manager, "storage.example.test/v1", "InstanceManager", name)]
         objects += [budget("", name, selector={"matchLabels": {"node": name}}, minAvailable=1)]
@@ -111,9 +113,11 @@ def longhorn(site: Site) -> Shape:
 
 def rook(site: Site) -> Shape:
     """rook/rook: pkg/operator/ceph/cluster/, with storage on the hosts."""
-    objects = [deployment("mgr", strategy=RECREATE), budget("mgr", maxUnavailable=1)]
+    logs = ("/var/lib/rook/rook-ceph/log", "/var/lib/rook/rook-ceph/crash")
+    storage = host_paths("/dev", "/run/udev", "/var/lib/rook", *logs)
+    objects = [deployment("mgr", strategy=RECREATE, volumes=host_paths(*logs)), budget("mgr", maxUnavailable=1)]
     for number, name in enumerate(site.names):
-        osd = deployment(f"osd-{number}", strategy=RECREATE, volumes=HOST_PATH, nodeSelector={HOSTNAME: name})
+        osd = deployment(f"osd-{number}", strategy=RECREATE, volumes=storage, nodeSelector={HOSTNAME: name})
         osd["spec"]["template"]["metadata"]["labels"]["daemon"] = "osd"
         objects.append(osd)
     return Shape([*objects, budget("", "osd", selector={"matchLabels": {"daemon": "osd"}}, maxUnavailable=1)])

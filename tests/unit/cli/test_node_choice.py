@@ -88,18 +88,20 @@ def test_of_nodes_with_as_many_pods_the_one_with_the_smallest_requests_leaves(li
 
 
 @pytest.mark.parametrize(("key", "value"), [(SAFE, "false"), (SAFE, "False"), (KARPENTER, "true"), (KARPENTER, "30m")])
-def test_a_pod_protects_its_node_even_from_force(live: FakeSession, key: str, value: str) -> None:
+def test_a_protected_node_leaves_only_with_force_and_last(live: FakeSession, key: str, value: str) -> None:
     busy(live)
     pod(live, "precious", "n3", annotations={key: value})
     assert leaving("2", "--force") == ["n2"]
+    assert run("scale", "--workers", "0", "--plan", "--allow-pending")[0] == 4
+    assert leaving("0", "--allow-pending", "--force") == ["n2", "n1", "n3"]
     assert key in run("scale", "--workers", "2", "--plan")[1]["data"]["passed_over"]["n3"]
 
 
 @pytest.mark.parametrize("key", [DISABLED, KARPENTER])
-def test_an_annotated_node_stays_unless_it_is_named(live: FakeSession, key: str) -> None:
+def test_an_annotated_node_stays_unless_it_is_forced(live: FakeSession, key: str) -> None:
     live.fakes.kube.of("Node")["n3"]["metadata"]["annotations"][key] = "true"
     assert leaving("2") == ["n2"]
-    assert run("remove-node", "n3", "--plan")[0] == 0
+    assert run("remove-node", "n3", "--plan", "--force")[0] == 0
     assert run("remove-node", "n3", "--plan")[0] == 4
 
 
@@ -168,9 +170,10 @@ def test_a_shrink_that_cannot_be_complete_is_refused_before_any_change(live: Fak
     assert "ask for 2, or use --partial-shrink" in envelope["error"]["hint"]
 
 
-def test_all_workers_can_still_be_removed(live: FakeSession) -> None:
+def test_the_last_worker_leaves_only_with_consent_to_pending_pods(live: FakeSession) -> None:
     busy(live)
-    assert sorted(leaving("0", "--partial-shrink")) == ["n1", "n2", "n3"]
+    assert len(leaving("0", "--partial-shrink")) == 2
+    assert sorted(leaving("0", "--allow-pending")) == ["n1", "n2", "n3"]
 
 
 class InProcess:
@@ -272,4 +275,4 @@ def test_endpoints_of_agents_and_of_deployments_keep_no_node(
 ) -> None:
     shop(live, **spec)
     edge(live, "n3", **more)
-    assert set(leaving("0")) == {"n1", "n2", "n3"}
+    assert set(leaving("0", "--allow-pending")) == {"n1", "n2", "n3"}

@@ -125,6 +125,16 @@ def test_a_reboot_keeps_the_pods_that_would_lose_data_or_not_return(site):
     assert site.daemons.ended == []
 
 
+def test_a_reboot_empties_the_emptydir_of_an_ingress_only_with_consent(site):
+    site.daemons.add_ingress(volumes=[{"name": "cache", "emptyDir": {}}])
+    refusal = site.run("reboot w1", exit_code=4)
+    assert json.dumps(refusal) == naming("emptyDir cache", "--allow-emptydir-loss")
+    assert site.daemons.ended == []
+    result = site.run("reboot w1 --allow-emptydir-loss")
+    assert json.dumps(result) == naming("DaemonSet site/ingress loses emptyDir cache")
+    assert site.daemons.ended == ["ingress@w1"]
+
+
 def test_a_refused_placeholder_only_warns(site):
     site.daemons.add_ingress()
     site.kube.policy = lambda body: "exceeded quota" if body["metadata"].get("namespace") == "site" else ""

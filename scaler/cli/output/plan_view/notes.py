@@ -53,10 +53,9 @@ def _is_at_risk(pod: pods.Leaving) -> bool:
     """Return whether an evicted pod is lost, loses data or work, or may not start on another node."""
     if not pod.starts_elsewhere:
         return pod.fate is not pods.Fate.operated
-    loses_data = pod.loses or pod.on_host
     loses_work = pod.owner.startswith("Job/")
     may_not_move = pod.tight or pod.reason or pod.tolerates_cordon
-    return bool(loses_data or loses_work or may_not_move)
+    return bool(pod.loses or loses_work or may_not_move)
 
 
 def _kept_instances(plan: PoolPlan) -> Iterator[str]:

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.app.workers.remove import prepare
+from scaler.errors import PreflightError
 from scaler.plan.plan import Drain
 from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
 from tests.fakes import context
@@ -30,8 +31,10 @@ def live(tmp_path: Path) -> FakeSession:
     return live
 
 
-def prepared(live: FakeSession, *names: str) -> Plan:
-    return prepare(live, names, drain=Drain(), max_unavailable=1, dead=False, progress=lambda _: None)
+def prepared(live: FakeSession, *names: str, allow_pending: bool = False) -> Plan:
+    return prepare(
+        live, names, drain=Drain(allow_pending=allow_pending), max_unavailable=1, dead=False, progress=lambda _: None
+    )
 
 
 def test_the_plan_checks_that_pods_start_before_it_evicts_any(live: FakeSession) -> None:
@@ -40,8 +43,11 @@ def test_the_plan_checks_that_pods_start_before_it_evicts_any(live: FakeSession)
     assert plan.steps[1].step == "nodes_cordoned"
 
 
-def test_the_last_worker_leaves_and_the_plan_names_the_pods_that_stay_pending(live: FakeSession) -> None:
-    plan = prepared(live, "n1", "n2", "w1")
+def test_the_last_worker_leaves_only_with_consent_to_its_pending_pods(live: FakeSession) -> None:
+    with pytest.raises(PreflightError, match="default/web-1") as error:
+        prepared(live, "n1", "n2", "w1")
+    assert error.value.hint == naming("--allow-pending")
+    plan = prepared(live, "n1", "n2", "w1", allow_pending=True)
     assert plan.steps[0].step == "nodes_cordoned"
     lines = STEP.describe(plan, live.cluster.settings)
     assert naming("n1", "Pending", "default/web-1", "m1: taint master") in lines

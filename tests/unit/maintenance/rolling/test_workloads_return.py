@@ -201,6 +201,22 @@ def test_the_plan_names_a_pod_whose_template_sets_its_node(fleet: FakeReboots, c
     assert "nodeName: w1" in printed(command, "w1", "--plan", "--allow-pending")
 
 
+@pytest.mark.parametrize(("options", "code"), [((), 2), (("--allow-pending",), 0)])
+def test_a_pod_that_a_spread_constraint_deferred_must_start_after_the_removal(
+    fleet: FakeReboots, options: tuple[str, ...], code: int
+) -> None:
+    db = Replicas(fleet, "w1", "w2", "w3", kind="ReplicaSet", tied=False)
+    selector = {"matchLabels": {"app": "db"}}
+    rule = {"whenUnsatisfiable": "DoNotSchedule", "topologyKey": HOSTNAME, "labelSelector": selector}
+    for number in range(3):
+        replica = fleet.kube.of("Pod")[f"db-{number}"]
+        replica["metadata"]["labels"]["app"] = "db"
+        replica["spec"]["topologySpreadConstraints"] = [rule]
+    db.broken = True
+    exit_code, data = change("remove-node", "w1", "--timeout", "10", *options)
+    assert (exit_code, data["removed"], data["later"]) == (code, ["w1"], {"w1": naming("pods stay down", "db")})
+
+
 def test_force_does_not_allow_the_loss_of_data(fleet: FakeReboots) -> None:
     fleet.kube.add_pod("cache", "w1", "ReplicaSet/cache", volumes=[{"name": "files", "emptyDir": {}}])
     code, data = change("remove-node", "w1", "--force")

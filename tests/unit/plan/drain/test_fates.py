@@ -126,7 +126,7 @@ def test_a_statefulsets_pods_are_in_reverse_order_by_number() -> None:
 def test_the_plan_names_what_a_pod_loses() -> None:
     volumes = [{"name": "log", "hostPath": {"path": "/srv/x"}}, *SCRATCH]
     (line,) = as_lines(predict(pod("web", volumes=volumes)).pods)
-    assert line == naming("a/web", "n2", "emptyDir scratch", "/srv/x")
+    assert line == naming("a/web", "n2", "emptyDir scratch", "hostPath /srv/x")
 
 
 def test_an_empty_dir_in_memory_needs_no_option() -> None:

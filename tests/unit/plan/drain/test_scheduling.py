@@ -113,9 +113,10 @@ def test_a_rule_that_is_not_evaluated_is_named() -> None:
     assert result.pods[0].reason == naming("resource claim")
 
 
-def test_the_last_worker_may_leave_but_not_the_last_uncordoned_one() -> None:
+def test_the_pods_of_the_last_worker_need_consent_like_any_others() -> None:
     master = node("n2", labels={"node-role.kubernetes.io/control-plane": ""}, taints=GPU)
-    assert refused(predict(master, pod("web-1"))) == []
+    assert refused(predict(master, pod("web-1"))) == [("room", "a/web-1 (n2: taint gpu)")]
+    assert refused(predict(master, pod("agent", "DaemonSet/agent"))) == []
     assert refused(predict(master, node("n3", unschedulable=True), pod("web-1"))) == [
         ("room", "a/web-1 (n2: taint gpu; n3: cordoned)")
     ]

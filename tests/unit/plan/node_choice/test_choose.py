@@ -17,7 +17,7 @@ from scaler.plan.plan import Drain
 from tests.fakes.kube import node
 from tests.messages import naming
 
-DRAIN = Drain(respect_annotations=True)
+DRAIN = Drain()
 
 
 def workload(requests: list[list[int]], **more: Any) -> Workload:
