@@ -57,8 +57,9 @@ def reboot(
     time. The first failure stops the rest. The same command continues, and reboots no host twice. The plan names
     each workload that will have no Ready pod; --no-outage refuses that.
 
-    Exit code 0: all are rebooted. 2: some are. 4: a host is unhealthy, or a pod needs a drain option. 5: the API or
-    etcd's quorum would be lost. 9: the first host failed.
+    Exit code 0: all are rebooted, or skipped by --skip-unhealthy. 2: a host failed, or is left out, like the only
+    master. 4: a host is unhealthy, or a pod needs a drain option. 5: the API or etcd's quorum would be lost. 9: the
+    first host failed.
     """
     with changing("reboot", flags) as command:
         from scaler.maintenance.reboot import checks, planning
@@ -96,8 +97,8 @@ def repair(
     host that may be changed. Cordoned nodes, hosts of unfinished runs and nodes with the annotation
     scaler.dev/no-repair are skipped. A host that does not answer needs power settings.
 
-    Exit code 0: nothing is left to repair now. 2: some are repaired. 4: a worker needs an operator. 5: too many
-    workers are NotReady. 9: a replacement failed.
+    Exit code 0: nothing is left to repair now. 2: some are repaired, or an unfinished run holds one. 4: a worker needs
+    an operator. 5: too many workers are NotReady. 9: a replacement failed.
     """
     with changing("repair", flags) as command:
         from scaler.jobs import limits

@@ -68,4 +68,4 @@ class EtcdList(Value):
         """Return how an operator sets the tool's list to ``urls``."""
         script = f"s|{self.tool_key}:.*|{self.tool_key}: {','.join(sorted(urls))}|"
         command = shlex.join(["sed", "-i", script, self.tool_config])
-        return f"scaler does not update its list of etcd members; run on each host that has the file: {command}"
+        return f"run on each host that has the file: {command}"

@@ -10,8 +10,10 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from scaler.model.endpoints import is_loopback
+from scaler.model.findings import Finding
 from scaler.model.names import canonical, is_address
 from scaler.model.status import ApiClient
+from scaler.model.summaries import host_list
 from scaler.plan.standby import natural_key
 
 if TYPE_CHECKING:
@@ -60,7 +62,6 @@ _ANY_BALANCER = ("haproxy", "nginx")
 _ADMIN_KUBECONFIGS = re.compile(
     r"(/root|/home/[^/]+)/(\.kube/config|admin\.kubeconfig)|/etc/kubernetes/(admin\.conf|([^/]+/)?admin\.kubeconfig)"
 )
-_SHOWN = 10
 
 
 @dataclass
@@ -122,20 +123,22 @@ class Departure:
         """Return the host and a description of each direct client of a leaving master that does not fail over."""
         return {*self._programs(), *self._unknown_clients(state)}
 
-    def warnings(self, state: ClusterState) -> list[str]:
-        """Return warnings about connections and kubeconfigs that will stop working, and about unchecked hosts."""
-        names, settings = ", ".join(host.name for host in self.leaving), self.cluster.settings
-        instead = f"https://{settings.api_endpoint}"
+    def warnings(self, state: ClusterState) -> list[Finding]:
+        """Return the connections and kubeconfigs that will stop working, and the hosts that were not checked."""
+        settings = self.cluster.settings
+        fix = f"use https://{settings.api_endpoint}"
         if settings.balancer_on_each_node:
-            instead = f"https://127.0.0.1:{settings.local_api_port} on a worker, elsewhere {instead}"
-        connections = [*group_hosts(self._programs()), *group_hosts(self._unknown_clients(state))]
-        sections = {
-            f"these clients are connected to {names} directly and would lose the API; use {instead}": connections,
-            f"these kubeconfigs name {names} and are not changed; use {instead}": group_hosts(self._kubeconfigs()),
-            f"these hosts were not checked for clients of {names}": list(self._unchecked()),
-        }
-        found = ["\n  ".join([f"{title}:", *lines]) for title, lines in sections.items() if lines]
-        return [*found, *self._admin_kubeconfig_warnings()]
+            local = f"https://127.0.0.1:{settings.local_api_port}"
+            fix = f"use {local} on a worker, elsewhere https://{settings.api_endpoint}"
+        findings = [
+            Finding.action("direct-api-client", f"a direct connection loses the API: {client}", fix=fix, subject=name)
+            for name, client in sorted(self.clients(state))
+        ]
+        findings += [
+            Finding.action("outdated-kubeconfig", f"not changed: {kubeconfig}", fix=fix, subject=name)
+            for name, kubeconfig in self._kubeconfigs()
+        ]
+        return [*findings, *self._unchecked(), *self._admin_kubeconfig_warnings()]
 
     def _staying_reports(self) -> list[tuple[str, HostClients]]:
         leaving = {host.name for host in self.leaving}
@@ -209,20 +212,23 @@ class Departure:
         masters = [self._master_by_alias.get(address, "") for address in report.resolved.get(name, ())]
         return self._master_by_alias.get(canonical(name)) or (masters[0] if masters and all(masters) else "")
 
-    def _unchecked(self) -> Iterator[str]:
-        late = (
-            (name, "the search for kubeconfigs timed out")
-            for name, report in self._staying_reports()
-            if not report.complete
-        )
-        yield from group_hosts([*self.failures.items(), *late])
+    def _unchecked(self) -> Iterator[Finding]:
+        masters = ", ".join(host.name for host in self.leaving)
+        unchecked = f"not checked for clients of {masters}"
+        for name, why in self.failures.items():
+            fix = f"make sure that no kubeconfig there names {masters}"
+            yield Finding.action("api-clients-unchecked", f"{unchecked}: {why}", fix=fix, subject=name)
+        for name, report in self._staying_reports():
+            if not report.complete:
+                message = f"{unchecked}: the search for kubeconfigs timed out"
+                yield Finding.note("kubeconfig-search-limited", message, subject=name)
         read = {*self.reports, *self.failures}
         if skipped := [host.name for host in self.cluster.working() if host.name not in read]:
-            more = f" and {len(skipped) - _SHOWN} more" if len(skipped) > _SHOWN else ""
-            yield f"{', '.join(skipped[:_SHOWN])}{more}: not connected now, and beyond the limit of the search"
+            message = f"{host_list(skipped)}: {unchecked}: not connected now, and beyond the limit of the search"
+            yield Finding.note("kubeconfig-search-limited", message)
 
-    def _admin_kubeconfig_warnings(self) -> list[str]:
-        """Return a warning if a leaving master has an administrator's kubeconfig, and no remaining master has any."""
+    def _admin_kubeconfig_warnings(self) -> list[Finding]:
+        """Return an action if a leaving master has an administrator's kubeconfig, and no remaining master has any."""
         settings, leaving = self.cluster.settings, [host.name for host in self.leaving]
         staying = {host.name for host in self.cluster.masters} - {*leaving}
         with_kubeconfig = {
@@ -237,7 +243,8 @@ class Departure:
         if not loses_kubeconfig or staying & {*with_kubeconfig, *self.failures}:
             return []
         keep = f"keep a copy of {settings.admin_kubeconfig}; to adopt the cluster again, give it with --kubeconfig"
-        return [f"no master that stays has an administrator's kubeconfig: {keep}"]
+        message = "no master that stays has an administrator's kubeconfig"
+        return [Finding.action("last-admin-kubeconfig", message, fix=keep)]
 
 
 def group_hosts(findings: Iterable[tuple[str, str]]) -> list[str]:

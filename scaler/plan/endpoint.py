@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal
 
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 from scaler.model.status import SinglePoint
 
 if TYPE_CHECKING:
@@ -53,10 +54,10 @@ def find_single_point(
 
 def single_point_warnings(
     cluster: Cluster, addresses: Collection[str] = (), new_masters: Sequence[Host] = ()
-) -> list[str]:
-    """Return the result of ``find_single_point`` as a warning with its next step."""
+) -> list[Finding]:
+    """Return the result of ``find_single_point`` as an action."""
     found = find_single_point(cluster, addresses, new_masters)
-    return [f"{found.message}; {found.next}"] if found else []
+    return [Finding.action("single-point-of-failure", found.message, fix=found.next)] if found else []
 
 
 def find_owner(hosts: Sequence[Host], name: str, addresses: Collection[str]) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.model.etcd import NOSPACE
+from scaler.model.findings import Finding
 from scaler.plan.quorum import MAX_LAG, quorum, tolerance
 
 if TYPE_CHECKING:
@@ -32,15 +33,10 @@ UPGRADE = StopPolicy(needs_all_others=True, accepts_outage=True)
 RESTART = StopPolicy(needs_all_others=False, accepts_outage=True)
 DEFRAG = StopPolicy(needs_all_others=False, accepts_outage=True, frees_space=True)
 
-
-class StopRefusal(NamedTuple):
-    """The reason why something may not stop now, and the next step."""
-
-    text: str
-    hint: str = "repair that first; see scaler status"
+REPAIR_FIRST = "repair that first; see scaler status"
 
 
-def refuse_stop(state: EtcdState, member: Member | None, policy: StopPolicy) -> StopRefusal | None:
+def refuse_stop(state: EtcdState, member: Member | None, policy: StopPolicy) -> Finding | None:
     """Return why ``member`` may not stop now; None if it may. Without a member, judge etcd as it is.
 
     The invariant: etcd has no alarm, and the other voting members that are healthy and have caught up are a quorum
@@ -71,7 +67,7 @@ def refuse_stop(state: EtcdState, member: Member | None, policy: StopPolicy) -> 
     return _refuse_too_few(state, others, faults, needed=needed) or _refuse_election(state)
 
 
-def refuse_stop_at(state: EtcdState, peer_url: str, policy: StopPolicy) -> StopRefusal | None:
+def refuse_stop_at(state: EtcdState, peer_url: str, policy: StopPolicy) -> Finding | None:
     """Return why the member with ``peer_url`` may not stop now; None if it may.
 
     Another installer may have given the member another URL. It can then be any voting member.
@@ -95,19 +91,19 @@ def why_not_serving(state: EtcdState, member: Member) -> str:
     return ""
 
 
-def describe_alarms(state: EtcdState, alarms: Sequence[Alarm]) -> StopRefusal:
+def describe_alarms(state: EtcdState, alarms: Sequence[Alarm]) -> Finding:
     """Return the ``alarms`` with the members that raised them, and the next step."""
     names = {member.id: member.called for member in state.members}
     raised = ", ".join(f"{alarm.called} of {names.get(alarm.member, alarm.member)}" for alarm in alarms)
     if all(alarm.called == NOSPACE for alarm in alarms):
-        return StopRefusal(f"etcd is full and takes no writes (alarm {raised})", "scaler defrag")
+        return Finding.unmet("etcd-alarm", f"etcd is full and takes no writes (alarm {raised})", fix="scaler defrag")
     hint = "fix the cause before etcdctl alarm disarm; get the complete commands: scaler status"
-    return StopRefusal(f"etcd has an alarm: {raised}", hint)
+    return Finding.unmet("etcd-alarm", f"etcd has an alarm: {raised}", fix=hint)
 
 
 def _refuse_too_few(
     state: EtcdState, remaining: Sequence[Member], faults: Sequence[str], *, needed: int
-) -> StopRefusal | None:
+) -> Finding | None:
     """Refuse if fewer than ``needed`` of the ``remaining`` members serve; each that does not has one of ``faults``."""
     serving = len(remaining) - len(faults)
     if serving >= needed:
@@ -118,12 +114,12 @@ def _refuse_too_few(
     if serving >= quorum(voters):
         numbers += ", but this command needs all members"
     hint = "bring back the members that are down; see the state of each member: scaler status"
-    return StopRefusal("; ".join([numbers, *faults]), hint)
+    return Finding.unmet("too-few-members", "; ".join([numbers, *faults]), fix=hint)
 
 
-def _refuse_election(state: EtcdState) -> StopRefusal | None:
+def _refuse_election(state: EtcdState) -> Finding | None:
     """Refuse unless the healthy members name the same leader; a member without a leader reports 0."""
     leaders = {state.status[member_id].leader for member_id in state.healthy}
     if len(leaders) > 1 or 0 in leaders:
-        return StopRefusal("the voting members do not agree on a leader")
+        return Finding.unmet("no-etcd-leader", "the voting members do not agree on a leader", fix=REPAIR_FIRST)
     return None

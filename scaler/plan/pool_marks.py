@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import Field, ValidationError
 
+from scaler.model.findings import Finding
 from scaler.model.machine_pools import POOL_LABEL, labels_and_taints
 from scaler.model.node_marks import Marks, MarksChange, all_marks, marks_of
 from scaler.model.state import MASTER_ROLES, ApiObject, Taint
-from scaler.model.summaries import host_list, shown
 from scaler.model.versions import minor
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
 
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.machine_pools import Carried
@@ -124,10 +124,9 @@ def without_outdated(cluster: Cluster, host: Host, node: Node, *, master: bool =
     return MarksChange(removed=outdated).applied_to(node)
 
 
-def origin_warnings(cluster: Cluster, state: ClusterState, names: Iterable[str]) -> list[str]:
-    """Return warnings for the Nodes ``names`` that lack the record, and keep what may have come from their pool."""
+def origin_warnings(cluster: Cluster, state: ClusterState, names: Iterable[str]) -> Iterator[Finding]:
+    """Yield what the Nodes ``names`` keep although it may have come from their pool, since they lack the record."""
     hosts = cluster.hosts()
-    names_by_text: dict[str, list[str]] = {}
     for name in names:
         node = state.node(name)
         if node is None or POOL_LABEL not in node.metadata.labels or _read_record(node) is not None:
@@ -135,11 +134,8 @@ def origin_warnings(cluster: Cluster, state: ClusterState, names: Iterable[str])
         wanted = as_marks(cluster.carried_by(hosts[name]))
         kept = marks_of(node).without(wanted.keys) - _from_inventory(cluster, node)
         if words := Marks(labels=kept.labels, taints=kept.taints).words:
-            names_by_text.setdefault(", ".join(words), []).append(name)
-    return [
-        f"{shown(host_list(nodes))}: not removed, since no record shows that the inventory set it: {text}"
-        for text, nodes in names_by_text.items()
-    ]
+            message = f"not removed, since no record shows that the inventory set it: {', '.join(words)}"
+            yield Finding.impact("unrecorded-marks-kept", message, subject=name)
 
 
 def _from_inventory(cluster: Cluster, node: Node) -> Marks:

@@ -15,6 +15,7 @@ from scaler.gateways import kube
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
 from scaler.model import versions
+from scaler.model.findings import Finding
 from scaler.plan import etcd_versions
 from scaler.plan.catalog.changes import ADD_COMMANDS
 from scaler.plan.membership import RowKind, removal_advice
@@ -35,7 +36,9 @@ if TYPE_CHECKING:
     from scaler.model.state import ClusterState
     from scaler.plan.membership import MembershipTable
     from scaler.plan.plan import InheritedSettings
-    from scaler.preflight import Finding
+    from scaler.preflight import HostFinding
+
+_FINISH_FIRST = "finish or undo the earlier change first (the same command again finishes it)"
 
 
 class ClusterSnapshot(NamedTuple):
@@ -43,18 +46,11 @@ class ClusterSnapshot(NamedTuple):
 
     state: ClusterState
     membership_table: MembershipTable
-    warnings: tuple[str, ...]
+    warnings: tuple[Finding, ...]
     inherited_settings: InheritedSettings
     build: MasterBuild
-    findings: tuple[Finding, ...]
+    findings: tuple[HostFinding, ...]
     rejoins: dict[str, Rejoin]
-
-
-class _Mismatch(NamedTuple):
-    """A difference between the cluster and its inventory that prevents a change."""
-
-    message: str
-    hint: str = "finish or undo the earlier change first (the same command again finishes it)"
 
 
 @with_down_host_hints
@@ -136,7 +132,7 @@ def _staying_members_must_be_healthy(state: EtcdState, leaving_peer_urls: Collec
         )
 
 
-def _check_etcd_version(cluster: Cluster, state: EtcdState) -> list[str]:
+def _check_etcd_version(cluster: Cluster, state: EtcdState) -> list[Finding]:
     """Return warnings about the inventory's version of etcd.
 
     Raises PreflightError if a member runs another minor version.
@@ -148,8 +144,11 @@ def _check_etcd_version(cluster: Cluster, state: EtcdState) -> list[str]:
                 f"the inventory's etcd_version {version} is not the cluster's {status.version}",
                 hint="set etcd_version to the minor version of the running members",
             )
-    compatibility_warnings = etcd_versions.check_kubernetes(version, cluster.settings.kubernetes_version)
-    return [*etcd_versions.known_issues(version), *compatibility_warnings]
+    issues = [
+        *etcd_versions.known_issues(version),
+        *etcd_versions.check_kubernetes(version, cluster.settings.kubernetes_version),
+    ]
+    return [Finding.action("etcd-outdated", issue, fix="upgrade etcd") for issue in issues]
 
 
 def _major_and_minor(version: str) -> list[str]:
@@ -232,7 +231,7 @@ def _prepare_build_and_probe(
     *,
     lost_names: Collection[str],
     progress: Callable[[str], None],
-) -> tuple[MasterBuild, list[Finding]]:
+) -> tuple[MasterBuild, list[HostFinding]]:
     """Return the build, which says how the installer sets up the new hosts, and the findings of their preflight."""
     if not addition.hosts:
         return MasterBuild(), []
@@ -304,7 +303,7 @@ def _without_nodes(state: ClusterState, names: Collection[str]) -> ClusterState:
 
 def _run_preflight(
     session: Session, state: ClusterState, addition: Addition, build: MasterBuild, network: networks.NetworkSnapshot
-) -> list[Finding]:
+) -> list[HostFinding]:
     """Probe the hosts of ``addition``, and return the findings; a new master must reach all running API servers."""
     cluster = session.cluster
     api_servers = []
@@ -343,18 +342,18 @@ def _find_rejoins(session: Session, state: ClusterState, addition: Addition) -> 
     return finder
 
 
-def _drop_expected_findings(findings: Sequence[Finding], serving: Collection[str]) -> list[Finding]:
+def _drop_expected_findings(findings: Sequence[HostFinding], serving: Collection[str]) -> list[HostFinding]:
     """Drop the findings that are expected on a host that is ``serving`` already, such as ports in use."""
     return [
         finding
         for finding in findings
-        if not (finding.host in serving and finding.check in preflight.IGNORED_ON_RUNNING_HOSTS)
+        if not (finding.subject in serving and finding.check in preflight.IGNORED_ON_RUNNING_HOSTS)
     ]
 
 
 def check_membership(
     table: MembershipTable, cluster: Cluster, new: Collection[str], leaving: Collection[str] = ()
-) -> list[str]:
+) -> list[Finding]:
     """Raise PreflightError if a list of masters or etcd members (a row of ``table``) differs from the inventory.
 
     The ``new`` and ``leaving`` hosts of this command are not counted as differences.
@@ -362,7 +361,7 @@ def check_membership(
     """
     etcd_members = {host.name for host in cluster.etcd}
     masters = {host.name for host in cluster.masters}
-    mismatches: list[_Mismatch] = []
+    mismatches: list[Finding] = []
     warnings = []
     for row in table.rows:
         host_storing_list = row.owner
@@ -375,24 +374,26 @@ def check_membership(
         optional = cluster.surplus_masters() if row.kind is RowKind.NODES else set()
         missing = sorted(expected - set(row.hosts) - set(leaving) - optional)
         if unknown:
-            mismatches.append(_Mismatch(f"{row.title}: {', '.join(unknown)} is not in the inventory"))
+            message = f"{row.title}: {', '.join(unknown)} is not in the inventory"
+            mismatches.append(Finding.unmet("unlisted-member", message, fix=_FINISH_FIRST))
         if not missing:
             continue
         message = f"{row.title}: {', '.join(missing)} is missing"
         if row.kind in {RowKind.BACKENDS, RowKind.ETCD_LIST}:
             # The run rewrites the backends and each --etcd-servers anyway.
-            warnings.append(f"{message}; this run adds it")
+            warnings.append(Finding.note("list-completed", f"{message}; this run adds it"))
         elif row.kind is RowKind.NODES:
-            mismatches.append(_Mismatch(message, hint=f"repair the Node first: scaler add-master {' '.join(missing)}"))
+            fix = f"repair the Node first: scaler add-master {' '.join(missing)}"
+            mismatches.append(Finding.unmet("missing-master-node", message, fix=fix))
         else:
-            mismatches.append(_Mismatch(message))
+            mismatches.append(Finding.unmet("missing-member", message, fix=_FINISH_FIRST))
     if mismatches:
         raise _mismatch_error(mismatches, table, cluster, leaving)
     return warnings
 
 
 def _mismatch_error(
-    mismatches: Sequence[_Mismatch], table: MembershipTable, cluster: Cluster, leaving: Collection[str]
+    mismatches: Sequence[Finding], table: MembershipTable, cluster: Cluster, leaving: Collection[str]
 ) -> PreflightError:
     """Return the error that lists ``mismatches``, with the hint for an unfinished removal or for the first mismatch."""
     members_in_inventory = {host.name for host in cluster.etcd}
@@ -401,7 +402,7 @@ def _mismatch_error(
     if other_removal_is_unfinished:
         hint = removal_advice(removed_from_etcd, on_masters=cluster.has_stacked_etcd)
     else:
-        hint = mismatches[0].hint
+        hint = mismatches[0].fix
         if cluster.listed is None:
             hint += "; if you have edited the inventory to add or remove hosts: scaler apply --prune --plan"
     listing = "\n".join(mismatch.message for mismatch in mismatches)

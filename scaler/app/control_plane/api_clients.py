@@ -17,7 +17,9 @@ from scaler.facts import api_clients, running
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
+from scaler.gateways.ssh.errors import AccessError
 from scaler.gateways.timeouts import scaled
+from scaler.model.findings import Finding
 from scaler.model.status import ApiClient
 from scaler.model.summaries import without_name
 from scaler.plan.departure import Departure, direct_clients, masters_by_alias, server_name
@@ -73,11 +75,11 @@ def _clients_by_dns(cluster: Cluster, seen: Mapping[str, Running]) -> Iterator[A
 
 def may_leave(
     session: Session, cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool
-) -> list[str]:
+) -> list[Finding]:
     """Raise GuardError if nodes use the API servers of ``hosts`` directly; return warnings of all other clients.
 
     ``cluster`` has the endpoint that stays. The error has the command that changes these nodes. With ``dead``, nodes
-    that use the lost masters cause only a warning.
+    that use the lost masters are only an action.
     """
     if not hosts:
         return []
@@ -100,7 +102,7 @@ def may_leave(
         return warnings
     lines, hint = _describe_clients(clients), _how_to_move(cluster, clients)
     if dead:
-        return [f"{'; '.join(lines)}; to move them, {hint}", *warnings]
+        return [Finding.action("nodes-use-lost-master", "; ".join(lines), fix=f"to move them, {hint}"), *warnings]
     message = f"nodes use {', '.join(sorted({c.master for c in clients}))} directly and would lose the API with it:"
     raise GuardError("\n".join([message, *lines]), hint=f"{hint}; then run the same command again")
 
@@ -112,7 +114,11 @@ def _addresses(session: Session, host: Host) -> Collection[str]:
 
 
 def _read_hosts(session: Session, departure: Departure, needed: Collection[str]) -> None:
-    """Read all ``needed`` hosts that stay, and as many other workers as the limits allow, into ``departure``."""
+    """Read all ``needed`` hosts that stay, and as many other workers as the limits allow, into ``departure``.
+
+    Raises the error of a connected host that refuses the login: it runs, and its kubelet may depend on the master.
+    """
+    connected = departure.connected()
     leaving, servers = {host.name for host in departure.leaving}, departure.addresses
     port = next((each.api_port for each in departure.reports.values() if each.api_port), lb.API_SERVER_PORT)
     first = [host for name, host in departure.cluster.hosts().items() if name in needed and name not in leaving]
@@ -124,6 +130,8 @@ def _read_hosts(session: Session, departure: Departure, needed: Collection[str])
         return api_clients.inspect(session.ssh, host, servers, port) if in_time else None
 
     for name, result in on_each([*first, *others[:SEARCHED_WORKERS]], read).items():
+        if isinstance(result, AccessError) and name in connected:
+            raise result
         if isinstance(result, ScalerError):
             departure.failures[name] = without_name(name, result.message)
         elif result:

@@ -8,6 +8,9 @@ from typing import TYPE_CHECKING
 from scaler.app.control_plane.balancer_files import changes_balancers
 from scaler.drivers.lb.on_hosts import WithSocket
 from scaler.errors import GuardError, PreflightError, StepError, UnreachableError
+from scaler.gateways import kube
+from scaler.gateways.silence import is_silent
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.plan.recipes import member_lists
 from scaler.steps.load_balancers.backends import driver_of, read_backends
@@ -47,7 +50,7 @@ def uses_balancers(plan: Plan) -> bool:
     return plan.kind.renews_certificates and bool(disabling_steps)
 
 
-def inspect(context: StepContext) -> list[str]:
+def inspect(context: StepContext) -> list[Finding]:
     """Return warnings about the load balancers that are down or have stale backends.
 
     Raises an error if a load balancer would make the run of the plan fail.
@@ -62,7 +65,22 @@ def inspect(context: StepContext) -> list[str]:
     if stale_names_text:
         stale_warning = _stale_warning_or_raise(context, stale_names_text)
         warnings.append(stale_warning)
+    if plan.has_step("sets-backends"):
+        warnings += _serving_without_ssh(context)
     return warnings
+
+
+def _serving_without_ssh(context: StepContext) -> Iterator[Finding]:
+    """Yield each Ready node whose own load balancer is left out only because SSH does not answer."""
+    leaving = {host.name for host in context.plan.leaving}
+    silent = {name for name, error in context.balancers_down.items() if is_silent(error)} - leaving
+    if not silent or not driver_of(context).everywhere:
+        return
+    fix = f"repair its sshd, then run: {member_lists.command(context.plan, context.cluster)}"
+    for node in kube.nodes(context.kube, sorted(silent)):
+        if node.ready:
+            message = "it is Ready, so its load balancer still serves with the old backends"
+            yield Finding.unmet("stale-backends-in-use", message, fix=fix, subject=node.name)
 
 
 def _must_keep_vip(context: StepContext) -> None:
@@ -80,19 +98,19 @@ def _must_keep_vip(context: StepContext) -> None:
             )
 
 
-def _stale_warning_or_raise(context: StepContext, balancers: str) -> str:
+def _stale_warning_or_raise(context: StepContext, balancers: str) -> Finding:
     """Return the warning about the stale backends of ``balancers``; raises PreflightError if the plan must wait."""
     plan = context.plan
     message = f"the backends of {balancers} differ from the masters"
     if plan.has_step("sets-backends"):
-        return f"{message}; this run updates them"
+        return Finding.note("stale-backends-updated", f"{message}; this run updates them")
     advice = f"update them: {member_lists.command(plan, context.cluster)}"
     if plan.kind.renews_certificates:
-        return f"{message}; {advice}"
+        return Finding.action("stale-backends", message, fix=advice)
     raise PreflightError(message, hint=f"{advice}; or stop the load balancer on {balancers}; nothing was changed")
 
 
-def inspect_for_rollback(context: StepContext) -> tuple[str, ...]:
+def inspect_for_rollback(context: StepContext) -> tuple[Finding, ...]:
     """Return the warnings for the rollback of the run of ``context``."""
     if uses_balancers(context.plan):
         with as_preflight_error():

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.drivers.lb import Balancer
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Host
     from scaler.steps.base import StepContext
 
@@ -28,7 +29,7 @@ class _CutOffError(StepError):
     """A worker's own load balancer reaches no master."""
 
 
-def check(context: StepContext) -> list[str]:
+def check(context: StepContext) -> list[Finding]:
     """Raise PreflightError if the update of a load balancer would fail; return warnings about those left out."""
     plan = context.plan
     if not changes_balancers(plan):

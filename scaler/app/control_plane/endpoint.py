@@ -12,6 +12,7 @@ from scaler.gateways import dns
 from scaler.gateways.kube import endpoint
 from scaler.gateways.parallel import run_each
 from scaler.model.endpoints import is_loopback
+from scaler.model.findings import Finding
 from scaler.model.names import canonical, is_address
 from scaler.plan.departure import server_name
 from scaler.plan.endpoint import EndpointMove, redundant_endpoint_hint
@@ -110,18 +111,23 @@ def for_clients(cluster: Cluster, leaving: Sequence[Host], moves: Sequence[Endpo
     return with_endpoint(cluster, next(staying))
 
 
-def warnings(cluster: Cluster, leaving: Sequence[Host], moves: Sequence[EndpointMove]) -> list[str]:
+def warnings(cluster: Cluster, leaving: Sequence[Host], moves: Sequence[EndpointMove]) -> list[Finding]:
     """Return what the operator must change beside ``moves``: copies of scaler's files, or the endpoint itself."""
     if moved := next((move for move in moves if move.setting == "api_endpoint"), None):
-        return [f"copies of this inventory and exported kubeconfigs still name {moved.old}: write {moved.new} there"]
+        message = f"copies of this inventory and exported kubeconfigs still name {moved.old}"
+        return [Finding.action("endpoint-copies-outdated", message, fix=f"write {moved.new} there")]
     settings = cluster.settings
     if master := _master_at(cluster, settings.api_endpoint, leaving):
         error = _not_movable(cluster, master, leaving)
-        return [f"api_endpoint {settings.api_endpoint} is lost with {master}: {error.hint}"]
+        message = f"api_endpoint {settings.api_endpoint} is lost with {master}"
+        return [Finding.action("endpoint-lost", message, fix=error.hint)]
     addresses = addresses_of(settings.api_host)
     return [
-        f"api_endpoint {settings.api_host} also resolves to {host.address}, the address of {host.name}: "
-        "delete that DNS record"
+        Finding.action(
+            "stale-dns-record",
+            f"api_endpoint {settings.api_host} also resolves to {host.address}, the address of {host.name}",
+            fix="delete that DNS record",
+        )
         for host in leaving
         if host.address in addresses
     ]

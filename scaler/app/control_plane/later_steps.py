@@ -10,14 +10,13 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING
 
 from scaler.app.control_plane import balancer_probes
-from scaler.errors import PreflightError
 from scaler.facts import running
 from scaler.gateways.kube import resources
 from scaler.gateways.kube.errors import dry_run_denial
 from scaler.gateways.ssh import https
 from scaler.install.masters import CONTROLLER_PORTS
 from scaler.model.endpoints import join_host_port
-from scaler.preflight import NEXT_STEP
+from scaler.model.findings import Finding, refuse
 from scaler.steps.base import hosts_except
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.control_plane.start_control_plane import health_request
@@ -30,6 +29,8 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
 
+_ALLOW = "allow that first"
+
 
 def check(session: Session, plan: Plan) -> Plan:
     """Raise PreflightError if a later step of ``plan`` would fail; return the plan with its warnings."""
@@ -39,27 +40,29 @@ def check(session: Session, plan: Plan) -> Plan:
         return plan
     context = session.context(plan)
     obstacles = list(_master_obstacles(context))
-    warnings: list[str] = []
-    # A hook may lift a denial, and the removal of a lost member cannot wait.
+    denials = list(_node_denials(context))
+    warnings: list[Finding] = []
+    # A hook may lift a denial, and the removal of a lost member cannot wait. If it stays, its step fails.
     if plan.has_step("runs-hooks") or (plan.dead and not plan.joining):
-        warnings += _node_obstacles(context)
+        warnings += [Finding.impact("node-change-denied", each.advice, subject=each.subject) for each in denials]
     else:
-        obstacles += _node_obstacles(context)
-    if obstacles:
-        raise PreflightError("\n".join(obstacles), hint=NEXT_STEP)
+        obstacles += denials
+    refuse(obstacles)
     warnings += balancer_probes.check(context)
     return session.with_skipped_balancers(plan, warnings)
 
 
-def _master_obstacles(context: StepContext) -> Iterator[str]:
+def _master_obstacles(context: StepContext) -> Iterator[Finding]:
     """Yield why the control plane could not be verified once the new masters vote."""
     if context.plan.adds_to != "masters" or not context.plan.joining:
         return
     for master in hosts_except(context.masters, {host.name for host in context.plan.leaving}):
         if why := why_not_ready(context, master):
-            yield (
-                f"{master.name}: this machine cannot use its API server: {why} → check the route to it, "
-                "and journalctl -u kube-apiserver there"
+            yield Finding.unmet(
+                "api-server-unusable",
+                f"this machine cannot use its API server: {why}",
+                fix=f"check the route to {master.name}, and journalctl -u kube-apiserver there",
+                subject=master.name,
             )
     # New masters get the flags of the running ones.
     reference = context.masters[0]
@@ -70,20 +73,23 @@ def _master_obstacles(context: StepContext) -> Iterator[str]:
         # An unhealthy controller is a reason for another master, and shows that the check works.
         if response.error and response.status != HTTPStatus.INTERNAL_SERVER_ERROR:
             endpoint = join_host_port(request.address, request.port)
-            yield (
-                f"{reference.name}: {controller} does not serve /healthz at {endpoint}, so a new one could not be "
-                f"verified: {response.error} → check its --secure-port and --authorization-always-allow-paths"
+            yield Finding.unmet(
+                "controller-unverifiable",
+                f"{controller} does not serve /healthz at {endpoint}, so a new one could not be verified: "
+                f"{response.error}",
+                fix=f"check --secure-port and --authorization-always-allow-paths of {controller}",
+                subject=reference.name,
             )
 
 
-def _node_obstacles(context: StepContext) -> Iterator[str]:
+def _node_denials(context: StepContext) -> Iterator[Finding]:
     """Yield why the Nodes of the plan could not be registered or deleted."""
     plan = context.plan
     for name in plan.hosts_of("adds-node"):
         if why := registration_denial(context, plan.host(name)):
-            yield f"{name}: its Node cannot be created: {why} → allow that first"
+            yield Finding.unmet("node-denied", f"its Node cannot be created: {why}", fix=_ALLOW, subject=name)
     if plan.removes_from != "masters":
         return
     for host in plan.leaving:
         if why := dry_run_denial(partial(context.kube.delete, resources.NODES, [host.name], dry_run=True)):
-            yield f"{host.name}: its Node cannot be deleted: {why} → allow that first"
+            yield Finding.unmet("node-denied", f"its Node cannot be deleted: {why}", fix=_ALLOW, subject=host.name)

@@ -11,6 +11,7 @@ from scaler.errors import PreflightError
 from scaler.gateways import kube
 from scaler.install import node_roles
 from scaler.install.workers import TemplateNodes
+from scaler.model.findings import Finding
 from scaler.plan.recipes import add_node
 
 if TYPE_CHECKING:
@@ -53,7 +54,8 @@ def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host], progress: C
     with_role = {node.name for node in nodes if node.is_master}
     without_role = sorted(rejoins.keys() - with_role)
     if marks.words:
-        warnings += [f"{name}: its Node gets {', '.join(marks.words)}" for name in without_role]
+        message = f"its Node gets {', '.join(marks.words)}"
+        warnings += [Finding.impact("master-marks-restored", message, subject=name) for name in without_role]
 
     existing = networks.inspect_hosts(session, state, to_repair).settings_to_inherit()
     join_steps = add_node.join_steps(list(rejoins), rejoins=rejoins, with_cni_step=existing.needs_join_step)
@@ -93,11 +95,15 @@ def _marks_of_masters(settings: Settings, plan: Plan, intact_nodes: Sequence[Nod
     return shared_marks, all(node.spec.unschedulable for node in intact_nodes)
 
 
-def _not_ready_warnings(state: ClusterState, not_repaired: Sequence[Host]) -> list[str]:
-    """Return a warning for each Node that stays not Ready; it must not prevent the repair of the masters' lists."""
+def _not_ready_warnings(state: ClusterState, not_repaired: Sequence[Host]) -> list[Finding]:
+    """Return each requested master whose Node stays not Ready; it must not prevent the repair of the masters' lists."""
     return [
-        f"{node.name}: its Node is not Ready, and add-master does not repair that: {node.why_not_ready.rstrip('.')}; "
-        "find the cause: scaler status"
+        Finding.unmet(
+            "master-not-ready",
+            f"its Node is not Ready, and add-master does not repair that: {node.why_not_ready.rstrip('.')}",
+            fix="find the cause: scaler status",
+            subject=node.name,
+        )
         for node in _nodes_of(state, not_repaired)
         if not node.ready
     ]

@@ -9,6 +9,7 @@ from scaler.facts.etcd_data import QUOTA_BYTES
 from scaler.facts.running import APISERVER, ETCD
 from scaler.install import credentials
 from scaler.install.masters import COMPONENTS, Addition, Group
+from scaler.model.findings import Finding
 from scaler.preflight.parity import compare, setups
 from scaler.preflight.parity.compare import Comparison
 from scaler.preflight.parity.remedies import Remedies
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 
     # The differences of one host from another, by the names of both.
     _Differences = dict[tuple[str, str], list[SettingDifference]]
+
+_SAN_VARIABLES = {APISERVER: "kube_apiserver_cert_sans", ETCD: "etcd_cert_sans"}
 
 
 class RunningHosts:
@@ -77,7 +80,7 @@ class RunningHosts:
             quota = 0
         return Addition(hosts=new, group=self._group, names=sans_by_flag, files=files, quota=quota)
 
-    def check(self, addition: Addition) -> list[str]:
+    def check(self, addition: Addition) -> list[Finding]:
         """Raise PreflightError if the settings of the running and the new hosts would differ; else return warnings."""
         installer = self._session.installer.masters
         predicted_setups = [
@@ -86,7 +89,8 @@ class RunningHosts:
         differences, remedies, settings_to_keep = self._describe_differences(predicted_setups)
         if not addition.hosts:
             # Only the running hosts were compared, as during adoption: the caller judges their differences.
-            return differences
+            fix = "make the hosts equal, or add the setting to control_plane_may_differ"
+            return [Finding.action("control-plane-differs", line, fix=fix) for line in differences]
         if differences:
             raise _parity_error(differences, remedies, settings_to_keep)
         return [*self._missing_san_warnings(), *self._quota_warnings(addition.hosts)]
@@ -156,7 +160,7 @@ class RunningHosts:
         candidates = [setup for setup in self._running_setups if setup.host.name in candidate_names]
         return max(candidates, key=rank)
 
-    def _missing_san_warnings(self) -> Iterator[str]:
+    def _missing_san_warnings(self) -> Iterator[Finding]:
         """Yield a warning for each serving certificate of a running host that lacks SANs which new hosts get."""
         cluster = self._session.cluster
         # New hosts get every shared SAN of the running hosts: each SAN that is not a host's own name or address.
@@ -173,12 +177,15 @@ class RunningHosts:
                 # No SAN is present if, for example, the host does not run this component.
                 has_shared_sans = bool(present)
                 if has_shared_sans and missing:
-                    yield (
-                        f"{setup.host.name}: the certificate in {flag} of {component} lacks {', '.join(missing)}, "
-                        "which new hosts get"
+                    yield Finding.action(
+                        "certificate-lacks-names",
+                        f"the certificate in {flag} of {component} lacks {', '.join(missing)}, which new hosts get",
+                        fix=f"list them in {_SAN_VARIABLES[component]}, then run: "
+                        f"scaler certs renew --all {setup.host.name}",
+                        subject=setup.host.name,
                     )
 
-    def _quota_warnings(self, new: Sequence[Host]) -> Iterator[str]:
+    def _quota_warnings(self, new: Sequence[Host]) -> Iterator[Finding]:
         """Yield a warning if the members have different quotas.
 
         Raises PreflightError if a ``new`` member would get a smaller quota than the largest of the running members.
@@ -199,7 +206,11 @@ class RunningHosts:
             quotas[host.name] = new_quota
         if len(set(quotas.values())) > 1:
             listing = ", ".join(f"{name} {quota}" for name, quota in quotas.items())
-            yield f"etcd's members differ in quota-backend-bytes ({listing}): writes stop when the smallest is reached"
+            yield Finding.action(
+                "etcd-quotas-differ",
+                f"etcd's members differ in quota-backend-bytes ({listing}): writes stop when the smallest is reached",
+                fix="give all members the same quota",
+            )
 
 
 def _must_run_api_servers(masters: Sequence[Setup]) -> None:

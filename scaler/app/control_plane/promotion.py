@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.app.leaving_hosts import must_be_same
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import PreflightError
+from scaler.model.findings import Finding
 from scaler.plan.recipes import add_master
 
 if TYPE_CHECKING:
@@ -52,12 +53,11 @@ def add_to_plan(session: Session, state: ClusterState, plan: Plan, drain: Drain)
     # Check that each host is the same machine as its Node, and get its machine ID and the Node's UID.
     identities = must_be_same(session, state, workers, group="workers")
     forecast = check_drain(session, state, worker_names, drain)
-    warnings = [
-        f"{name} is a worker: it is drained, and gets the role and the taints of a master" for name in worker_names
-    ]
+    message = "this worker is drained, and gets the role and the taints of a master"
+    warnings = [Finding.impact("worker-promoted", message, subject=name) for name in worker_names]
     usable_nodes = [node for node in state.nodes if node.name not in worker_names and node.takes_pods]
     if not usable_nodes and not session.cluster.settings.master_is_worker:
-        warnings.append("no node is left that takes pods")
+        warnings.append(Finding.impact("no-node-takes-pods", "no node is left that takes pods"))
     warnings += [*plan.warnings, *forecast.warnings]
     return plan.model_copy(
         update={"drain": drain, "identities": identities, "pods": tuple(forecast.pods), "warnings": tuple(warnings)}

@@ -23,6 +23,7 @@ from scaler.errors import GuardError, InputError, PreflightError, ScalerError, U
 from scaler.gateways import kube
 from scaler.gateways.clock import wait_while
 from scaler.gateways.parallel import Threads
+from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
 from scaler.plan import health, quorum
@@ -105,9 +106,7 @@ def inspect(
         warnings = addition.check_membership(table, cluster, [host.name for host in joining], leaving)
         unlisted = [name for name in absent if name not in cluster.hosts()]
         members = [host.name for host in getattr(cluster, group)]
-        warnings += unknown_names.warnings(
-            cluster.name, unlisted, "etcd members" if group == "etcd" else group, members
-        )
+        unknown_names.must_be_known(session, unlisted, "etcd members" if group == "etcd" else group, members)
         new = [host for host in joining if etcd.at(etcd_health.peer_url(host)) is None]
         ordered = _in_order(etcd, hosts, new, session)
         if dead:
@@ -158,14 +157,14 @@ def _without_api(session: Session, etcd: EtcdState, hosts: Sequence[Host], group
     """
     seen = must_be_lost(session, NO_CLUSTER, hosts, group=group)
     _members_must_be_lost(etcd, hosts)
-    warning = "the API does not answer: no Lease is held, and only etcd's list of members is changed"
+    message = "the API does not answer: no Lease is held, and only etcd's list of members is changed"
     return Removal(
         hosts=tuple(_in_order(etcd, hosts, [], session)),
         voting=frozenset(seen),
         voting_members=len(etcd.voting_members),
         dead=True,
         identities=seen,
-        warnings=(warning, *_lost_host_warnings(session, hosts, group)),
+        warnings=(Finding.impact("without-api", message), *_lost_host_warnings(session, hosts, group)),
         api=False,
     )
 
@@ -281,5 +280,6 @@ def _must_be_absent(
             )
 
 
-def _lost_host_warnings(session: Session, hosts: Sequence[Host], group: Group) -> list[str]:
-    return [session.installer.masters.lost_host_warning(session.cluster.settings, host, group) for host in hosts]
+def _lost_host_warnings(session: Session, hosts: Sequence[Host], group: Group) -> Iterator[Finding]:
+    for host in hosts:
+        yield session.installer.masters.lost_host_warning(session.cluster.settings, host, group)

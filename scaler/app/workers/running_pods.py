@@ -8,23 +8,31 @@ from typing import TYPE_CHECKING
 from scaler.errors import PreflightError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.kube import pods
+from scaler.host.unit_paths import is_unit_file
+from scaler.install import component_files
+from scaler.model.findings import Finding, refuse
 from scaler.model.machine_pools import GPU_LABEL, POOL_LABEL
 from scaler.model.resources import amount
-from scaler.model.summaries import by_host, host_list, shown
+from scaler.model.summaries import by_host
+from scaler.model.upgrade import CONTROL_PLANE
 from scaler.plan.catalog.steps import has_tag
 from scaler.plan.drain import readmission
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.model.node_marks import MarksChange
+    from scaler.model.pods import Pod
     from scaler.model.state import Node
     from scaler.plan.plan import Plan
 
 # For more nodes, one list of all objects is faster than a request for each node.
 _READ_BY_NAME = 50
+_NVIDIA = "nvidia.com/"
 NOT_CHECKED = "cannot check whether restarted kubelets keep their pods"
+# That happens with NVIDIA's legacy hook and systemd cgroups, which the API does not show.
+GPU_DRAIN_REASON = "the reload of systemd for a changed unit can take the GPUs from its pods"
 
 
 class KubeletRestarts:
@@ -45,9 +53,12 @@ class KubeletRestarts:
         """Return what the restart does on the node called ``name``."""
         return f"{name}: {readmission.describe(self.rejected[name])}"
 
-    def drain_warnings(self) -> list[str]:
+    def drain_warnings(self) -> list[Finding]:
         """Return why each node is drained."""
-        return [f"{self.message(name)}, so it is drained first" for name in self.rejected]
+        return [
+            Finding.impact("drained-for-kubelet", f"{self.message(name)}, so it is drained first", subject=name)
+            for name in self.rejected
+        ]
 
     def label_hints(self) -> list[str]:
         """Return the advice that makes drains needless."""
@@ -55,27 +66,41 @@ class KubeletRestarts:
         return list(filter(None, hints))
 
     @contextmanager
-    def explaining_drains(self) -> Iterator[None]:
-        """If the block refuses a drain, add why the nodes are drained at all."""
+    def explaining_drains(self, with_gpus: Collection[str]) -> Iterator[None]:
+        """If the block refuses a drain, add why the nodes are drained at all, also the nodes ``with_gpus``."""
         try:
             yield
         except PreflightError as e:
-            if not self.rejected:
-                raise
-            message = "\n".join([*self.drain_warnings(), e.message])
-            raise PreflightError(message, hint="; ".join([*self.label_hints(), e.hint])) from e
+            reasons = [*self.drain_warnings(), *gpu_drain_warnings(with_gpus)]
+            e.message = "\n".join([*map(str, reasons), e.message])
+            e.hint = "; ".join([*self.label_hints(), e.hint])
+            raise
 
 
-def check(session: Session, plan: Plan) -> list[str]:
-    """Return the warnings about ``plan``; raises PreflightError if a kubelet would kill pods that no drain moves."""
+def gpu_nodes_to_drain(session: Session, nodes: Iterable[Node], paths: Mapping[str, Iterable[str]]) -> list[str]:
+    """Return the Ready ``nodes`` with GPUs whose new files, which ``paths`` has by node, need a reload of systemd.
+
+    Their present pods do not count: others may start before a node's turn, or use GPUs without a request.
+    """
+    reloaded = [node for node in nodes if any(map(is_unit_file, paths.get(node.name, ())))]
+    return [node.name for node in reloaded if node.ready and _has_gpus(session, node)]
+
+
+def gpu_drain_warnings(names: Iterable[str]) -> list[Finding]:
+    """Return why the nodes ``names``, which have GPUs, are drained."""
+    message = f"{GPU_DRAIN_REASON}, so it is drained first"
+    return [Finding.impact("drained-for-gpus", message, subject=name) for name in names]
+
+
+def check(session: Session, plan: Plan) -> list[Finding]:
+    """Return the findings about ``plan``; raises PreflightError if pods that no drain moves would die or lose GPUs."""
     if plan.without_api:
         return []
     drained = set(plan.hosts_of("drains"))
-    warnings = _check_restarts(session, plan, plan.restarted_kubelets, drained)
-    return warnings + _gpu_warnings(session, plan.hosts_with_new_units - drained)
+    return [*_check_restarts(session, plan, plan.restarted_kubelets, drained), *_check_reloads(session, plan, drained)]
 
 
-def check_rollback(session: Session, plan: Plan, begun: Mapping[str, Sequence[str]]) -> list[str]:
+def check_rollback(session: Session, plan: Plan, begun: Mapping[str, Sequence[str]]) -> list[Finding]:
     """Check the restarts of kubelets that undo the ``begun`` steps of ``plan``, if the API answers."""
     names = set()
     # A journal from the cluster lacks the restarts of a move; each of its nodes counts.
@@ -86,11 +111,11 @@ def check_rollback(session: Session, plan: Plan, begun: Mapping[str, Sequence[st
     try:
         return _check_restarts(session, plan, names, drained=())
     except (kube.KubeError, UnreachableError) as e:
-        return [f"{NOT_CHECKED}: {e.message}"]
+        return [Finding.impact("pods-not-checked", f"{NOT_CHECKED}: {e.message}")]
 
 
-def _check_restarts(session: Session, plan: Plan, names: Collection[str], drained: Collection[str]) -> list[str]:
-    """Raise PreflightError if the kubelets of ``names`` would kill pods; a node that is down gets only a warning."""
+def _check_restarts(session: Session, plan: Plan, names: Collection[str], drained: Collection[str]) -> list[Finding]:
+    """Raise PreflightError if the kubelets of ``names`` would kill pods; a node that is down gets an action."""
     nodes = _read_nodes(session, names)
     restarts = KubeletRestarts(session.kube, nodes)
     warnings = []
@@ -103,7 +128,12 @@ def _check_restarts(session: Session, plan: Plan, names: Collection[str], draine
         if node.ready and not plan.has_step("replaces-expired"):
             refused.append(node.name)
         else:
-            warnings.append(restarts.message(node.name))
+            fix = (
+                f"afterwards, check its pods: scaler kubectl -- get pods -A --field-selector spec.nodeName={node.name}"
+            )
+            warnings.append(
+                Finding.action("kubelet-kills-pods", restarts.message(node.name), fix=fix, subject=node.name)
+            )
     if refused:
         raise _refusal(restarts, refused)
     return warnings
@@ -130,19 +160,53 @@ def _read_nodes(session: Session, names: Collection[str]) -> list[Node]:
     return kube.nodes(session.kube, sorted(names)) if names else []
 
 
-def _gpu_warnings(session: Session, names: Collection[str]) -> list[str]:
-    with_gpus = [node.name for node in _read_nodes(session, names) if _has_gpus(session, node)]
-    if not with_gpus:
-        return []
-    warning = (
-        f"{shown(host_list(with_gpus))}: systemd is reloaded for a changed unit; with NVIDIA's legacy hook and "
-        "systemd cgroups, running containers lose their GPUs: drain the nodes first, or recreate their GPU pods"
-    )
-    return [warning]
+def _check_reloads(session: Session, plan: Plan, drained: Collection[str]) -> list[Finding]:
+    """Refuse a reload of systemd under pods with GPUs; return an action for each pod that cannot be moved before it."""
+    reloaded_in_service = _new_control_plane_units(session, plan)
+    reloaded = _read_nodes(session, plan.hosts_with_new_units | reloaded_in_service)
+    nodes = {node.name: node for node in reloaded if _has_gpus(session, node)}
+    refusals = []
+    actions = []
+    for name, node_pods in pods.by_node(session.kube, reloaded, nodes).items():
+        for pod in filter(_uses_gpus, node_pods):
+            message = f"systemd is reloaded for a changed unit, which can take the GPUs from pod {pod.key}"
+            is_evictable = not pod.mirror and not (pod.owner and pod.owner.kind == "DaemonSet")
+            if not is_evictable or not nodes[name].ready or plan.dead:
+                command = f"scaler kubectl -- -n {pod.metadata.namespace} delete pod {pod.metadata.name}"
+                fix = f"afterwards, restart it: {command}"
+                actions.append(Finding.action("pod-loses-gpus", message, fix=fix, subject=name))
+            elif name in reloaded_in_service or name not in drained:
+                fix = (
+                    f"move the pods first: scaler kubectl -- drain {name} --ignore-daemonsets; "
+                    f"after the change: scaler kubectl -- uncordon {name}"
+                )
+                refusals.append(Finding.loss("gpus-in-use", message, fix=fix, subject=name))
+    refuse(refusals)
+    return actions
+
+
+def _new_control_plane_units(session: Session, plan: Plan) -> set[str]:
+    """Return the hosts on which a unit of the control plane changes, which no drain precedes."""
+    names = set()
+    if plan.settings_change:
+        for name, change in plan.settings_change.hosts.items():
+            if any(file.group != "node" and is_unit_file(file.path) for file in change.files):
+                names.add(name)
+    if plan.upgrade:
+        units = {path for each in CONTROL_PLANE for path in component_files.text_files(each) if is_unit_file(path)}
+        names.update(name for name, change in plan.upgrade.hosts.items() if units.intersection(change.files))
+    if session.cluster.settings.adopted and plan.has_step("restarts-api-servers"):
+        # Other installers write --etcd-servers into the unit.
+        names.update(master.name for master in session.cluster.masters if master not in plan.leaving)
+    return names
+
+
+def _uses_gpus(pod: Pod) -> bool:
+    return not pod.finished and any(name.startswith(_NVIDIA) for name in pod.requests)
 
 
 def _has_gpus(session: Session, node: Node) -> bool:
     resources = [name for name, quantity in node.status.allocatable.items() if amount(quantity)]
     if pool := session.cluster.settings.pools.get(node.metadata.labels.get(POOL_LABEL, "")):
         resources += pool.resources
-    return GPU_LABEL in node.metadata.labels or any(name.startswith("nvidia.com/") for name in resources)
+    return GPU_LABEL in node.metadata.labels or any(name.startswith(_NVIDIA) for name in resources)

@@ -5,12 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from scaler.app.change_view import format_count, view_of
+from scaler.app.change_view import format_count, section, view_of
 from scaler.app.inventory.groups import names_by_group
-from scaler.cli.output import outcome, plan_view, renewal_notice
+from scaler.cli.output import findings_view, outcome, plan_view, renewal_notice
 from scaler.cli.output.console import out, paragraph
 from scaler.engine import history
 from scaler.errors import AbortedError, DiffersError, PartialError, ScalerError
+from scaler.maintenance.settings.planning import left_out
+from scaler.maintenance.settings.view import still_unhealthy
+from scaler.model.findings import Finding, FindingKind, of_kind
 from scaler.model.summaries import as_lines, by_host, host_list, shown
 
 if TYPE_CHECKING:
@@ -39,6 +42,10 @@ def show_plan(plan: CombinedPlan, clusters: Sequence[Cluster], *, verbose: bool,
         console.print()
         subject = "settings" if part.kind.effect == "maintenance" else part.change
         plan_view.show(part, cluster, verbose=verbose, title=f"Round {number}: {subject}")
+    # Each round has printed its own impact.
+    own_findings = plan.model_copy(update={"rounds": ()}).findings
+    for line in section("Impact:", findings_view.impact(own_findings, verbose=verbose)):
+        paragraph(console, line, "yellow")
     if plan.rounds and plan.skipped:
         console.print()
     if not (plan.rounds or plan_only):
@@ -73,9 +80,11 @@ def report_result(report: Report, result: CombinedResult, cluster: Cluster, *, p
             outcome.show(replace(run, measures=measures), verbose=report.verbose)
         if earliest_expiry:
             renewal_notice.show(cluster, earliest_expiry)
-        if result.plan.empty and not result.skipped:
+        if result.plan.empty and not result.skipped and not of_kind(report.findings, FindingKind.unmet):
             out().print(f"cluster {cluster.name}: nothing to do")
 
+    if not plan_only:
+        report.warn(*_left_out(result))
     report.result(data, show, None if plan_only else _error(result))
 
 
@@ -100,7 +109,7 @@ def _result_data(result: CombinedResult) -> dict[str, Any]:
 
 
 def _error(result: CombinedResult) -> ScalerError | None:
-    """Return the error that ends the command: PartialError if hosts were left out, or succeeded before a failure."""
+    """Return the error of a round that failed; it is a PartialError if hosts have succeeded before."""
     outcomes = [run for _, run in result.runs]
     error = result.error
     if outcomes and not error:
@@ -108,11 +117,7 @@ def _error(result: CombinedResult) -> ScalerError | None:
         error = outcome.error(run, {})
         if error and plan.applies_settings and not run.left:
             error.hint = "correct the inventory, or repair the host; then run the same command again"
-    left_out = as_lines(["left out:", _host_lines(result.skipped)]) if result.skipped else ""
-    if error is None:
-        return PartialError(left_out, hint=_next_step(result)) if left_out else None
-    error.message = as_lines([error.message, left_out])
-    if isinstance(error, AbortedError) or not any(run.succeeded for run in outcomes):
+    if error is None or isinstance(error, AbortedError) or not any(run.succeeded for run in outcomes):
         return error
     if result.error:
         return PartialError(as_lines(["the earlier rounds are done; in the next one:", error.message]), hint=error.hint)
@@ -127,11 +132,20 @@ def left_out_error(plan: Plan, run: Outcome | None) -> PartialError | None:
     return PartialError(as_lines(["left out:", _host_lines(skipped)]), hint="fix the cause, then run: scaler apply")
 
 
-def _next_step(result: CombinedResult) -> str:
-    """Return the hint for hosts that were left out, with the way out of each unfinished run that holds one."""
-    open_runs = history.summaries(result.plan.cluster)
-    hints = [f"run {run.run} is unfinished: {run.next}" for run in open_runs if result.skipped.keys() & run.hosts]
-    return "; ".join(["fix the cause, then run the same command again", *hints])
+def _left_out(result: CombinedResult) -> list[Finding]:
+    """Return the hosts that were left out, with the way out of each unfinished run that holds one."""
+    reasons = dict(result.skipped)
+    for plan, run in result.runs:
+        for name in still_unhealthy(plan, run):
+            # The run has reported it.
+            reasons.pop(name, None)
+    findings = left_out(reasons)
+    for open_run in history.summaries(result.plan.cluster):
+        if reasons.keys() & open_run.hosts:
+            findings.append(
+                Finding.unmet("held-by-unfinished-run", f"run {open_run.run} is unfinished", fix=open_run.next)
+            )
+    return findings
 
 
 def report_differences(

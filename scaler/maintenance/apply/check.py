@@ -15,6 +15,7 @@ from scaler.gateways.ssh import on_each
 from scaler.maintenance.apply.inventory import read_differences
 from scaler.maintenance.settings.compare.hosts import compare_hosts
 from scaler.maintenance.settings.recipe import CHANGE
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown, without_name
 from scaler.plan import pool_marks
 from scaler.steps.base import hosts_except
@@ -38,7 +39,7 @@ class CheckResult(NamedTuple):
 
 
 def compare(session: Session, report: ChangeReport) -> CheckResult:
-    """Find the differences, and warn of the edits by hand that are kept."""
+    """Find the differences, and report the edits by hand that are kept."""
     differences = read_differences(session, report)
     review = InventoryReview(session)
     if review.lacks_hosts:
@@ -47,7 +48,8 @@ def compare(session: Session, report: ChangeReport) -> CheckResult:
     if not (result.reasons and review.lines):
         return result
     for line in review.lines:
-        report.warn(f"this inventory may be out of date: {line}")
+        message = f"this inventory may be out of date: {line}"
+        report.warn(Finding.action("inventory-outdated", message, fix=review.update_advice))
     return result._replace(next_step=f"{review.update_advice}; otherwise {result.next_step}")
 
 
@@ -67,7 +69,6 @@ def _find_reasons(session: Session, differences: HostDifferences, report: Change
     unread_balancers = worker_backends.unread_balancers(session)
     reasons |= unread_balancers
     unread = set(unread_balancers)
-    kept_edits = {}
     if not cluster.settings.adopted:
         reasons |= dict.fromkeys(_masters_with_old_members(session), _OLD_MEMBERS)
         running_hosts = cluster.control_plane | {host.name: host for host in cluster.workers}
@@ -79,8 +80,7 @@ def _find_reasons(session: Session, differences: HostDifferences, report: Change
                 unread.add(name)
             else:
                 has_changes |= bool(result.change.restarts or result.change.dns)
-                kept_edits[name] = result.kept_edits
-    _warn_of_edits(report, kept_edits)
+                report.warn(*(edit.about(name) for edit in result.kept_edits))
     reasons |= differences.describe()
     return CheckResult(dict(sorted(reasons.items())), unread, _next_step(differences, has_changes=has_changes))
 
@@ -93,15 +93,6 @@ def _masters_with_old_members(session: Session) -> list[str]:
         if not isinstance(flags, ScalerError) and flags.etcd_servers and set(flags.etcd_servers) != members:
             names.append(name)
     return names
-
-
-def _warn_of_edits(report: ChangeReport, warnings_by_host: dict[str, tuple[str, ...]]) -> None:
-    hosts_by_warning: dict[str, list[str]] = {}
-    for name, warnings in warnings_by_host.items():
-        for warning in warnings:
-            hosts_by_warning.setdefault(warning, []).append(name)
-    for warning, names in hosts_by_warning.items():
-        report.warn(f"{host_list(names)}: {warning}")
 
 
 def _next_step(differences: HostDifferences, *, has_changes: bool) -> str:
@@ -121,7 +112,7 @@ def _describe(name: str, result: HostComparison | ScalerError) -> str:
     """Return how the files of the host ``name`` differ from the inventory; empty if they do not."""
     if isinstance(result, ScalerError):
         return "not compared: " + without_name(name, result.with_hint)
-    reasons = [*result.conflicts, *result.left_to_operator]
+    reasons = [*result.conflicts, *map(str, result.left_to_operator)]
     if result.change.dns:
         reasons.append("coredns_forward is not rolled out to CoreDNS")
     if paths := [file.path for file in result.change.files if file.action != "keep"]:

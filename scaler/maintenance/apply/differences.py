@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from scaler.app.inventory.groups import ACTIVE_GROUPS, names_by_group, names_of
 from scaler.errors import GuardError, InputError, PreflightError
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.plan import quorum
 from scaler.plan.catalog.changes import REMOVE_COMMANDS
@@ -98,18 +99,19 @@ class HostDifferences:
             reasons[name] = f"it is {kind} that the inventory does not have"
         return reasons | self.blocked
 
-    def warnings(self, *, prune: bool) -> list[str]:
-        """Return a warning about the hosts that stay in the cluster, although no group of the inventory has them."""
+    def warnings(self, *, prune: bool) -> list[Finding]:
+        """Return the hosts that stay in the cluster, although no group of the inventory has them."""
         warnings = []
-        for group in ACTIVE_GROUPS:
-            names = self._in_order(self.surplus[group])
-            if names and not prune:
-                warnings.append(f"{host_list(names)}: still {ROLES[group]}; to remove: scaler apply --prune")
-        if unknown := self.running.unknown:
-            warnings.append(
-                f"{host_list(unknown)}: in the cluster, but not in the inventory, so never removed; "
-                "list each host in its group, or under 'standby' for --prune"
-            )
+        for group in () if prune else ACTIVE_GROUPS:
+            warnings += [
+                Finding.action(
+                    "not-pruned", f"still {ROLES[group]}", fix="to remove: scaler apply --prune", subject=name
+                )
+                for name in self._in_order(self.surplus[group])
+            ]
+        message = "in the cluster, but not in the inventory, so never removed"
+        fix = "list each host in its group, or under 'standby' for --prune"
+        warnings += [Finding.action("unlisted-host", message, fix=fix, subject=name) for name in self.running.unknown]
         return warnings
 
     def must_list_no_returned_host(self) -> None:

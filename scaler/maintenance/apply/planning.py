@@ -23,6 +23,7 @@ from scaler.maintenance.apply.differences import BACKENDS, ENDPOINT, SETTINGS, l
 from scaler.maintenance.settings import planning as settings
 from scaler.maintenance.settings import recovery
 from scaler.maintenance.worker_backends import planning as worker_backends
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.plan.catalog.changes import REMOVE_COMMANDS
 from scaler.plan.plan import CombinedPlan
@@ -87,7 +88,8 @@ class RoundPlanner:
             self._add_round(request)
             if self.rounds and _completes_control_plane(self.rounds[-1].request):
                 self.is_partial = True
-                self._warnings.append("the control plane is completed first; any other change then gets its own plan")
+                message = "the control plane is completed first; any other change then gets its own plan"
+                self._warnings.append(Finding.impact("control-plane-first", message))
                 break
         return self._combine()
 
@@ -171,7 +173,7 @@ class RoundPlanner:
             raise
         self.skipped = plan.skipped | self.skipped
         if plan.empty:
-            self._warnings += plan.warnings
+            self._warnings += plan.findings
         else:
             self.rounds.append(PlannedRound(request, plan, session))
 
@@ -194,7 +196,8 @@ class RoundPlanner:
             if down:
                 self.skipped |= dict.fromkeys(others, f"it is changed only after {host_list(down)} is back or removed")
             if down and request is SETTINGS:
-                self._warnings.append(f"no settings are changed: {refusal.with_hint}")
+                message = f"no settings are changed: {refusal.message}"
+                self._warnings.append(Finding.unmet("settings-not-applied", message, fix=refusal.hint))
         return bool(down)
 
     def _advice_for(self, name: str) -> str:

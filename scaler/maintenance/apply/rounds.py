@@ -57,6 +57,7 @@ class Applier:
                 planner, rest = self._plan()
                 result.skipped = dict(rest.skipped)
                 if rest.empty:
+                    self.change.report.warn(*rest.findings)
                     break
                 self._must_be_able_to_continue(rest, result)
                 self._carry_out(planner, rest, result)
@@ -142,7 +143,9 @@ class Applier:
                 raise GuardError("a file that new nodes get was changed after the plan", hint=_PLAN_AGAIN)
             current = confirmed if number == 1 else self._plan_again(planner, confirmed, result)
             result.skipped = current.plan.skipped | result.skipped
-            if not current.plan.empty:
+            if current.plan.empty:
+                self.change.report.warn(*current.plan.findings)
+            else:
                 outcome = self.change.run_round(current.session, current.plan, committer)
                 result.runs.append((current.plan, outcome))
                 result.skipped |= still_unhealthy(current.plan, outcome)

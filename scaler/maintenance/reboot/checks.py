@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.control_plane import balancer_checks
@@ -12,6 +13,7 @@ from scaler.gateways.ssh import is_away, on_each
 from scaler.maintenance.reboot import facts, recipe
 from scaler.maintenance.reboot.steps.service import why_needed
 from scaler.maintenance.rolling.checks import why_not_joined
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import RebootIntent, facts_of_type
 from scaler.model.summaries import by_host
 from scaler.plan import quorum
@@ -50,7 +52,7 @@ class Rebootable(NamedTuple):
     begun: set[str]
     boot_ids: dict[str, str]
     rebooted: set[str]
-    warnings: list[str]
+    warnings: list[Finding]
 
 
 def inspect(
@@ -67,9 +69,11 @@ def inspect(
     boot_ids = {name: boot_id for name in begun if (boot_id := _recorded_boot_id(name, earlier[name]))}
     rebooted = {name for name, old in boot_ids.items() if _has_rebooted(boots[name], old)}
     hosts = [host for host in hosts if host.name in begun or getattr(boots[host.name], "required", None) is not False]
-    never = dict(_never(session.cluster, hosts, boots))
+    never = {each.subject: each for each in _never(session.cluster, hosts, boots)}
     if never and how.names:
-        raise GuardError(_lines(never), hint="to accept that, reboot it by hand; nothing was changed")
+        reasons = {name: each.message for name, each in never.items()}
+        fixes = [each.fix for each in never.values()]
+        raise GuardError(_lines(reasons), hint="; ".join([*fixes, "nothing was changed"]))
     hosts = [host for host in hosts if host.name not in never]
     unhealthy = {}
     for name in (host.name for host in hosts):
@@ -91,11 +95,21 @@ def inspect(
     if (unhealthy or needed) and not how.skip_unhealthy:
         hint = "repair that first, or add --skip-unhealthy to the reboot command; nothing was changed"
         raise (PreflightError if unhealthy else GuardError)(_lines(unhealthy | needed), hint=hint)
-    skipped = never | unhealthy | needed
+    skipped = {*never, *unhealthy, *needed}
     names = [host.name for host in hosts if host.name not in skipped]
-    warnings += [f"{name} is not rebooted: {why}" for name, why in skipped.items()]
-    warnings += [text for name in names if name not in begun for text in _warnings(name, boots[name], state.node(name))]
-    return Rebootable(names, begun - skipped.keys(), boot_ids, rebooted, warnings)
+    warnings += [replace(each, message=f"not rebooted: {each.message}") for each in never.values()]
+    warnings += [skipped_on_request(name, why, how) for name, why in (unhealthy | needed).items()]
+    for name in names:
+        if name not in begun:
+            warnings += [each.about(name) for each in _warnings(boots[name], state.node(name))]
+    return Rebootable(names, begun - skipped, boot_ids, rebooted, warnings)
+
+
+def skipped_on_request(name: str, why: str, how: RebootRequest) -> Finding:
+    """Return how to reboot a host that --skip-unhealthy leaves out."""
+    same_command = " with the same --run" if how.reboots.command else ""
+    fix = f"repair that, then run{same_command}: scaler reboot {name}"
+    return Finding.action("unhealthy-host-skipped", f"not rebooted: {why}", fix=fix, subject=name)
 
 
 def _lines(reasons: Mapping[str, str]) -> str:
@@ -118,7 +132,7 @@ def _has_rebooted(found: CurrentBoot | ScalerError, old: str) -> bool:
 
 def _never(
     cluster: Cluster, hosts: Sequence[Host], boots: Mapping[str, CurrentBoot | ScalerError]
-) -> Iterator[tuple[str, str]]:
+) -> Iterator[Finding]:
     """Yield the hosts whose reboot is an outage however healthy the cluster is, or ends this process."""
     settings, members = cluster.settings, len(cluster.etcd)
     masters, etcd, balancers = ({h.name for h in g} for g in (cluster.masters, cluster.etcd, cluster.loadbalancers))
@@ -127,15 +141,21 @@ def _never(
     for host in hosts:
         advice = f" ({single.next})" if single and single.host == host.name else ""
         if getattr(boots[host.name], "runs_scaler", False):
-            yield host.name, "this command runs on it; use another machine"
-        elif masters == {host.name}:
-            yield host.name, "it is the only master, so the API would be down"
+            fix = f"run on another machine: scaler reboot {host.name}"
+            yield Finding.unmet("host-runs-scaler", "this command runs on it", fix=fix, subject=host.name)
+            continue
+        if masters == {host.name}:
+            outage = "it is the only master, so the API would be down"
         elif host.name in etcd and not quorum.tolerance(members):
-            yield host.name, f"etcd has {members} members and needs {quorum.quorum(members)}, so quorum would be lost"
+            outage = f"etcd has {members} members and needs {quorum.quorum(members)}, so quorum would be lost"
         elif host.name in balancers and not (shares_vip(cluster, host) and len(balancers) > 1):
-            yield host.name, f"no other load balancer takes over its address, so its clients would lose the API{advice}"
+            outage = f"no other load balancer takes over its address, so its clients would lose the API{advice}"
         elif endpoint & host.aliases:
-            yield host.name, f"api_endpoint {settings.api_endpoint} is on it, so the nodes would lose the API{advice}"
+            outage = f"api_endpoint {settings.api_endpoint} is on it, so the nodes would lose the API{advice}"
+        else:
+            continue
+        fix = f"to accept the outage, run on {host.name}: systemctl reboot"
+        yield Finding.unmet("reboot-is-outage", outage, fix=fix, subject=host.name)
 
 
 def is_reboot_with(run: Run, command: str) -> bool:
@@ -167,13 +187,18 @@ def _why_unhealthy(found: CurrentBoot | ScalerError, node: Node | None, how: Reb
     return "" if accepted else f"it is not Ready ({node.why_not_ready}); name it to reboot it without a drain"
 
 
-def _warnings(name: str, found: CurrentBoot | ScalerError, node: Node | None) -> Iterator[str]:
+def _warnings(found: CurrentBoot | ScalerError, node: Node | None) -> Iterator[Finding]:
+    """Yield what to know before a host reboots; one that does not come back fails the run."""
     if node and not node.ready:
-        yield f"{name} is not Ready, so it is rebooted without a drain: {node.why_not_ready}"
+        message = f"it is not Ready, so it is rebooted without a drain: {node.why_not_ready}"
+        yield Finding.impact("reboot-without-drain", message)
     if node and node.spec.unschedulable:
-        yield f"{name} is cordoned, and stays cordoned"
-    if not isinstance(found, ScalerError):
-        for verb, units in (("enable", found.disabled), ("add-wants multi-user.target", found.static)):
-            yield from (f"{name}: {unit} runs, but may not start at boot: systemctl {verb} {unit}" for unit in units)
-        if node and found.swaps:
-            yield f"{name}: its kubelet may not start, since a boot switches swap on: {', '.join(found.swaps)}"
+        yield Finding.note("stays-cordoned", "it is cordoned, and stays cordoned")
+    if isinstance(found, ScalerError):
+        return
+    for verb, units in (("enable", found.disabled), ("add-wants multi-user.target", found.static)):
+        for unit in units:
+            yield Finding.impact("unit-not-enabled", f"{unit} runs, but may not start at boot: systemctl {verb} {unit}")
+    if node and found.swaps:
+        message = f"its kubelet may not start, since a boot switches swap on: {', '.join(found.swaps)}"
+        yield Finding.impact("swap-at-boot", message)

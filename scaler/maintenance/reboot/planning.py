@@ -124,8 +124,8 @@ def _plan(
     batches = forecast.batches
     lasting = [obstacle for obstacle in forecast.obstacles if obstacle.cause in {Cause.no_return, Cause.still_down}]
     if lasting and request.skip_unhealthy:
-        rest = _plan(session, request, runs, {*done, *(each.node for each in lasting)}, progress)
-        skipped = (f"{each.node} is not rebooted: {each.display_name}; {each.remedy}" for each in lasting)
+        rest = _plan(session, request, runs, {*done, *(each.subject for each in lasting)}, progress)
+        skipped = [checks.skipped_on_request(each.subject, each.advice, request) for each in lasting]
         present = tuple(name for name in rest.present if name in done)
         return rest.model_copy(update={"present": present, "warnings": (*rest.warnings, *skipped)})
     obstacles.refuse(forecast.obstacles)

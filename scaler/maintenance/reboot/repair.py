@@ -22,8 +22,9 @@ from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.reboot import facts, recipe
 from scaler.model import traffic_signal
+from scaler.model.findings import Finding, FindingKind, as_error, of_kind
 from scaler.model.names import NUMBER_OR_SHARE
-from scaler.model.summaries import as_lines, host_list
+from scaler.model.summaries import host_list
 from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
 
 if TYPE_CHECKING:
@@ -74,18 +75,25 @@ class _Broken(NamedTuple):
 
 @dataclass
 class _Triage:
-    """The unhealthy workers: ``due`` for repair, ``refused`` with an error, or ``skipped`` with the reason."""
+    """The unhealthy workers: ``due`` for repair, or ``refused`` with an error; ``others`` has the skipped ones."""
 
     due: list[_Broken] = field(default_factory=list)
     refused: dict[str, ScalerError] = field(default_factory=dict)
-    skipped: dict[str, str] = field(default_factory=dict)
-    warnings: list[str] = field(default_factory=list)
+    others: list[Finding] = field(default_factory=list)
 
     @property
-    def lines(self) -> list[str]:
-        """Return the refusals, the skipped workers and the warnings."""
-        errors = (f"{name} is not Ready and cannot be repaired: {e.with_hint}" for name, e in self.refused.items())
-        return [*errors, *(f"{name} is {why}" for name, why in self.skipped.items()), *self.warnings]
+    def findings(self) -> list[Finding]:
+        """Return the refusals and the other findings."""
+        refusals = [
+            Finding.unmet("not-repairable", f"not Ready, and cannot be repaired: {e.message}", fix=e.hint, subject=name)
+            for name, e in self.refused.items()
+        ]
+        return [*refusals, *self.others]
+
+    @property
+    def preview(self) -> list[Finding]:
+        """Return ``findings`` as a part of a plan that is not the last; only that one knows what is left."""
+        return [Finding.impact("not-in-this-repair", each.advice, subject=each.subject) for each in self.findings]
 
 
 def next_plan(
@@ -115,7 +123,7 @@ def next_plan(
         candidates = done[0].candidates if done else with_replacements(session, state, rest, excluded)
         try:
             plan = _plan(session, worker, how, excluded, progress)
-            plan = plan.model_copy(update={"candidates": candidates, "warnings": (*plan.warnings, *triage.lines)})
+            plan = plan.model_copy(update={"candidates": candidates, "warnings": (*plan.warnings, *triage.preview)})
             must_allow(session, plan, lasting)
         except (PreflightError, InputError, GuardError) as e:
             triage.refused[name] = e
@@ -123,22 +131,18 @@ def next_plan(
             return plan
     stranded = _out_of_service(cluster, state, how.pool, busy)
     if returning := [node for node in stranded if _may_return(node.name, done)]:
-        return _return_plan(cluster, returning, triage.lines)
+        return _return_plan(cluster, returning, triage.preview)
     for node in stranded:
-        triage.warnings.append(
-            f"{node.name} is Ready, but stays out of service: scaler verify {node.name}; scaler repair"
-        )
+        message = "it is Ready, but stays out of service"
+        fix = f"scaler verify {node.name}; scaler repair"
+        triage.others.append(Finding.unmet("stays-out-of-service", message, fix=fix, subject=node.name))
     if triage.refused or any(plan.keeps_in_place(node.name) for plan in done for node in stranded):
         guarded = not stranded and all(isinstance(e, GuardError) for e in triage.refused.values())
-        raise (GuardError if guarded else PreflightError)(as_lines(triage.lines))
+        error = as_error(of_kind(triage.findings, FindingKind.unmet), GuardError if guarded else PreflightError)
+        error.earlier_findings = tuple(triage.others)
+        raise error
     return Plan(
-        change=recipe.REPAIR,
-        cluster=cluster.name,
-        hosts=(),
-        steps=(),
-        warnings=tuple(triage.lines),
-        adds_to="",
-        skipped={name: f"it is {why}" for name, why in triage.skipped.items()},
+        change=recipe.REPAIR, cluster=cluster.name, hosts=(), steps=(), warnings=tuple(triage.findings), adds_to=""
     )
 
 
@@ -159,15 +163,17 @@ def _may_return(name: str, done: Sequence[Plan]) -> bool:
     return name in done[0].named_hosts and not tried
 
 
-def _return_plan(cluster: Cluster, nodes: Sequence[Node], warnings: Sequence[str]) -> Plan:
+def _return_plan(cluster: Cluster, nodes: Sequence[Node], warnings: Sequence[Finding]) -> Plan:
     """Return the plan that tests ``nodes``, and puts them back into service."""
     names = [node.name for node in nodes]
+    message = "it is Ready, but still out of service"
+    reasons = [Finding.impact("returns-to-service", message, subject=name) for name in names]
     return Plan(
         change=recipe.REPAIR,
         cluster=cluster.name,
         hosts=tuple(cluster.hosts()[name] for name in names),
         steps=recipe.return_steps(names),
-        warnings=(*(f"{name} is Ready, but still out of service" for name in names), *warnings),
+        warnings=(*reasons, *warnings),
         adds_to="",
         allow_untested=True,
     )
@@ -216,14 +222,15 @@ def _triage(
             since + timedelta(seconds=how.after), rebooted + timedelta(seconds=how.boot_timeout) if rebooted else since
         )
         if skipped and name in tried:
-            triage.refused[name] = PreflightError(skipped, hint="scaler status")
+            triage.refused[name] = PreflightError(skipped.message, hint=skipped.fix)
         elif skipped:
-            triage.skipped[name] = f"not Ready and is skipped: {skipped}"
+            triage.others.append(skipped)
         elif now < at and name not in tried:
-            triage.skipped[name] = f"not Ready; it is repaired if that lasts until {at:%Y-%m-%d %H:%M:%S} UTC"
+            message = f"not Ready; it is repaired if that lasts until {at:%Y-%m-%d %H:%M:%S} UTC"
+            triage.others.append(Finding.impact("repair-not-due", message, subject=name))
         else:
             due[name] = _Broken(hosts[name], node, rebooted=bool(rebooted), answers=False)
-    answers = on_each([hosts[name] for name in due], lambda h: _inspect(session, h, due[h.name].node, triage.warnings))
+    answers = on_each([hosts[name] for name in due], lambda h: _inspect(session, h, due[h.name].node, triage.others))
     for name, worker in due.items():
         if isinstance(answer := answers[name], ScalerError):
             triage.refused[name] = answer
@@ -232,12 +239,17 @@ def _triage(
     return triage
 
 
-def _why_skipped(node: Node, run: Run | None) -> str:
+def _why_skipped(node: Node, run: Run | None) -> Finding | None:
+    """Return why the unhealthy ``node`` is not repaired; only a cordon or the annotation asks for that."""
     if run:
-        return f"run {run.name} ({run.change}) is unfinished; {history.abandon_hint(run.name)}"
+        message = f"not Ready, and skipped: run {run.name} ({run.change}) is unfinished"
+        fix = history.finish_or_abandon_hint(run.name)
+        return Finding.unmet("held-by-unfinished-run", message, fix=fix, subject=node.name)
     if node.metadata.annotations.get(SKIP_ANNOTATION, "false") != "false" or node.spec.unschedulable:
-        return f"it is cordoned, or has the annotation {SKIP_ANNOTATION}"
-    return ""
+        message = f"not Ready, and skipped: it is cordoned, or has the annotation {SKIP_ANNOTATION}"
+        fix = f"once it may be repaired, run: scaler reboot {node.name}"
+        return Finding.action("protected-from-repair", message, fix=fix, subject=node.name)
+    return None
 
 
 def _rebooted_at(node: Node, since: datetime) -> datetime | None:
@@ -261,12 +273,13 @@ def _plan(
     old = {} if answers else {host.name: node.status.info.boot_id}
     cut = "" if answers else " and does not answer SSH, so its power is cut without a shutdown"
     then = "then it is replaced" if again else "if it does not recover, it is replaced"
+    message = f"{host.name} is not Ready ({node.why_not_ready}){cut}; {then}"
     return Plan(
         change=recipe.REPAIR,
         cluster=session.cluster.name,
         hosts=(host,),
         steps=recipe.repair_steps(host.name, fence=again),
-        warnings=(f"{host.name} is not Ready ({node.why_not_ready}){cut}; {then}",),
+        warnings=(Finding.impact("repair-reason", message),),
         on_failure="stop",
         # A cluster that refuses test pods must not keep a broken node from its reboot.
         allow_untested=not again,
@@ -276,7 +289,7 @@ def _plan(
     )
 
 
-def _inspect(session: Session, host: Host, node: Node, warnings: list[str]) -> bool:
+def _inspect(session: Session, host: Host, node: Node, warnings: list[Finding]) -> bool:
     """Return whether SSH answers; raises ScalerError if the repair must not begin.
 
     A wrong or failing BMC only adds to ``warnings`` while SSH answers.
@@ -290,7 +303,9 @@ def _inspect(session: Session, host: Host, node: Node, warnings: list[str]) -> b
     except ScalerError as e:
         if not answers:
             raise
-        warnings.append(f"the power of {host.name} cannot be cut: {e.with_hint}")
+        message = f"its power cannot be cut: {e.message}"
+        fix = e.hint or "correct its power settings"
+        warnings.append(Finding.action("power-unusable", message, fix=fix, subject=host.name))
     return answers
 
 

@@ -18,8 +18,8 @@ class RebootView(ChangeView):
     plan: Plan
 
     def details(self) -> Iterator[str]:
-        """Yield why the plan is empty, unless an earlier run has rebooted its hosts."""
-        if self.plan.empty and not self.plan.present:
+        """Yield why the plan is empty, unless an earlier run has rebooted its hosts, or hosts are left out."""
+        if self.plan.empty and not self.plan.present and not self.plan.warnings:
             yield "no host needs a reboot: nothing to do"
 
     def effects(self, edits: Sequence[str]) -> Iterator[str]:

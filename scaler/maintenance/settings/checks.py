@@ -13,6 +13,7 @@ from scaler.plan.recipes.member_lists import balancer_warnings
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from scaler.model.findings import Finding
     from scaler.model.settings_change import HostChange
     from scaler.steps.base import StepContext
 
@@ -27,11 +28,11 @@ def unsafe_restarts(context: StepContext, changes: Mapping[str, HostChange]) -> 
         restart = restart_for(context, context.cluster.control_plane[name], group, changes[name])
         if group not in reasons and (refusal := restart.refusal()):
             service = "etcd member" if group == "etcd" else "API server"
-            reasons[group] = f"its {service} cannot restart: {refusal.text}; {refusal.hint}"
+            reasons[group] = f"its {service} cannot restart: {refusal}"
     return reasons
 
 
-def inspect_restarts(context: StepContext, changes: Mapping[str, HostChange]) -> list[str]:
+def inspect_restarts(context: StepContext, changes: Mapping[str, HostChange]) -> list[Finding]:
     """Return the warnings for the restarts of etcd and the API servers; raises an error for a stale load balancer."""
     members = [name for name, change in changes.items() if change.restarts.get("etcd")]
     masters = [name for name, change in changes.items() if change.restarts.get("apiserver")]

@@ -9,7 +9,7 @@ from scaler.drivers.lb import haproxy, local
 from scaler.errors import ScalerError
 from scaler.facts import balancer_host
 from scaler.gateways.parallel import run_each
-from scaler.maintenance.settings.compare.fixed import SettingsRefusal
+from scaler.maintenance.settings.compare import fixed
 from scaler.maintenance.settings.compare.values import EffectiveValues, parse_fields
 from scaler.preflight.balancers import maxconn_violations
 from scaler.steps.control_plane.clients import has_anonymous_checks
@@ -19,13 +19,14 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh import Ssh
     from scaler.maintenance.settings.compare.files import HostFiles
+    from scaler.model.findings import Finding
 
 _MAXCONN = re.compile(r"(?m)^\s*maxconn\s+([0-9]+)\s*$")
 _MAXCONN_VARIABLES = {haproxy.DRIVER.configuration: "haproxy_maxconn", local.DRIVER.configuration: "kube_lb_maxconn"}
 _CLIENTS_BY_AUTHORIZER = {"Node": "kubelets", "RBAC": "the controllers and all service accounts"}
 
 
-def refusals(ssh: Ssh, compared: Mapping[str, HostFiles]) -> dict[str, list[SettingsRefusal]]:
+def refusals(ssh: Ssh, compared: Mapping[str, HostFiles]) -> dict[str, list[Finding]]:
     """Return why the new files of each host would cause an outage; a fault that it has already blocks nothing."""
     by_host = {name: list(_denied_clients(files)) for name, files in compared.items()}
     for name, result in run_each(compared, lambda name: list(_too_many_connections(ssh, compared[name]))).items():
@@ -35,26 +36,26 @@ def refusals(ssh: Ssh, compared: Mapping[str, HostFiles]) -> dict[str, list[Sett
     return by_host
 
 
-def _denied_clients(files: HostFiles) -> Iterator[SettingsRefusal]:
+def _denied_clients(files: HostFiles) -> Iterator[Finding]:
     if "master" not in files.bundles or not files.changes:
         return
     old = _ApiAccess(files, files.old_texts | files.before_edits)
     new = _ApiAccess(files, files.new_texts | files.wanted_edits)
     if has_anonymous_checks(files.cluster) and old.admits_check() and not new.admits_check():
-        yield SettingsRefusal(
+        yield fixed.refusal(
             "the API server would refuse the load balancers' anonymous check of /readyz, and count as down",
             "keep kube_apiserver_anonymous_auth true, and do not turn it off in kube_apiserver_extra_args; "
             "an authentication-config can limit anonymous requests to /readyz",
         )
     for authorizer, clients in _CLIENTS_BY_AUTHORIZER.items():
         if new.lacks(authorizer) and not old.lacks(authorizer):
-            yield SettingsRefusal(
+            yield fixed.refusal(
                 f"the API server would lack the authorizer {authorizer}, which {clients} need",
                 "keep Node and RBAC in authorization-mode or authorization-config of kube_apiserver_extra_args",
             )
 
 
-def _too_many_connections(ssh: Ssh, files: HostFiles) -> Iterator[SettingsRefusal]:
+def _too_many_connections(ssh: Ssh, files: HostFiles) -> Iterator[Finding]:
     for path, variable in _MAXCONN_VARIABLES.items():
         if path not in files.changes or path not in files.wanted or files.wanted[path].source:
             continue
@@ -62,8 +63,7 @@ def _too_many_connections(ssh: Ssh, files: HostFiles) -> Iterator[SettingsRefusa
         if not wanted or wanted == _MAXCONN.findall(files.old_texts[path])[:1]:
             continue
         facts = balancer_host.inspect(ssh, files.host, files.cluster.settings)
-        for violation in maxconn_violations(facts, variable, int(wanted[0])):
-            yield SettingsRefusal(violation.message, violation.remedy)
+        yield from maxconn_violations(facts, variable, int(wanted[0]))
 
 
 class _ApiAccess:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import dns_spread
 from scaler.app.control_plane import balancer_checks
-from scaler.app.workers.running_pods import KubeletRestarts
+from scaler.app.workers.running_pods import GPU_DRAIN_REASON, KubeletRestarts, gpu_nodes_to_drain
 from scaler.engine import history
 from scaler.engine.open_runs import open_runs_by_host
 from scaler.engine.pod_evictions import read_workload
@@ -23,6 +23,7 @@ from scaler.maintenance.settings import checks, recipe
 from scaler.maintenance.settings.compare.hosts import HostComparison, compare_hosts
 from scaler.maintenance.settings.steps import unhealthy
 from scaler.maintenance.settings.steps.files import settings_in
+from scaler.model.findings import Finding
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.model.summaries import without_name
 from scaler.plan import pool_marks
@@ -34,7 +35,7 @@ from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.load_balancers import backends
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Hashable
+    from collections.abc import Callable, Collection, Hashable, Mapping
 
     from scaler.app.session import Session
     from scaler.engine.run_summary import Run
@@ -69,9 +70,17 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
     for host in (cluster.listed or cluster).workers:
         if host.name not in others and host.name not in running:
             skipped[host.name] = "it is no longer a node of the cluster"
-    # Only scaler apply prints the skipped hosts itself.
-    skipped_warnings = [f"{name} is skipped: {reason}" for name, reason in skipped.items()]
-    return new_plan.model_copy(update={"warnings": (*new_plan.warnings, *skipped_warnings), "skipped": skipped})
+    # Only scaler apply reports the skipped hosts itself.
+    return new_plan.model_copy(update={"warnings": (*new_plan.warnings, *left_out(skipped)), "skipped": skipped})
+
+
+def left_out(reasons: Mapping[str, str]) -> list[Finding]:
+    """Return the hosts that differ from the inventory and are not changed; ``reasons`` has why, by host."""
+    fix = "fix the cause, then run: scaler apply"
+    return [
+        Finding.unmet("host-left-out", f"left out: {without_name(name, why)}", fix=fix, subject=name)
+        for name, why in reasons.items()
+    ]
 
 
 class _Planner:
@@ -86,7 +95,7 @@ class _Planner:
         self.changes: dict[str, HostChange] = {}
         self.marks: dict[str, MarksChange] = {}
         self.annotations: dict[str, str] = {}
-        self.warnings: list[str] = []
+        self.warnings: list[Finding] = []
         # The hosts that do not get all of their changes, with the reason. The unavailable ones get none.
         self.skipped: dict[str, str] = {}
         self.unavailable: set[str] = set()
@@ -221,7 +230,7 @@ class _Planner:
 
     def _add_comparison(self, name: str, comparison: HostComparison, unsafe_restarts: dict[str, str]) -> None:
         change = comparison.change
-        self.warnings += [f"{name}: {warning}" for warning in comparison.warnings]
+        self.warnings += [warning.about(name) for warning in comparison.warnings]
         reasons = list(comparison.conflicts)
         if name in self.only_repaired:
             reasons.append(self.skipped[name])
@@ -269,6 +278,18 @@ class _Planner:
             self.warnings += new_marks.check(workload, changing, allow_pending=self.request.drain.allow_pending)
 
     # Steps.
+
+    def _drain_for_gpus(self) -> list[str]:
+        """Drain the Ready nodes with GPUs on which systemd is reloaded, and return their names."""
+        paths = {
+            name: [file.path for file in change.files if file.group == "node"]
+            for name, change in self.changes.items()
+            if not change.drain_reason
+        }
+        names = gpu_nodes_to_drain(self.session, self.state.nodes, paths)
+        for name in names:
+            self.changes[name] = self.changes[name].model_copy(update={"drain_reason": GPU_DRAIN_REASON})
+        return names
 
     def _drain_for_kubelets(self) -> KubeletRestarts:
         """Drain the Ready nodes whose restarted kubelet would kill pods."""
@@ -327,7 +348,7 @@ class _Planner:
             [
                 obstacle
                 for obstacle in forecast.obstacles
-                if obstacle.cause is not obstacles.Cause.no_return or obstacle.node not in tainted
+                if obstacle.cause != obstacles.Cause.no_return or obstacle.subject not in tainted
             ]
         )
         return forecast
@@ -335,11 +356,12 @@ class _Planner:
     def plan(self) -> Plan:
         """Return the plan for the differences that were found."""
         drain = self.request.drain.model_copy(update={"nodes_return": True})
+        with_gpus = self._drain_for_gpus()
         restarts = self._drain_for_kubelets()
         work = self._node_work()
         begun = set(filter(self._is_in_rollout, self._available()))
         begun |= {name for name, change in self.changes.items() if "node" in change.unfinished}
-        with restarts.explaining_drains():
+        with restarts.explaining_drains(with_gpus):
             forecast = self._forecast(work, begun, drain)
 
         differing = {*self.changes, *self.marks, *self.annotations}

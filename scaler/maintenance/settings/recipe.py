@@ -12,6 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.maintenance.rolling.recipe import recovery_plan
+from scaler.model.findings import Finding
 from scaler.model.settings_change import SettingsChange
 from scaler.plan.recipes import service, together
 
@@ -32,7 +33,9 @@ CONTROL_PLANE_STEPS: dict[ServiceGroup, str] = {
     "apiserver": "apiserver_configured",
     "controllers": "controllers_configured",
 }
-_MAY_BE_OUTDATED = "scaler cannot check that this inventory is the latest one: review each changed line"
+_MAY_BE_OUTDATED = Finding.impact(
+    "inventory-unverified", "scaler cannot check that this inventory is the latest one: review each changed line"
+)
 
 
 class NodeWork(NamedTuple):

@@ -102,7 +102,8 @@ def plan_repair(session: Session, *, without_api: bool, progress: Callable[[str]
     for name, down in on_each([files.host for files in compared.values()], find_down).items():
         files = compared[name]
         for conflict in files.conflicts:
-            progress(f"warning: {name}: {conflict}")
+            # Once the API is back, the next plan leaves the host out for it.
+            progress(f"{name}: {conflict}")
         if down and not isinstance(down, ScalerError):
             changes[name] = HostChange(
                 files=tuple(file for file in files.changes.values() if file.group in down),

@@ -17,6 +17,7 @@ from scaler.maintenance.upgrade import recipe
 from scaler.maintenance.upgrade.steps.control_plane import why_needed
 from scaler.model import versions
 from scaler.model.clouds import CloudCluster
+from scaler.model.findings import Finding, refuse
 from scaler.model.summaries import by_host
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER
 from scaler.plan import skew, standby_nodes
@@ -77,7 +78,7 @@ def must_keep_skew(
     if lines and upgrade.with_any(API_SERVER):
         first = f"scaler upgrade --to {min(found_versions(found, 'kube-apiserver'), key=versions.parts)}"
         skipped = standby_nodes.warnings([name for name in on_standby if name in dict(lines)])
-        hints = [f"upgrade these nodes first: {first}", *skipped, "nothing was changed"]
+        hints = [f"upgrade these nodes first: {first}", *map(str, skipped), "nothing was changed"]
         raise PreflightError(by_host(lines), hint="; ".join(hints))
 
 
@@ -92,7 +93,7 @@ def etcd_before(found: Mapping[str, HostComponents], oldest: str) -> str:
     return min([oldest, *kept], key=versions.parts)
 
 
-def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_apis: bool) -> Iterator[str]:
+def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_apis: bool) -> Iterator[Finding]:
     """Yield the warnings for the restarts of etcd and the API servers; raises an error if they cannot begin."""
     cluster, members, masters = session.cluster, upgrade.with_any(MEMBER), upgrade.with_any(API_SERVER)
     if not (members or masters):
@@ -106,17 +107,22 @@ def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_a
     yield from balancer_checks.inspect(context)
     yield from outage_warnings(cluster, members, masters)
     if masters:
+        target = upgrade.versions["kubernetes"]
         # With a new API server, the APIs are lost already.
         allowed = allow_removed_apis or len(masters) < len(cluster.masters)
-        yield from _check_removed_apis(context, upgrade.versions["kubernetes"], allowed=allowed)
+        yield from _check_removed_apis(context, target, upgrade.before["kubernetes"], allowed=allowed)
 
 
-def _check_removed_apis(context: StepContext, target: str, *, allowed: bool) -> Iterator[str]:
+def _check_removed_apis(context: StepContext, target: str, present: str, *, allowed: bool) -> Iterator[Finding]:
     """Refuse the APIs that ``target`` lacks, and that were requested since an API server started; or warn of them."""
     found, removed = on_each(context.masters, lambda master: client_for(context, master).metrics()), set()
     for name, text in found.items():
         if not isinstance(text, str):
-            yield f"{name}: its requests for APIs that {target} removes are not known: {text.message}"
+            message = f"its requests for APIs that {target} removes are not known: {text.message}"
+            if not allowed and not versions.reached(present, target):
+                fix = "repair that, or check the clients yourself and add --allow-removed-apis"
+                refuse([Finding.unmet("removed-apis-unknown", message, fix=fix, subject=name)])
+            yield Finding.note("removed-apis-unknown", message, subject=name)
             continue
         lines = "".join(line for line in text.splitlines(keepends=True) if line.startswith(_DEPRECATED + "{"))
         for labels in (sample.labels for each in text_string_to_metric_families(lines) for sample in each.samples):
@@ -129,7 +135,7 @@ def _check_removed_apis(context: StepContext, target: str, *, allowed: bool) -> 
             hint="move the clients to newer APIs; the audit log marks their writes with k8s.io/removed-release. "
             "API servers report a request until they restart, so then add --allow-removed-apis; nothing was changed",
         )
-    yield from sorted(removed)
+    yield from (Finding.impact("removed-api", message) for message in sorted(removed))
 
 
 def fetch_binaries(

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError, PreflightError
 from scaler.model import coredns
+from scaler.model.findings import Finding
 from scaler.model.upgrade import DnsUpgrade
 from scaler.model.versions import facts, newest_row, parts, release
 from scaler.verify.dns_placement import KUBECTL
@@ -18,7 +20,7 @@ class DnsChoice(NamedTuple):
     """The ``change`` of CoreDNS, if there is one."""
 
     change: DnsUpgrade | None = None
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Finding, ...] = ()
 
 
 def choose(deployment: DnsDeployment | None, listed: str, kubernetes: str, requested: str) -> DnsChoice:
@@ -35,10 +37,10 @@ def choose(deployment: DnsDeployment | None, listed: str, kubernetes: str, reque
     wanted = wanted_image(listed, kubernetes, requested)
     before = deployment.previous.image if deployment.previous else deployment.image
     if obstacle := _obstacle(deployment, before, wanted):
-        reason, advice = obstacle
         if requested:
-            raise PreflightError(f"CoreDNS cannot get {wanted}: {reason}", hint=f"{advice}; nothing was changed")
-        return DnsChoice(warnings=(f"CoreDNS is not changed: {reason}; {advice}",))
+            message = f"CoreDNS cannot get {wanted}: {obstacle.message}"
+            raise PreflightError(message, hint=f"{obstacle.fix}; nothing was changed")
+        return DnsChoice(warnings=(replace(obstacle, message=f"CoreDNS is not changed: {obstacle.message}"),))
 
     warnings = () if requested else _mirror_advice(wanted, usual, kubernetes)
     if wanted == before == listed and not deployment.previous:
@@ -60,24 +62,27 @@ def wanted_image(listed: str, kubernetes: str, requested: str) -> str:
     return coredns.with_version(listed, requested)
 
 
-def _obstacle(deployment: DnsDeployment, before: str, wanted: str) -> tuple[str, str] | None:
-    """Return why the Deployment keeps its image, and the next step; None if it may get the ``wanted`` one."""
+def _obstacle(deployment: DnsDeployment, before: str, wanted: str) -> Finding | None:
+    """Return why the Deployment keeps its image; None if it may get the ``wanted`` one."""
     # After an interrupted upgrade, the present image may be scaler's, or someone's repair.
     foreign = deployment.image != before and not coredns.is_older(before, deployment.image)
     if foreign or (before != wanted and not coredns.is_older(before, wanted)):
-        return (
+        return Finding.action(
+            "foreign-dns-image",
             f"it runs {deployment.image}, which is not an older version of {wanted}",
-            f"set coredns_image to that image, or run: {KUBECTL} set image deployment/coredns coredns={wanted}",
+            fix=f"set coredns_image to that image, or run: {KUBECTL} set image deployment/coredns coredns={wanted}",
         )
     if deployment.paused and deployment.image != wanted:
-        return "its Deployment is paused", f"run: {KUBECTL} rollout resume deployment/coredns"
+        fix = f"run: {KUBECTL} rollout resume deployment/coredns; then run the same command again"
+        return Finding.unmet("dns-paused", "its Deployment is paused", fix=fix)
     return None
 
 
-def _mirror_advice(wanted: str, usual: str, kubernetes: str) -> tuple[str, ...]:
+def _mirror_advice(wanted: str, usual: str, kubernetes: str) -> tuple[Finding, ...]:
     version, usual_version = coredns.version_of(wanted), coredns.version_of(usual)
     # A tag without a dot is no release of CoreDNS.
     if "." not in version or parts(version) >= parts(usual_version):
         return ()
     advice = f"once {coredns.with_version(wanted, usual_version)} exists, add --with coredns={usual_version}"
-    return (f"new clusters of Kubernetes {release(kubernetes)} get CoreDNS {usual_version}, not {version}; {advice}",)
+    message = f"new clusters of Kubernetes {release(kubernetes)} get CoreDNS {usual_version}, not {version}"
+    return (Finding.note("newer-dns-exists", f"{message}; {advice}"),)

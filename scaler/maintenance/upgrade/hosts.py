@@ -18,6 +18,7 @@ from scaler.maintenance.rolling.new_files import finding_text, parse_component
 from scaler.maintenance.upgrade import facts
 from scaler.maintenance.upgrade.versions import containerd_successors
 from scaler.model import component_versions, containerd_config, edited_files, node_features, profiles
+from scaler.model.findings import Finding
 from scaler.model.redaction import redact
 from scaler.model.redaction.forms import without_generated_words
 from scaler.model.registries import PASSWORDS_PATH
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
     from scaler.model.upgrade import Upgrade
 
 _ABOUT_VERSIONS = {"etcd", "runtime"}
+_LINT_FIX = "correct that before the next upgrade"
 
 
 class CheckedHost(NamedTuple):
@@ -43,7 +45,7 @@ class CheckedHost(NamedTuple):
 
     change: HostUpgrade
     errors: list[str]
-    warnings: list[str]
+    warnings: list[Finding]
 
 
 def components_of(cluster: Cluster, host: Host, *, node: bool) -> list[str]:
@@ -90,10 +92,9 @@ class HostCheck:
         for name in self._units.keys() & {*components, "containerd"}:
             texts = self._new_texts(name, pending) if name in pending else {}
             if kept := [path for path in texts if path in installed.edited and not self._may_overwrite(path)]:
-                warnings.append(
-                    f"{kept[0]} was changed by hand, so {name} keeps its files; to replace it and keep a copy, "
-                    f"set overwrite_files: [{kept[0]}] in the inventory"
-                )
+                message = f"{kept[0]} was changed by hand, so {name} keeps its files"
+                fix = f"to replace it and keep a copy, set overwrite_files: [{kept[0]}] and run: scaler apply"
+                warnings.append(Finding.action("edited-file-not-upgraded", message, fix=fix))
                 texts = {}
             files |= {path: _changed_lines(self._texts(name)[path], text) for path, text in texts.items()}
             if config := texts.get(containerd_config.PATH):
@@ -104,12 +105,17 @@ class HostCheck:
             errors += [finding_text(each) for each in findings if each.error] or self._refusals(name, pending, texts)
             # The other warnings are not about this upgrade.
             new = (each for each in findings if each.message not in known or each.check in _ABOUT_VERSIONS)
-            warnings += [finding_text(each) for each in new if not each.error]
+            warnings += [
+                Finding.action("lint-warning", finding_text(each), fix=_LINT_FIX) for each in new if not each.error
+            ]
         replaced = {*files, *(path for name in pending for path in component_files.binary_paths(settings, name))}
         overwritten = sorted(replaced.intersection(installed.edited))
         own = {path for name in pending for path in component_files.text_files(name)}
-        warnings += [f"{path} was changed by hand, and is replaced; a copy is kept" for path in overwritten]
-        warnings += [f"{path} was changed by hand, and is kept" for path in (own - replaced) & {*installed.edited}]
+        for path in overwritten:
+            message = f"{path} was changed by hand, and is replaced; a copy is kept"
+            warnings.append(Finding.impact("edited-file-replaced", message))
+        for path in (own - replaced) & {*installed.edited}:
+            warnings.append(Finding.note("edited-file-kept", f"{path} was changed by hand, and is kept"))
         change = HostUpgrade(
             components=tuple(pending),
             files=files,
@@ -117,7 +123,7 @@ class HostCheck:
             overwritten=overwritten,
             unverified=tuple(filter(self._runs_new_version, pending)),
         )
-        return CheckedHost(change, sorted(errors), sorted(warnings))
+        return CheckedHost(change, sorted(errors), sorted(warnings, key=str))
 
     def _containerd_errors(self, config: str) -> Iterator[str]:
         """Yield the reasons why the host cannot get ``config`` as its config.toml."""
@@ -198,15 +204,16 @@ class HostCheck:
         reasons = self._binaries.refusals(self._component(name, texts), settings)
         return [f"{reason} (delete it from the inventory, or from a file that you edited)" for reason in reasons]
 
-    def _runtime_warnings(self, pending: list[str]) -> Iterator[str]:
+    def _runtime_warnings(self, pending: list[str]) -> Iterator[Finding]:
         if "containerd" not in pending:
             return
         wanted = self._wanted("containerd")
         present = next(iter(self._installed.versions_of("containerd")), wanted)
         if release(wanted) not in containerd_successors(present):
-            yield (
+            yield Finding.impact(
+                "containerd-skips-release",
                 f"containerd supports no upgrade from {release(present)} to {release(wanted)}, which skips a release; "
-                "upgrade it one minor at a time, or replace the host"
+                "upgrade it one minor at a time, or replace the host",
             )
 
     def _lint(self, name: str, pending: list[str], texts: Mapping[str, str]) -> list[rules.LintFinding]:

@@ -10,6 +10,7 @@ from scaler.errors import InputError, PreflightError
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.upgrade import checks, dns, versions
 from scaler.model import coredns, imported_images
+from scaler.model.findings import Finding
 from scaler.model.imported_images import IMAGES_ON_HOSTS, full_name
 from scaler.model.summaries import host_list
 from scaler.model.upgrade import Upgrade
@@ -102,12 +103,13 @@ def must_have_images(session: Session, state: ClusterState, upgrade: Upgrade) ->
         )
 
 
-def dns_warnings(settings: Settings, upgrade: Upgrade) -> Iterator[str]:
+def dns_warnings(settings: Settings, upgrade: Upgrade) -> Iterator[Finding]:
     """Yield a warning if the present image of CoreDNS was imported, and the new one was not."""
     imported = imported_images.among(settings.images)
     change = upgrade.dns
     if change and full_name(change.before) in imported and full_name(change.image) not in imported:
-        yield (
+        yield Finding.impact(
+            "dns-image-not-imported",
             f"{change.image} was not imported, so nodes have to pull it; "
-            f"to keep the present CoreDNS, add --with coredns={coredns.version_of(change.before)}"
+            f"to keep the present CoreDNS, add --with coredns={coredns.version_of(change.before)}",
         )

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import dns_spread
 from scaler.app.offline.needs import is_offline
-from scaler.app.workers.running_pods import KubeletRestarts
+from scaler.app.workers.running_pods import KubeletRestarts, gpu_drain_warnings, gpu_nodes_to_drain
 from scaler.app.workers.scale import find_pool
 from scaler.engine import history
 from scaler.engine.open_runs import open_runs_by_host
@@ -26,6 +26,7 @@ from scaler.maintenance.upgrade.steps.components import upgrade_in
 from scaler.maintenance.upgrade.steps.files import write_versions
 from scaler.maintenance.upgrade.versions import Patches, choose
 from scaler.model import versions
+from scaler.model.findings import Finding
 from scaler.model.summaries import by_host, host_list
 from scaler.model.upgrade import (
     API_SERVER,
@@ -131,8 +132,15 @@ class _Planner:
         warnings = [*checks.inspect_control_plane(self.session, upgrade, allow_removed_apis=allow)]
         warnings += [*host_warnings, *dns_warnings, *standby_nodes.warnings(on_standby)]
         warnings += offline.dns_warnings(cluster.settings, upgrade)
-        warnings += [f"{name} is not upgraded: {why}" for name, reasons in self.refused.items() for why in reasons]
+        warnings += self._skipped_on_request(upgrade)
         return self._with_steps(upgrade, [*warnings, *self._etcd_advice(upgrade)])
+
+    def _skipped_on_request(self, upgrade: Upgrade) -> Iterator[Finding]:
+        """Yield how to upgrade each host that --skip-unhealthy leaves out."""
+        fix = f"repair that, then run: scaler upgrade --to {upgrade.versions['kubernetes']}"
+        for name, reasons in self.refused.items():
+            for why in reasons:
+                yield Finding.action("unhealthy-host-skipped", f"not upgraded: {why}", fix=fix, subject=name)
 
     def _choose_versions(self) -> Upgrade:
         settings = self.cluster.settings
@@ -170,7 +178,7 @@ class _Planner:
                 self.refused[name] = reasons
         return upgrade.model_copy(update={"hosts": hosts})
 
-    def _with_files(self, upgrade: Upgrade, host_checks: Mapping[str, HostCheck]) -> tuple[Upgrade, list[str]]:
+    def _with_files(self, upgrade: Upgrade, host_checks: Mapping[str, HostCheck]) -> tuple[Upgrade, list[Finding]]:
         """Add the files to write, with their warnings; refuse the hosts whose files the new versions do not accept."""
         hosts, warnings = dict(upgrade.hosts), []
         for name, check in host_checks.items():
@@ -181,10 +189,10 @@ class _Planner:
             if checked.errors:
                 self.refused[name] = checked.errors
             else:
-                warnings += [f"{name}: {text}" for text in checked.warnings]
+                warnings += [each.about(name) for each in checked.warnings]
         return upgrade.model_copy(update={"hosts": hosts}), warnings
 
-    def _with_dns(self, upgrade: Upgrade) -> tuple[Upgrade, Sequence[str]]:
+    def _with_dns(self, upgrade: Upgrade) -> tuple[Upgrade, Sequence[Finding]]:
         """Add the new image of CoreDNS, with the warnings about it."""
         settings, requested = self.cluster.settings, self.request.dns
         deployment = read_own(self.session.kube, settings)
@@ -262,13 +270,14 @@ class _Planner:
                     self.refused[name] = [f"{place} has {free >> 20} MiB free, and needs {needed >> 20} MiB"]
         return upgrade.model_copy(update={"digests": digests})
 
-    def _etcd_advice(self, upgrade: Upgrade) -> Iterator[str]:
+    def _etcd_advice(self, upgrade: Upgrade) -> Iterator[Finding]:
         target, etcd = upgrade.versions["kubernetes"], upgrade.versions["etcd"]
         usual = versions.newest_row(versions.facts().etcd_default, target) or ""
         if upgrade.with_any(API_SERVER) and not versions.reached(etcd, usual):
-            yield (
+            yield Finding.note(
+                "newer-etcd-exists",
                 f"etcd {etcd} is enough for Kubernetes {versions.release(target)}, which is tested with {usual}; "
-                f"to upgrade etcd too, add --with etcd={versions.next_minor(etcd)}"
+                f"to upgrade etcd too, add --with etcd={versions.next_minor(etcd)}",
             )
 
     def _needs_drain(self, name: str, upgrade: Upgrade) -> bool:
@@ -289,11 +298,14 @@ class _Planner:
         last = max((run for name in self.found for run in self._earlier(name)), key=lambda r: r.order, default=None)
         return last.name if last and not self.refused and self.nodes >= set(last.hosts) - self.serving else ""
 
-    def _with_steps(self, upgrade: Upgrade, warnings: Sequence[str]) -> Plan:
+    def _with_steps(self, upgrade: Upgrade, warnings: Sequence[Finding]) -> Plan:
         cluster, drain = self.cluster, self.request.drain.model_copy(update={"nodes_return": True})
         begun = {n for n in upgrade.hosts if self._has_begun(n, "cordons-for-maintenance", "upgrades-node")}
         names = [name for name, each in upgrade.hosts.items() if each.among(NODE) or name in begun]
         drained = {name for name in upgrade.with_any(NODE) if self._needs_drain(name, upgrade)}
+        new_files = {name: upgrade.on(name).files for name in upgrade.with_any(NODE) if name not in drained}
+        with_gpus = gpu_nodes_to_drain(self.session, self.state.nodes, new_files)
+        drained.update(with_gpus)
         undrained = set(upgrade.with_any(["kubelet"])) - drained
         ready_nodes = [node for node in self.state.nodes if node.ready and node.name in undrained]
         restarts = KubeletRestarts(self.session.kube, ready_nodes)
@@ -312,7 +324,7 @@ class _Planner:
             drained=drained,
             returning=drained,
         )
-        with restarts.explaining_drains():
+        with restarts.explaining_drains(with_gpus):
             obstacles.refuse(forecast.obstacles)
         batches = forecast.batches
         first = recipe.control_plane_steps(cluster, upgrade, snapshot=self._needs_snapshot(upgrade))
@@ -320,6 +332,7 @@ class _Planner:
         planned = {*upgrade.hosts, *(name for spec in first for name in spec.hosts)}
         states = recipe.UpgradeStates(drained, begun)
         add_ons = "the CNI and other add-ons" if upgrade.dns else "the CNI, CoreDNS and other add-ons"
+        drain_reasons = [*restarts.drain_warnings(), *gpu_drain_warnings(with_gpus)]
         plan = Plan(
             change=recipe.CHANGE,
             cluster=cluster.name,
@@ -331,7 +344,7 @@ class _Planner:
                 *(spec for batch in batches for spec in recipe.node_steps(cluster, upgrade, batch, states)),
             ),
             present=tuple(name for name in self.found if name not in planned and name not in self.refused),
-            warnings=tuple(dict.fromkeys((*warnings, *restarts.drain_warnings(), *forecast.warnings))),
+            warnings=tuple(dict.fromkeys((*warnings, *drain_reasons, *forecast.warnings))),
             spared=spare(cluster, "workers"),
             untouched=f"the versions of {add_ons}",
             on_failure="undo",

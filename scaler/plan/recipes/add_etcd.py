@@ -11,6 +11,7 @@ from scaler.plan.recipes import add_master, hooks, member_by_member, together
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
 
 
@@ -32,7 +33,7 @@ def plan(
     *,
     voters: Collection[str],
     allow_even: bool,
-    warnings: Sequence[str] = (),
+    warnings: Sequence[Finding] = (),
     build: add_master.MasterBuild = add_master.TEMPLATES,
 ) -> Plan:
     """Return the plan that makes ``hosts`` etcd members; empty if all of them are members already."""

@@ -9,6 +9,7 @@ from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError, PreflightError
+from scaler.model.findings import Finding
 from scaler.model.rejoin import BEFORE_ANNOTATION
 from scaler.plan import quorum
 from scaler.plan.catalog.untouched import spare
@@ -41,7 +42,7 @@ class MasterBuild(NamedTuple):
     entries: NodeEntries | None = None
     leftovers: tuple[str, ...] = ()
     untouched: str = ""
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Finding, ...] = ()
 
 
 TEMPLATES = MasterBuild()
@@ -188,7 +189,7 @@ def plan(  # noqa: PLR0913 - most arguments are keyword-only
     *,
     voters: Collection[str],
     allow_even: bool,
-    warnings: Sequence[str] = (),
+    warnings: Sequence[Finding] = (),
     existing: InheritedSettings = add_node.NOTHING_INHERITED,
     build: MasterBuild = TEMPLATES,
     addresses: Collection[str] = (),
@@ -202,7 +203,7 @@ def plan(  # noqa: PLR0913 - most arguments are keyword-only
     """
     hosts_to_add = [host for host in hosts if host_states[host.name] is not MasterState.PRESENT]
     already_masters = [host.name for host in hosts if host_states[host.name] is MasterState.PRESENT]
-    risks: list[str] = []
+    risks: list[Finding] = []
     if hosts_to_add:
         if cluster.has_stacked_etcd:
             risks += quorum_warnings([host.name for host in hosts_to_add], voters, allow_even=allow_even)
@@ -270,14 +271,16 @@ def _find_targets(
     )
 
 
-def _endpoint_warnings(cluster: Cluster, endpoint_addresses: Collection[str], new_masters: Sequence[Host]) -> list[str]:
+def _endpoint_warnings(
+    cluster: Cluster, endpoint_addresses: Collection[str], new_masters: Sequence[Host]
+) -> list[Finding]:
     """Return a warning if the API endpoint is a single point of failure, or if a new master cannot hold its VIP."""
     if warnings := single_point_warnings(cluster, endpoint_addresses, new_masters):
         return warnings
     return _vip_warnings(cluster, new_masters)
 
 
-def _vip_warnings(cluster: Cluster, new: Sequence[Host]) -> list[str]:
+def _vip_warnings(cluster: Cluster, new: Sequence[Host]) -> list[Finding]:
     """Return a warning if existing masters can hold the VIP, but one of the ``new`` masters cannot."""
     # With the setting masters_are_loadbalancers, each new master becomes a load balancer in the same run.
     if not cluster.settings.vip or cluster.settings.masters_are_loadbalancers:
@@ -287,11 +290,12 @@ def _vip_warnings(cluster: Cluster, new: Sequence[Host]) -> list[str]:
     missing = [host.name for host in new if host.name not in balancers]
     if not vip_is_on_masters or not missing:
         return []
-    problem = f"{', '.join(missing)}: not in the group 'loadbalancers', so only {', '.join(balancers)} can hold the VIP"
-    return [f"{problem}; afterwards, run: scaler add-loadbalancer {' '.join(missing)}"]
+    message = f"{', '.join(missing)}: not in the group 'loadbalancers', so only {', '.join(balancers)} can hold the VIP"
+    fix = f"afterwards, run: scaler add-loadbalancer {' '.join(missing)}"
+    return [Finding.action("master-without-vip", message, fix=fix)]
 
 
-def quorum_warnings(new: Sequence[str], voters: Collection[str], *, allow_even: bool) -> list[str]:
+def quorum_warnings(new: Sequence[str], voters: Collection[str], *, allow_even: bool) -> list[Finding]:
     """Return the warnings about etcd's quorum while the hosts ``new`` join the ``voters`` one by one.
 
     Each moment at which etcd tolerates no failure gets a warning. An even final number of voting members gets a
@@ -307,14 +311,15 @@ def quorum_warnings(new: Sequence[str], voters: Collection[str], *, allow_even: 
                 f"etcd would end with an even number of voting members: {even_warning}",
                 hint="add one more in the same command, or use --allow-even",
             )
-        warnings.append(even_warning)
+        warnings.append(Finding.impact("even-members", even_warning))
     for joined_count, name in enumerate(joining, start=1):
         member_count = len(voters) + joined_count
         if quorum.tolerance(member_count) == 0:
             waiting = joining[joined_count:]
             until = f" until {waiting[0]} votes" if waiting else ""
-            warnings.append(
+            message = (
                 f"once {name} votes there are {member_count} voting members and quorum is "
                 f"{quorum.quorum(member_count)}: the cluster tolerates no failure{until}"
             )
+            warnings.append(Finding.impact("no-fault-tolerance", message))
     return warnings

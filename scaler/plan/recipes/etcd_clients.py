@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError
+from scaler.model.findings import Finding
 from scaler.plan.plan import StepSpec
 
 if TYPE_CHECKING:
@@ -35,8 +36,8 @@ def add_to(
     steps = _steps_with_update(plan, list_works=list_works)
     lost_nodes = [name for name in plan.dead if name in nodes]
     restart_counts = _count_restarts(steps, etcd_list.pods - len(lost_nodes), nodes)
-    warnings = _restart_warnings(etcd_list, difference, restart_counts)
-    return plan.model_copy(update={"steps": steps, "warnings": (*plan.warnings, *warnings)})
+    restart = _restart_impact(etcd_list, difference, restart_counts)
+    return plan.model_copy(update={"steps": steps, "warnings": (*plan.warnings, restart)})
 
 
 def _with_manual_update(plan: Plan, etcd_list: EtcdList, staying: Sequence[str], joining: Sequence[str]) -> Plan:
@@ -54,26 +55,33 @@ def _with_manual_update(plan: Plan, etcd_list: EtcdList, staying: Sequence[str],
             f"{etcd_list.title} has no member that stays, so no new pod would get an address; {reason}",
             hint=f"nothing was changed; first {etcd_list.manual_update(interim_urls)}",
         )
-    list_warning = f"{etcd_list.difference(urls)}; {reason}; after this run, {etcd_list.manual_update(urls)}"
-    tool_warning = f"{etcd_list.tool}, after this run: {etcd_list.tool_update(urls)}"
-    return plan.model_copy(update={"warnings": (*plan.warnings, list_warning, tool_warning)})
-
-
-def _restart_warnings(etcd_list: EtcdList, difference: str, restart_counts: Sequence[int]) -> list[str]:
-    """Return the warnings that the CNI's pods restart; ``restart_counts`` has their number for each update."""
-    counts = " and later the ".join(map(str, restart_counts))
-    restart = (
-        f"{difference}: this run updates ConfigMap {etcd_list.config_map}, and restarts the {counts} pods of "
-        f"{etcd_list.daemonset}, {etcd_list.max_unavailable} at a time; "
-        f"update {etcd_list.tool_config} yourself afterwards"
+    list_action = Finding.action(
+        "etcd-list-outdated",
+        f"{etcd_list.difference(urls)}; {reason}",
+        fix=f"after this run, {etcd_list.manual_update(urls)}",
     )
-    warnings = [restart]
+    return plan.model_copy(update={"warnings": (*plan.warnings, list_action, tool_action(etcd_list, urls))})
+
+
+def tool_action(etcd_list: EtcdList, urls: Collection[str]) -> Finding:
+    """Return how to give the CNI's command-line tool the members ``urls``."""
+    message = "scaler does not update its list of etcd members"
+    return Finding.action("cni-tool-outdated", message, fix=etcd_list.tool_update(urls), subject=etcd_list.tool)
+
+
+def _restart_impact(etcd_list: EtcdList, difference: str, restart_counts: Sequence[int]) -> Finding:
+    """Return that the CNI's pods restart; ``restart_counts`` has their number for each update."""
+    counts = " and later the ".join(map(str, restart_counts))
+    message = (
+        f"{difference}: this run updates ConfigMap {etcd_list.config_map}, and restarts the {counts} pods of "
+        f"{etcd_list.daemonset}, {etcd_list.max_unavailable} at a time"
+    )
     if sum(restart_counts) > _MANY_BATCHES * etcd_list.max_unavailable:
-        warnings.append(
-            "for a faster restart, raise maxUnavailable first: "
+        message += (
+            "; for a faster restart, raise maxUnavailable first: "
             f"scaler kubectl -- -n {etcd_list.namespace} edit daemonset {etcd_list.daemonset}"
         )
-    return warnings
+    return Finding.impact("cni-pods-restart", message)
 
 
 def _count_restarts(steps: Sequence[StepSpec], running_pods: int, existing_nodes: Collection[str]) -> list[int]:

@@ -5,15 +5,17 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
+from scaler.model.findings import Finding
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import add_node, only_if, together
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
-_NO_DNS = (
-    "coredns_image is not set, so the cluster gets no DNS and pods cannot resolve names: set it in the inventory, "
-    "or deploy a DNS yourself with a Service at cluster_dns"
+_NO_DNS = Finding.action(
+    "no-dns",
+    "coredns_image is not set, so the cluster gets no DNS and pods cannot resolve names",
+    fix="set it in the inventory before scaler init, or deploy a DNS yourself with a Service at cluster_dns",
 )
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model.findings import Finding
 from scaler.model.summaries import without_name
 from scaler.plan.membership import RowKind
 from scaler.plan.plan import Plan, StepSpec
@@ -44,34 +45,33 @@ def command(after: Plan, cluster: Cluster) -> str:
     return f"scaler add-master {staying}"
 
 
-def balancer_advice(plan: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> dict[str, str]:
-    """Return the advice for each load balancer that is ``down``, unless its host leaves."""
+def balancer_warnings(plan: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> list[Finding]:
+    """Return how to update each load balancer that is ``down``, unless its host leaves."""
     leaving = {host.name for host in plan.leaving}
     staying = sorted(down.keys() - leaving)
-    return {name: _advice_for_balancer(plan, cluster, name, down[name]) for name in staying}
+    return [_left_out(plan, cluster, name, down[name]) for name in staying]
 
 
-def _advice_for_balancer(plan: Plan, cluster: Cluster, name: str, error: ScalerError) -> str:
+def balancer_advice(plan: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> dict[str, Finding]:
+    """Return ``balancer_warnings`` by host."""
+    return {each.subject: each for each in balancer_warnings(plan, cluster, down)}
+
+
+def _left_out(plan: Plan, cluster: Cluster, name: str, error: ScalerError) -> Finding:
     """Return how to update the load balancer on host ``name``, which ``plan`` leaves out because of ``error``."""
     # The local load balancer of a node is not in this group, and has neither a VIP nor peers.
     in_group = any(host.name == name for host in cluster.loadbalancers)
-    advice = "its load balancer is left out: it keeps its backends"
+    message = f"its load balancer is left out ({without_name(name, error.message)}): it keeps its backends"
     if in_group and cluster.settings.vip:
-        advice += ", and may take the VIP when it returns"
+        message += ", and may take the VIP when it returns"
     if in_group and plan.has_step("sets-peers", "serves-endpoint"):
         update_command = f"scaler add-loadbalancer {name}"
     else:
         update_command = command(plan, cluster)
-    advice += f"; as soon as it runs again, update it: {update_command}"
+    fix = f"as soon as it runs again, update it: {update_command}"
     if in_group:
-        advice += f"; if it is permanently lost: scaler remove-loadbalancer {name} --dead"
-    cause = without_name(name, error.with_hint)
-    return f"{advice}; cause: {cause}"
-
-
-def balancer_warnings(plan: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> list[str]:
-    """Return a warning with advice for each load balancer that is ``down``."""
-    return [f"{name}: {advice}" for name, advice in balancer_advice(plan, cluster, down).items()]
+        fix += f"; if it is permanently lost: scaler remove-loadbalancer {name} --dead"
+    return Finding.action("load-balancer-down", message, fix=fix, subject=name)
 
 
 def plan(
@@ -81,7 +81,7 @@ def plan(
     wrong: Sequence[MembershipRow],
     *,
     all_ready: bool,
-    later: Sequence[str],
+    later: Sequence[Finding],
 ) -> Plan:
     """Return the plan that repairs the ``wrong`` rows, for ``hosts`` that are members already; empty if no row is."""
     names = tuple(host.name for host in hosts)
@@ -92,17 +92,18 @@ def plan(
         steps.reverse()
     if steps:
         steps.append("sets_equal")
-    repairs = [f"{row.title}: this run {difference(row, cluster)}" for row in wrong]
-    warnings = repairs[:_SHOWN]
-    if len(repairs) > _SHOWN:
-        warnings.append(f"and {len(repairs) - _SHOWN} more lists are repaired")
+    repairs = [
+        Finding.impact("list-repaired", f"{row.title}: this run {difference(row, cluster)}") for row in wrong[:_SHOWN]
+    ]
+    if len(wrong) > _SHOWN:
+        repairs.append(Finding.impact("list-repaired", f"and {len(wrong) - _SHOWN} more lists are repaired"))
     return Plan(
         change=change,
         cluster=cluster.name,
         hosts=tuple(hosts) if steps else (),
         steps=tuple(StepSpec(step=step, hosts=names) for step in steps),
         present=names,
-        warnings=(*warnings, *later),
+        warnings=(*repairs, *later),
         untouched="etcd's members, and the lists that are complete",
         on_failure="stop",
         adds_to="",

@@ -9,10 +9,11 @@ from scaler.plan.plan import Plan, StepSpec
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
 
 
-def plan(cluster: Cluster, hosts: Sequence[Host], *, present: Iterable[str], warnings: Iterable[str] = ()) -> Plan:
+def plan(cluster: Cluster, hosts: Sequence[Host], *, present: Iterable[str], warnings: Iterable[Finding] = ()) -> Plan:
     """Return the plan that fills the caches of ``hosts``; the caches of the ``present`` hosts are complete."""
     names = tuple(host.name for host in hosts)
     return Plan(

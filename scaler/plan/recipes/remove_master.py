@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError
+from scaler.model.findings import Finding
 from scaler.plan import quorum
 from scaler.plan.catalog.untouched import Spared, spare
 from scaler.plan.plan import Plan, StepSpec
@@ -38,7 +39,7 @@ class Removal(NamedTuple):
     absent: tuple[str, ...] = ()
     identities: Mapping[str, RecordedIdentity] = {}
     pods: tuple[Leaving, ...] = ()
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Finding, ...] = ()
     network: bool = False
     api: bool = True
     entries: NodeEntries | None = None
@@ -140,7 +141,7 @@ def steps(cluster: Cluster, removal: Removal) -> tuple[StepSpec, ...]:
     return _runbook(cluster, removal, names)
 
 
-def quorum_warnings(removal: Removal, *, allow_even: bool) -> list[str]:
+def quorum_warnings(removal: Removal, *, allow_even: bool) -> list[Finding]:
     """Return a warning for each moment of the change at which the cluster tolerates no failure.
 
     Raises GuardError if etcd would end with an even number of voting members, without ``allow_even``.
@@ -153,14 +154,15 @@ def quorum_warnings(removal: Removal, *, allow_even: bool) -> list[str]:
             f"etcd would end with an even number of voting members: {why}",
             hint="use --allow-even; or replace it with replace-master, or remove one more in the same command",
         )
-    risks = [why] if why else []
+    risks = [Finding.impact("even-members", why)] if why else []
     for number, name in enumerate(leaving, 1):
         now = removal.voting_members - number
         if quorum.tolerance(now) == 0:
-            risks.append(
+            message = (
                 f"once {name} is removed there {'is 1 voting member' if now == 1 else f'are {now} voting members'} "
                 f"and quorum is {quorum.quorum(now)}: the cluster tolerates no failure"
             )
+            risks.append(Finding.impact("no-fault-tolerance", message))
     return risks
 
 

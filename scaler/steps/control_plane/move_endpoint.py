@@ -10,6 +10,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import endpoint, lease
 from scaler.gateways.kube.errors import TunnelError
 from scaler.gateways.timeouts import limit_text
+from scaler.model.findings import Finding
 from scaler.steps.control_plane.api_servers import READY_SECONDS
 
 if TYPE_CHECKING:
@@ -57,7 +58,8 @@ class EndpointMoved:
                 _change(context, move.setting, move.new, move.old)
             except ScalerError as e:
                 # The new value works too, so the rollback continues.
-                context.warn(f"{move.setting} is not changed back to {move.old}: {e.message}")
+                message = f"{move.setting} is not changed back to {move.old}: {e.message}"
+                context.warn(Finding.note("endpoint-not-restored", message))
 
 
 def with_endpoint(cluster: Cluster, server: str) -> Cluster:

@@ -20,6 +20,7 @@ from scaler.errors import GuardError, ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import limit_text
+from scaler.model.findings import Finding
 from scaler.model.summaries import without_name
 from scaler.plan import may_stop
 from scaler.steps.base import hosts_except
@@ -78,7 +79,7 @@ class HostRestart:
         self.take_out()
         return self.finish(action, remedy)
 
-    def refusal(self) -> may_stop.StopRefusal | None:
+    def refusal(self) -> Finding | None:
         """Return why the host must not stop now, or None if it may. A subclass may add reasons."""
         if self.stops_member:
             etcd_state = self.context.etcd.inspect()
@@ -96,18 +97,16 @@ class HostRestart:
     def wait_until_safe_to_stop(self) -> None:
         """Wait a moment until the cluster can do without the host; raises GuardError if it cannot."""
 
-        def read_refusal() -> may_stop.StopRefusal | None:
+        def read_refusal() -> Finding | None:
             try:
                 return self.refusal()
             except ScalerError as error:
-                return may_stop.StopRefusal(error.message or error.kind)
+                return Finding.unmet("state-unknown", error.message or error.kind, fix=may_stop.REPAIR_FIRST)
 
         refusal = wait_while(self.context.clock, read_refusal, timeout=TIMEOUT_SECONDS, every=1.0)
         if refusal:
-            raise GuardError(
-                f"{self.host.name} cannot go out of service now: {refusal.text}; waited {limit_text(TIMEOUT_SECONDS)}",
-                hint=refusal.hint,
-            )
+            message = f"{self.host.name} cannot go out of service now: {refusal.message}"
+            raise GuardError(f"{message}; waited {limit_text(TIMEOUT_SECONDS)}", hint=refusal.fix)
 
     def take_out(self) -> bool:
         """Wait until the host may stop, move etcd's leadership if needed, and disable it in the load balancers.
@@ -229,11 +228,13 @@ class HostRestart:
             raise error
         return remedy(error)
 
-    def refuse_unready_masters(self) -> may_stop.StopRefusal | None:
+    def refuse_unready_masters(self) -> Finding | None:
         """Refuse if the API server of another master is not ready."""
         probes = probe_each(self.context, hosts_except(self.context.masters, {self.host.name}))
         reasons = [f"the API server of {name} is not ready: {why}" for name, why in probes.items() if why]
-        return may_stop.StopRefusal("; ".join(reasons)) if reasons else None
+        if not reasons:
+            return None
+        return Finding.unmet("api-server-not-ready", "; ".join(reasons), fix=may_stop.REPAIR_FIRST)
 
     def _find_other_ready_masters(self) -> list[Host]:
         """Return the other masters that stay in the cluster, and whose API server is ready."""
@@ -267,4 +268,4 @@ class HostRestart:
         if not self.verifies_all_members:
             return ""
         refusal = may_stop.refuse_stop(state, None, self.policy)
-        return refusal.text if refusal else ""
+        return refusal.message if refusal else ""

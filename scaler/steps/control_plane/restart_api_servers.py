@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
 from scaler.facts import running
+from scaler.model.findings import Finding
 from scaler.plan import may_stop
 from scaler.steps.base import FixedDescription, hosts_except, run_playbook
 from scaler.steps.control_plane.api_servers import why_not_ready
@@ -24,9 +25,10 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
-POSTPONED_RESTART = (
-    "its API server is not restarted, since the load balancers have no other backend; to apply the new "
-    f"--etcd-servers, run: systemctl restart {APISERVER}"
+POSTPONED_RESTART = Finding.unmet(
+    "api-server-not-restarted",
+    "its API server is not restarted, since the load balancers have no other backend",
+    fix=f"to apply the new --etcd-servers with a short outage, run there: systemctl restart {APISERVER}",
 )
 
 

@@ -13,6 +13,7 @@ from scaler.errors import StepError, UnreachableError
 from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.kube import nodes, resources
 from scaler.gateways.timeouts import limit_text
+from scaler.model.findings import Finding
 from scaler.model.services import as_selector, replica_labels
 from scaler.verify.checks import is_ready
 
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import StepContext
 
 READY_SECONDS = 180.0
-# For pods whose failure is only a warning. While a BGP peer is down, calico-node is not Ready for its first 30 s.
+# For pods whose failure does not stop the run. While a BGP peer is down, calico-node is not Ready for its first 30 s.
 OTHERS_SECONDS = 60.0
 
 
@@ -114,7 +115,7 @@ class ClientPods:
             self._restart(pods[start : start + size], required=True)
 
     def _restart(self, pods: Sequence[_Pod], *, required: bool) -> None:
-        """Delete ``pods`` and wait for the new ones; unless they are ``required``, a timeout is only a warning."""
+        """Delete ``pods`` and wait for the new ones; unless they are ``required``, a timeout does not stop the run."""
         context = self._context
         namespace = self._wanted.namespace
         waiting = list(pods)
@@ -135,7 +136,10 @@ class ClientPods:
             error = self._timeout_error(waiting, seconds)
             if required:
                 raise error
-            context.warn(error.with_hint)
+            if any(pod.ready and pod.node not in self._leaving_nodes for pod in waiting):
+                context.warn(Finding.unmet("restarted-pod-not-ready", error.message, fix=error.hint))
+            else:
+                context.warn(Finding.action("pod-stays-not-ready", error.message, fix=error.hint))
 
     def _timeout_error(self, waiting: Sequence[_Pod], seconds: float) -> StepError:
         """Return the error that the ``waiting`` pods were not replaced, with details about the first one."""

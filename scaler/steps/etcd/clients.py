@@ -9,6 +9,7 @@ from scaler.errors import StepError
 from scaler.gateways.kube import resources
 from scaler.model.etcd_list import RESTART_ANNOTATION
 from scaler.model.journal_facts import EtcdEndpointsChanged
+from scaler.plan.recipes.etcd_clients import tool_action
 from scaler.steps.base import hosts_except
 from scaler.steps.etcd.client_pods import ClientPods, PodRestart
 from scaler.steps.etcd.health import client_url, peer_url
@@ -68,7 +69,7 @@ def _update(context: StepContext, leaving: Sequence[Host]) -> None:
         )
         driver.set_etcd_list(clients, etcd_list, urls)
     context.retract(etcd_list.tool)
-    context.postpone(etcd_list.tool, etcd_list.tool_update(urls))
+    context.postpone(etcd_list.tool, tool_action(etcd_list, urls))
     ClientPods(context, _restart_for(context.kube, etcd_list)).restart(everywhere=changed)
 
 

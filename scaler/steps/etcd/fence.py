@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import UnreachableError
 from scaler.gateways.inventory import fenced
+from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import host_script, on_each
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 from scaler.steps.base import FixedDescription, hosts_except
 
 if TYPE_CHECKING:
@@ -43,10 +44,12 @@ class UpdateFence(FixedDescription):
             if not error:
                 context.changed_hosts.add(name)
                 continue
-            # Only workers may join while a host of the control plane is unreachable.
-            if new_members or not isinstance(error, UnreachableError):
+            # Only workers may join while a host of the control plane is down.
+            if new_members or not is_silent(error):
                 raise error
-            context.postpone(name, f"it still blocks {', '.join(reused)}; delete that from scaler-fence.service there")
+            message = f"it still blocks {', '.join(reused)}"
+            fix = "delete that from scaler-fence.service there"
+            context.postpone(name, Finding.action("address-still-fenced", message, fix=fix))
         fenced.write(cluster, still_fenced)
         return {}
 
@@ -59,8 +62,10 @@ def delete_rules(context: StepContext, hosts: Sequence[Host]) -> None:
     """Delete the rules on ``hosts``, which leave the control plane."""
     if fenced.path_of(context.cluster).exists():
         errors = on_each(hosts, lambda host: block(context.ssh, host, ()))
-        for error in filter(None, errors.values()):
-            context.warn(error.message)
+        fix = "run there: systemctl disable --now scaler-fence.service"
+        for name, error in errors.items():
+            if error:
+                context.warn(Finding.action("fence-not-deleted", error.message, fix=fix, subject=name))
 
 
 UPDATE_FENCE = UpdateFence()

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from enum import Enum, auto
-from typing import TYPE_CHECKING, NamedTuple
+from enum import StrEnum
+from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, ScalerError, StepError
 from scaler.facts.etcd_data import QUOTA_BYTES
@@ -12,6 +12,7 @@ from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.endpoints import join_host_port
 from scaler.model.etcd import EtcdState
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import QuorumChanged
 from scaler.model.run_state import RunState
 from scaler.plan import may_stop, quorum
@@ -47,14 +48,14 @@ STABLE_AT = RunState[float](lambda _: float("-inf"))
 _TWO_VOTERS_SINCE = RunState[float | None](lambda _: None)
 
 
-class Reason(Enum):
-    """List the reasons why the members of etcd cannot be changed now."""
+class Reason(StrEnum):
+    """List the causes of the findings that say why the members of etcd cannot be changed now."""
 
-    UNKNOWN = auto()
-    NO_QUORUM = auto()
-    LEARNER = auto()
-    ALARM = auto()
-    UNHEALTHY = auto()
+    UNKNOWN = "etcd-unknown"
+    NO_QUORUM = "no-quorum"
+    LEARNER = "foreign-learner"
+    ALARM = "etcd-alarm"
+    UNHEALTHY = "etcd-unhealthy"
 
 
 # Waiting does not help against these.
@@ -65,14 +66,6 @@ _HINTS = {
     Reason.LEARNER: "promote or remove it first: etcdctl member list, etcdctl member remove ID",
     Reason.UNHEALTHY: "repair or remove the unhealthy member first",
 }
-
-
-class EtcdRefusal(NamedTuple):
-    """Explain why no member can be changed, for programs and for people; ``hint`` is the next step."""
-
-    reason: Reason
-    text: str
-    hint: str = ""
 
 
 class UnstableError(GuardError):
@@ -152,7 +145,7 @@ def quorum_members(state: EtcdState, own_member_ids: Collection[int]) -> list[qu
     return members
 
 
-def addition_refusal(state: EtcdState, own_member_ids: Collection[int]) -> EtcdRefusal | None:
+def addition_refusal(state: EtcdState, own_member_ids: Collection[int]) -> Finding | None:
     """Return why no member may be added now, or None.
 
     A learner is accepted only if scaler added it, so that its ID is among ``own_member_ids``.
@@ -161,11 +154,11 @@ def addition_refusal(state: EtcdState, own_member_ids: Collection[int]) -> EtcdR
     # The member does not exist yet, so its name is a placeholder.
     addition = quorum.MemberChange(verb="add", name="new")
     if why_unsafe := quorum.refusal(members, addition):
-        return EtcdRefusal(_refusal_reason(members), why_unsafe)
+        return Finding.unmet(_refusal_reason(members), why_unsafe)
     return _health_refusal(state, state.voting_members) or _size_refusal(state)
 
 
-def _size_refusal(state: EtcdState) -> EtcdRefusal | None:
+def _size_refusal(state: EtcdState) -> Finding | None:
     """Refuse a new member if the largest database is close to the quota of any voting member."""
     largest_db_bytes = max(state.status[member.id].db_size for member in state.voting_members)
     for member in state.voting_members:
@@ -178,7 +171,7 @@ def _size_refusal(state: EtcdState) -> EtcdRefusal | None:
         )
         text = f"the database has {largest_db_bytes // MIB} MiB, more than {MAX_FILL:.0%} of {quota_text}"
         hint = "scaler defrag; if that frees too little, raise quota-backend-bytes"
-        return EtcdRefusal(Reason.UNHEALTHY, text, hint)
+        return Finding.unmet(Reason.UNHEALTHY, text, fix=hint)
     return None
 
 
@@ -225,9 +218,7 @@ def read_quotas(etcd: Etcd) -> dict[str, int]:
     return {member.called: quota_of(state, member) for member in answering_members}
 
 
-def removal_refusal(
-    state: EtcdState, own_member_ids: Collection[int], leaving_urls: Collection[str]
-) -> EtcdRefusal | None:
+def removal_refusal(state: EtcdState, own_member_ids: Collection[int], leaving_urls: Collection[str]) -> Finding | None:
     """Return why the members with the peer URLs ``leaving_urls`` may not be removed now; None if they may.
 
     Errors of these members alone do not count.
@@ -239,7 +230,7 @@ def removal_refusal(
     else:
         refusal = quorum.why_lost(members)
     if refusal:
-        return EtcdRefusal(_refusal_reason(members), refusal)
+        return Finding.unmet(_refusal_reason(members), refusal)
     staying = [member for member in state.voting_members if member.called not in leaving and member.id in state.healthy]
     return _health_refusal(state, staying)
 
@@ -256,20 +247,19 @@ def _refusal_reason(members: Collection[quorum.MemberHealth]) -> Reason:
     return Reason.UNHEALTHY
 
 
-def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> EtcdRefusal | None:
+def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> Finding | None:
     """Return a refusal if one of ``voters`` has an alarm or lags behind, or if etcd has no leader; else None."""
     # Ignore the alarms of the other members, such as learners. An alarm with an unknown member ID still counts.
     ignored_member_ids = {member.id for member in state.members if member not in voters}
     alarms = [alarm for alarm in state.alarms if alarm.member not in ignored_member_ids]
     if alarms:
-        description = may_stop.describe_alarms(state, alarms)
-        return EtcdRefusal(Reason.ALARM, description.text, description.hint)
+        return may_stop.describe_alarms(state, alarms)
     if state.leader is None:
-        return EtcdRefusal(Reason.UNHEALTHY, "the voting members do not agree on a leader")
+        return Finding.unmet(Reason.UNHEALTHY, "the voting members do not agree on a leader")
     applied_indexes = [state.status[member.id].applied for member in voters]
     lag = max(applied_indexes) - min(applied_indexes)
     if lag > quorum.MAX_LAG:
-        return EtcdRefusal(Reason.UNHEALTHY, f"a voting member lags {lag} entries behind")
+        return Finding.unmet(Reason.UNHEALTHY, f"a voting member lags {lag} entries behind")
     return None
 
 
@@ -339,7 +329,7 @@ class _StabilityWatch:
         # The last healthy state.
         self.state = EtcdState(members=())
 
-    def poll(self) -> EtcdRefusal | None:
+    def poll(self) -> Finding | None:
         """Read etcd after a pause; return why it is not stable yet, or None once it has been for long enough.
 
         Raises UnstableError for a refusal that is permanent or comes after the deadline.
@@ -349,8 +339,8 @@ class _StabilityWatch:
         state_or_refusal = _read_state_or_refusal(self._etcd, self._own_member_ids, self._leaving_urls)
         now = self._clock.monotonic()
 
-        if isinstance(state_or_refusal, EtcdRefusal):
-            if state_or_refusal.reason in _PERMANENT_REASONS or now >= self._deadline:
+        if isinstance(state_or_refusal, Finding):
+            if state_or_refusal.cause in _PERMANENT_REASONS or now >= self._deadline:
                 raise _unstable_error(state_or_refusal, self._leaving_urls, self._timeout)
             self._period.end()
             self._pause_seconds = READ_INTERVAL_SECONDS
@@ -364,7 +354,7 @@ class _StabilityWatch:
         self._pause_seconds = _next_pause(remaining_seconds, read_seconds=now - read_started_at)
         # etcd is healthy, but not yet for long enough. The text is shown only if the wait times out in this state.
         # That happens when elections, each of which raises the raft term, keep restarting the stable period.
-        return EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
+        return Finding.unmet(Reason.UNHEALTHY, "its term keeps changing")
 
     def _needed_seconds(self, state: EtcdState) -> float:
         """Return for how long etcd must be stable: shorter if the leaving members are removed already."""
@@ -391,21 +381,22 @@ def _raft_term(state: EtcdState) -> int:
     return max((status.header.raft_term for status in state.status.values()), default=-1)
 
 
-def _unstable_error(refused: EtcdRefusal, leaving_urls: Collection[str] | None, timeout: float) -> UnstableError:
+def _unstable_error(refused: Finding, leaving_urls: Collection[str] | None, timeout: float) -> UnstableError:
     """Return the error for a refusal; ``leaving_urls`` are the peer URLs of a removal, and None for an addition."""
-    state = "the state of etcd is unknown" if refused.reason is Reason.UNKNOWN else "etcd is unhealthy"
+    reason = Reason(refused.cause)
+    state = "the state of etcd is unknown" if reason is Reason.UNKNOWN else "etcd is unhealthy"
     change = "add" if leaving_urls is None else "remove"
-    waited = "" if refused.reason in _PERMANENT_REASONS else f"; waited {limit_text(timeout)}"
+    waited = "" if reason in _PERMANENT_REASONS else f"; waited {limit_text(timeout)}"
     return UnstableError(
-        f"{state}, cannot {change} a member: {refused.text}{waited}",
-        reason=refused.reason,
-        hint=refused.hint or _HINTS[refused.reason],
+        f"{state}, cannot {change} a member: {refused.message}{waited}",
+        reason=reason,
+        hint=refused.fix or _HINTS[reason],
     )
 
 
 def _read_state_or_refusal(
     etcd: Etcd, own_member_ids: Collection[int], leaving_urls: Collection[str] | None
-) -> EtcdState | EtcdRefusal:
+) -> EtcdState | Finding:
     """Read etcd; return its state if the members may be changed now, or else the refusal.
 
     The change is an addition if ``leaving_urls`` is None, and otherwise a removal. Errors of the SSH login are raised.
@@ -415,7 +406,7 @@ def _read_state_or_refusal(
     except (HostKeyError, LoginError, SudoError):
         raise
     except ScalerError as e:
-        return EtcdRefusal(Reason.UNKNOWN, e.message, e.hint)
+        return Finding.unmet(Reason.UNKNOWN, e.message, fix=e.hint)
     if leaving_urls is None:
         refusal = addition_refusal(with_quotas(etcd, state), own_member_ids)
     else:

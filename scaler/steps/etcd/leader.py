@@ -16,6 +16,7 @@ from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import api_pause, host_script, on_each
 from scaler.gateways.timeouts import limit_text
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import MoveLeaderIntent
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.etcd.health import peer_url, retry_until_done
@@ -48,15 +49,17 @@ def pause_api_servers(context: StepContext, hosts: Sequence[Host]) -> Iterator[N
             if not failures:
                 failures = _run_on_all(context, hosts, api_pause.begin)
             if failures:
-                context.warn(f"writes may fail while etcd's leader changes: {failures}")
+                message = f"writes may fail while etcd's leader changes: {failures}"
+                context.warn(Finding.note("api-servers-not-paused", message))
             yield
         finally:
             on_each(hosts, lambda host: api_pause.end(context.ssh, host))
         late = [name for name, future in holding.items() if future.result()]
     if late:
-        context.warn(
+        message = (
             f"writes may have failed: etcd's leader changed after the pause of {PAUSE_SECONDS:g} s on {', '.join(late)}"
         )
+        context.warn(Finding.note("leader-moved-late", message))
 
 
 def _pause(context: StepContext, host: Host) -> bool:

@@ -107,7 +107,7 @@ def _may_be_down(context: StepContext, balancer: Balancer, error: ScalerError) -
     if not isinstance(error, StepError):
         return is_silent(error)
     # The host answers, but its backends cannot be read.
-    if balancer.host in context.cluster.loadbalancers:
+    if balancer.host in context.cluster.loadbalancers and not context.cluster.settings.balancer_on_each_node:
         # For these hosts, leave_out verifies that no client uses them.
         return True
     probe = partial(driver_of(context).probe, driver_clients(context), balancer)
@@ -148,7 +148,7 @@ def suppress_error_if_down(context: StepContext, balancer: Balancer, *, reloads:
         # Only a load balancer with a known host, in a cluster that exists already, can be skipped.
         if balancer.host is None or context.plan.creates_cluster:
             raise
-        configuration_may_be_faulty = reloads and not _is_unreachable(context, balancer.host)
+        configuration_may_be_faulty = reloads and not _is_host_down(context, balancer.host)
         if configuration_may_be_faulty:
             raise
         is_down = _leave_out_if_down(context, balancer)
@@ -164,10 +164,16 @@ def _leave_out_if_down(context: StepContext, balancer: Balancer) -> bool:
     return not backends_by_balancer
 
 
-def _is_unreachable(context: StepContext, host: Host) -> bool:
-    """Return whether SSH gets no connection to ``host``."""
-    result = catch_error(lambda: context.ssh.run(host, ["true"]))
-    return isinstance(result, UnreachableError)
+def _is_host_down(context: StepContext, host: Host) -> bool:
+    """Return whether nothing answers SSH on ``host``; a host that refuses the login is running."""
+    error = catch_error(lambda: context.ssh.run(host, ["true"]))
+    return isinstance(error, ScalerError) and is_silent(error)
+
+
+def refuses_login(context: StepContext, host: Host) -> bool:
+    """Return whether ``host`` may be running although scaler cannot work there."""
+    error = catch_error(lambda: context.ssh.run(host, ["true"]))
+    return isinstance(error, UnreachableError) and not is_silent(error)
 
 
 def describe_update(plan: Plan, settings: Settings, masters_up: str) -> list[str]:

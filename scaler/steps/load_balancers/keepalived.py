@@ -14,7 +14,7 @@ from scaler.facts import balancer_host
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import host_script, on_each
 from scaler.model.base import Value
-from scaler.model.status import KeepalivedFault
+from scaler.model.findings import Finding
 from scaler.preflight import selinux
 from scaler.steps.base import hosts_except
 
@@ -48,7 +48,7 @@ def read_state(ssh: Ssh, host: Host) -> str:
         return "unknown"
 
 
-def find_fault(ssh: Ssh, clock: Clock, settings: Settings, host: Host, seconds: float) -> KeepalivedFault | None:
+def find_fault(ssh: Ssh, clock: Clock, settings: Settings, host: Host, seconds: float) -> Finding | None:
     """Return the fault of a check that does not pass within ``seconds``; the load balancer on ``host`` must serve."""
     fault = wait_while(clock, lambda: _FAULTS.get(read_state(ssh, host)), timeout=seconds, every=0.5)
     if not fault:
@@ -58,8 +58,8 @@ def find_fault(ssh: Ssh, clock: Clock, settings: Settings, host: Host, seconds: 
     advice = f"find what keeps Keepalived from its script or from port {settings.api_port}; on {host.name}: {command}"
     with suppress(ScalerError):
         for violation in selinux.violations(balancer_host.inspect(ssh, host, settings), settings.api_port):
-            advice = f"{violation.message}; on {host.name}: {violation.remedy}"
-    return KeepalivedFault(message=message, advice=advice)
+            advice = f"{violation.message}; on {host.name}: {violation.fix}"
+    return Finding.unmet("keepalived-check-fails", message, fix=advice)
 
 
 def must_pass(context: StepContext, target: Cluster, hosts: Sequence[Host]) -> None:
@@ -68,18 +68,17 @@ def must_pass(context: StepContext, target: Cluster, hosts: Sequence[Host]) -> N
         return
     required = {host.name for host in hosts}
 
-    def inspect(host: Host) -> KeepalivedFault | None:
+    def inspect(host: Host) -> Finding | None:
         seconds = _TIMEOUT_SECONDS if host.name in required else CHANGE_SECONDS
         return find_fault(context.ssh, context.clock, target.settings, host, seconds)
 
     errors = []
     for name, fault in on_each(hosts_except(target.loadbalancers, context.balancers_down), inspect).items():
-        if not isinstance(fault, KeepalivedFault):
+        if not isinstance(fault, Finding):
             continue
-        text = f"{fault.message}; {fault.advice}"
         if name in required:
-            errors.append(text)
+            errors.append(str(fault))
         else:
-            context.warn(text)
+            context.warn(Finding.action("keepalived-check-fails", fault.message, fix=fault.fix, subject=name))
     if errors:
         raise StepError("\n".join(errors))

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.drivers.lb import Balancer
 from scaler.errors import ScalerError
 from scaler.gateways.ssh import on_each
+from scaler.model.findings import Finding
 from scaler.plan.recipes.load_balancers import with_balancers
 from scaler.steps.base import FixedDescription, NoUndo, hosts_except
 from scaler.steps.load_balancers import keepalived
@@ -77,7 +78,8 @@ class AddBalancers(FixedDescription):
         try:
             _restore_peers_after_last_reset(context, host)
         except ScalerError as e:
-            context.postpone(host.name, f"it may stay a peer of Keepalived, which does no harm: {e.message}")
+            message = f"it may stay a peer of Keepalived, which does no harm: {e.message}"
+            context.warn(Finding.note("stale-keepalived-peer", message, subject=host.name))
 
 
 class ResetBalancers(FixedDescription, NoUndo):

@@ -21,6 +21,7 @@ from scaler.steps.load_balancers.backends import (
     must_serve,
     reachable_balancers,
     read_backends,
+    refuses_login,
     serving_balancers,
     suppress_error_if_down,
     vip_holder_last,
@@ -181,7 +182,7 @@ def _set_in_batches(
     for batch in _batches(balancers):
         context.say(f"{_names(batch)}: setting the backends to {_names(masters)}")
         failures = driver.set_backends(driver_clients(context), batch, masters)
-        unreachable = {name: UnreachableError(why) for name, why in failures.items() if is_lost(why)}
+        unreachable = _find_down(context, batch, failures)
         leave_out(context, unreachable)
         reloaded = {balancer.name: balancer for balancer in batch if balancer.name not in failures}
         context.changed_hosts.update(reloaded)
@@ -192,6 +193,16 @@ def _set_in_batches(
             not_restored = driver.set_backends(driver_clients(context), reached, former) if former else {}
             errors += [f"{name} keeps the new configuration: {why}" for name, why in not_restored.items()]
             raise StepError("\n".join(errors))
+
+
+def _find_down(context: StepContext, balancers: Sequence[Balancer], failures: Failures) -> dict[str, ScalerError]:
+    """Return the error of each load balancer that was lost; Ansible reports a refused login in the same way."""
+    down: dict[str, ScalerError] = {}
+    for balancer in balancers:
+        why = failures.get(balancer.name, "")
+        if is_lost(why) and not (balancer.host and refuses_login(context, balancer.host)):
+            down[balancer.name] = UnreachableError(why)
+    return down
 
 
 def _batches(balancers: Sequence[Balancer]) -> list[Sequence[Balancer]]:

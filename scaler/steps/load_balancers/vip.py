@@ -16,6 +16,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.gateways.timeouts import limit_text
+from scaler.model.findings import Finding
 from scaler.steps.base import NoUndo
 from scaler.steps.load_balancers.backends import serving_balancers, wait_for_api_endpoint
 from scaler.steps.load_balancers.takeover import holds_vip, other_balancers
@@ -42,7 +43,8 @@ def _start_forwarding(context: StepContext, host: Host, others: Sequence[Host]) 
     Otherwise the VIP still moves, by Keepalived alone.
     """
     if why := _set_up_forwarding(context, host, others):
-        context.warn(f"connections through {host.name} may break when the VIP moves: {why}")
+        message = f"connections through {host.name} may break when the VIP moves: {why}"
+        context.warn(Finding.note("vip-not-forwarded", message))
     return not why
 
 
@@ -65,9 +67,11 @@ def _stop_forwarding(context: StepContext, host: Host, *, to: Sequence[Host], on
         **on_each(to, lambda balancer: _run_for_interface(context, balancer, "vip.release")),
         **on_each(on, lambda balancer: _run_operation(context, balancer, "vip.stop_forwarding", request)),
     }
-    left = "; ".join(f"{name}: {why}" for name, why in errors.items() if why)
-    if left:
-        context.postpone(host.name, f"packets for the VIP may still be forwarded: {left}")
+    for name, why in errors.items():
+        if why:
+            message = f"packets for the VIP may still be forwarded: {name}: {why}"
+            fix = f"reboot {name}, unless it is down"
+            context.postpone(host.name, Finding.action("vip-still-forwarded", message, fix=fix))
 
 
 def _run_for_interface(context: StepContext, host: Host, operation: str) -> str:

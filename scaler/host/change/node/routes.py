@@ -25,16 +25,15 @@ def write_unit(text: str) -> None:
     files.write(UNIT_PATH, text.encode("latin-1"), mode=0o644)
     written.replace_digest(UNIT_PATH, old_sha256, digest(UNIT_PATH), RECORDS)
     if digest(UNIT_PATH) != old_sha256 or not is_enabled(UNIT):
-        # This also reloads systemd.
-        exit_on(error_of(systemctl("enable", UNIT)))
+        # The unit runs only at boot, and a reload of systemd can take the GPUs from running containers.
+        exit_on(error_of(systemctl("enable", "--no-reload", UNIT)))
 
 
 def delete_unit() -> None:
     """Delete that unit if it exists; its routes stay in the kernel."""
     if os.path.exists(UNIT_PATH):
-        exit_on(error_of(systemctl("disable", "--now", UNIT)))
+        exit_on(error_of(systemctl("disable", "--now", "--no-reload", UNIT)))
         files.remove(UNIT_PATH)
-        exit_on(error_of(systemctl("daemon-reload")))
 
 
 def _change_route(via: str, *words: str) -> None:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.gateways.timeouts import limit_text
+from scaler.model.findings import Finding
 from scaler.plan import may_stop
 from scaler.steps.base import NoUndo
 from scaler.steps.control_plane.restart import HostRestart
@@ -38,10 +39,10 @@ class _Reboot(HostRestart):
             api_server_seconds=BACK_SECONDS,
         )
 
-    def refusal(self) -> may_stop.StopRefusal | None:
+    def refusal(self) -> Finding | None:
         """Also refuse if no other load balancer can take the VIP."""
         if why := why_vip_stays(self.context, self.host):
-            return may_stop.StopRefusal(why)
+            return Finding.unmet("vip-cannot-move", why, fix=may_stop.REPAIR_FIRST)
         return super().refusal()
 
     def take_out(self) -> bool:
@@ -54,7 +55,7 @@ class _Reboot(HostRestart):
 def why_needed(context: StepContext, host: Host) -> str:
     """Return why etcd or the API cannot do without ``host`` now; empty if they can."""
     refusal = _Reboot(context, host).refusal()
-    return refusal.text if refusal else ""
+    return refusal.message if refusal else ""
 
 
 def must_be_spared(context: StepContext, host: Host) -> None:

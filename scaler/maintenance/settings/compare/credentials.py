@@ -11,7 +11,7 @@ from scaler.errors import InputError
 from scaler.gateways.local import safe_yaml, user_files
 from scaler.gateways.local.vault import VaultError
 from scaler.install.credentials import extra_sans_by_path
-from scaler.maintenance.settings.compare.fixed import SettingsRefusal
+from scaler.maintenance.settings.compare import fixed
 from scaler.maintenance.settings.compare.installation import moved_endpoint
 from scaler.maintenance.settings.compare.values import EffectiveValues
 from scaler.pki import bundles, names
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.maintenance.settings.compare.files import HostFiles
+    from scaler.model.findings import Finding
 
 _PKI = "/etc/kubernetes/pki"
 # The name in pki_dir of each file that all hosts of the control plane share, by its path on them.
@@ -28,7 +29,7 @@ _SHARED = {f"{_PKI}/{name}": name for name in ("ca.crt", "etcd-ca.crt", "front-p
 _SHARED["/etc/etcd/pki/ca.crt"] = "etcd-ca.crt"
 
 
-def other_cas(files: HostFiles) -> Iterator[SettingsRefusal]:
+def other_cas(files: HostFiles) -> Iterator[Finding]:
     """Yield a refusal if a new host of the control plane would get other CAs or keys; a renewed CA is the same."""
     for path, name in _SHARED.items():
         found = files.installed.files.get(path)
@@ -47,10 +48,10 @@ def other_cas(files: HostFiles) -> Iterator[SettingsRefusal]:
             files.conflicts.append(f"{path} differs from {source}, and apply rotates no CAs or keys; make them equal")
         else:
             message = f"{source} differs from {path}: the cluster's CAs and the key of its tokens cannot change"
-            yield SettingsRefusal(message, f"restore {source} from a backup, or from the host")
+            yield fixed.refusal(message, f"restore {source} from a backup, or from the host")
     for path in (f"{_PKI}/ca.key", f"{_PKI}/sa.key"):
         if path in files.changes and files.has_other_content(path):
-            yield SettingsRefusal(f"{path} cannot change: the cluster's certificates or tokens are signed with it")
+            yield fixed.refusal(f"{path} cannot change: the cluster's certificates or tokens are signed with it")
 
 
 def _keys(pem: str) -> set[object]:
@@ -59,7 +60,7 @@ def _keys(pem: str) -> set[object]:
     return keys or set(pem.split())
 
 
-def missing_names(files: HostFiles) -> Iterator[SettingsRefusal]:
+def missing_names(files: HostFiles) -> Iterator[Finding]:
     """Yield a refusal for each serving certificate that lacks a name of the inventory."""
     settings = files.cluster.settings
     for path, wanted in extra_sans_by_path(settings).items():
@@ -71,13 +72,13 @@ def missing_names(files: HostFiles) -> Iterator[SettingsRefusal]:
             yield moved_endpoint(settings, f"{path} lacks that name")
         if lacking := names.missing(pem, wanted):
             group = files.cluster.masters if path.startswith(_PKI) else files.cluster.etcd
-            yield SettingsRefusal(
+            yield fixed.refusal(
                 f"{path} lacks {', '.join(lacking)}, and apply issues no certificates",
                 f"run: scaler certs renew --all {' '.join(host.name for host in group)}",
             )
 
 
-def unsafe_encryption(files: HostFiles, masters: Sequence[HostFiles]) -> Iterator[SettingsRefusal]:
+def unsafe_encryption(files: HostFiles, masters: Sequence[HostFiles]) -> Iterator[Finding]:
     """Yield a refusal unless the master keeps all its keys, and all ``masters`` can already read what it will write."""
     path, new_text = _encryption_file(files, files.new_texts)
     if (path, new_text) == _encryption_file(files, files.old_texts):
@@ -85,13 +86,13 @@ def unsafe_encryption(files: HostFiles, masters: Sequence[HostFiles]) -> Iterato
     old = _encryption(files, files.old_texts)
     new = _encryption(files, files.new_texts)
     if new is None or old is None:
-        yield SettingsRefusal(
+        yield fixed.refusal(
             f"the keys of {path or 'the API server'} cannot be compared with the present ones",
             "give both as a valid EncryptionConfiguration, in pki_dir/encryption.yaml or in kube_apiserver_files",
         )
         return
     if lost := new.lacking_keys(old):
-        yield SettingsRefusal(
+        yield fixed.refusal(
             f"the new encryption configuration lacks {', '.join(lost)}, so stored objects may become unreadable",
             "keep every provider and key, with its secret, behind the new ones",
         )
@@ -101,7 +102,7 @@ def unsafe_encryption(files: HostFiles, masters: Sequence[HostFiles]) -> Iterato
         present = _encryption(master, master.old_texts)
         is_in_use |= present is not None and present.writes_like(new)
         if present and (unknown := present.lacking_keys(new, only_first=True)):
-            yield SettingsRefusal(
+            yield fixed.refusal(
                 f"the API server would write with {', '.join(unknown)}, which {master.host.name} cannot read yet",
                 "add the new key or provider in the second place and run scaler apply; then move it to the first place",
             )
@@ -110,7 +111,7 @@ def unsafe_encryption(files: HostFiles, masters: Sequence[HostFiles]) -> Iterato
     verified = {master.host.name for master in masters if "apiserver" not in master.installed.unfinished}
     unverified = [host.name for host in files.cluster.masters if host.name not in verified]
     if unverified and not is_in_use:
-        yield SettingsRefusal(
+        yield fixed.refusal(
             f"the API server would write with another key, which {', '.join(unverified)} may be unable to read",
             "keep the new key in the second place until apply has succeeded on all masters",
         )

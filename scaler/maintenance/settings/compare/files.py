@@ -18,6 +18,7 @@ from scaler.install.role_files import BundleName, RoleFile
 from scaler.maintenance.settings.compare import facts, lines
 from scaler.maintenance.settings.compare.own_values import OwnValues
 from scaler.model import edited_files
+from scaler.model.findings import Finding
 from scaler.model.imported_images import IMAGES_ON_HOSTS
 from scaler.model.names import ARCHITECTURES
 from scaler.model.settings_change import FileChange, ServiceGroup
@@ -67,11 +68,11 @@ class HostFiles:
     def __init__(self, cluster: Cluster, ssh: Ssh, host: Host, fallbacks: Mapping[str, Any]) -> None:
         self.cluster = cluster
         self.host = host
-        self.warnings: list[str] = []
+        self.warnings: list[Finding] = []
         self.conflicts: list[str] = []
         self.changes: dict[str, FileChange] = {}
-        self.left_to_operator: list[str] = []
-        self.kept_edits: list[str] = []
+        self.left_to_operator: list[Finding] = []
+        self.kept_edits: list[Finding] = []
         # For each edited file with a change that its services have not read: scaler's last text, and its new one.
         self.before_edits: dict[str, str] = {}
         self.wanted_edits: dict[str, str] = {}
@@ -128,7 +129,8 @@ class HostFiles:
         if found and self._keeps_edit(path):
             # Calico's pods, for example, install their own builds of some plugins.
             advice = _overwrite_advice(path)
-            self.warn_of_edit(f"{path} was replaced on the host, and is kept; to get {name}, {advice}")
+            message = f"{path} was replaced on the host, and is kept; to get {name}, {advice}"
+            self.keep_edit(Finding.note("edited-file-kept", message))
             return
         self.changes[path] = FileChange(
             path=path,
@@ -141,15 +143,15 @@ class HostFiles:
         if path.startswith(IMAGES_ON_HOSTS):
             self._restarted.add(facts.IMAGES_SERVICE)
 
-    def leave_to_operator(self, difference: str) -> None:
-        """Warn of a difference that apply does not remove, and that counts for ``--check``."""
+    def leave_to_operator(self, difference: Finding) -> None:
+        """Report a difference that apply does not remove, and that counts for ``--check``."""
         self.warnings.append(difference)
         self.left_to_operator.append(difference)
 
-    def warn_of_edit(self, warning: str) -> None:
-        """Warn of an edit by hand that stays; ``--check`` names it, but does not count it."""
-        self.warnings.append(warning)
-        self.kept_edits.append(warning)
+    def keep_edit(self, edit: Finding) -> None:
+        """Report an edit by hand that stays, and does not count for ``--check``."""
+        self.warnings.append(edit)
+        self.kept_edits.append(edit)
 
     def restarts(self) -> dict[ServiceGroup, tuple[str, ...]]:
         """Return each group with changes, or with an interrupted run, and its units to restart in order."""
@@ -207,11 +209,12 @@ class HostFiles:
         source = self.cluster.settings.pki_dir / "encryption.yaml"
         try:
             content = user_files.read_pem(source)
-        except OSError as error:
-            self.warnings.append(f"{facts.ENCRYPTION} is not compared: {source}: {error.strerror}")
-            return
-        except VaultError as error:
-            self.warnings.append(f"{facts.ENCRYPTION} is not compared: {error.with_hint}")
+        except (OSError, VaultError) as error:
+            # The user of a job may not be allowed to read pki_dir.
+            why = error.with_hint if isinstance(error, VaultError) else f"{source}: {error.strerror}"
+            message = f"{facts.ENCRYPTION} is not compared: {why}"
+            fix = f"after a change of {source}, run as a user who can read it: scaler apply"
+            self.warnings.append(Finding.action("encryption-not-compared", message, fix=fix))
             return
         self.wanted[facts.ENCRYPTION] = RoleFile(
             path=facts.ENCRYPTION,
@@ -278,13 +281,16 @@ class HostFiles:
     def _must_replace(self, file: RoleFile, found: InstalledFile) -> bool:
         if found.sha256 == _digest(file):
             if _new_mode(file, found) != file.mode:
-                self.warn_of_edit(f"{file.path} has the stricter mode {found.mode}, which is kept")
+                message = f"{file.path} has the stricter mode {found.mode}, which is kept"
+                self.keep_edit(Finding.note("edited-file-kept", message))
             return bool(_attribute_lines(file, found))
         if self._keeps_edit(file.path):
-            self.warn_of_edit(f"{file.path} was changed by hand, and is kept")
+            message = f"{file.path} was changed by hand, and is kept"
+            self.keep_edit(Finding.note("edited-file-kept", message))
             return False
         if file.source and _was_renewed(file, found):
-            self.leave_to_operator(f"{file.path} was renewed on the host, and is kept; copy it to {file.source}")
+            message = f"{file.path} was renewed on the host, and is kept"
+            self.leave_to_operator(Finding.action("renewed-on-host", message, fix=f"copy it to {file.source}"))
             return False
         return True
 
@@ -300,7 +306,8 @@ class HostFiles:
             self.before_edits[file.path] = found.last_text
             self.wanted_edits[file.path] = _text_of(file)
         if file.path not in self.changes:
-            self.warnings.append(f"{file.path} has the change already, and a rollback cannot undo an edit by hand")
+            message = f"{file.path} has the change already, and a rollback cannot undo an edit by hand"
+            self.warnings.append(Finding.impact("edit-not-undoable", message))
             changed_lines = _content_lines(file, found.model_copy(update={"text": found.last_text}), by_hand=False)
             self.changes[file.path] = FileChange(path=file.path, group=group, action="keep", lines=changed_lines)
 
@@ -326,7 +333,8 @@ class HostFiles:
         if self.has_other_content(file.path):
             by_hand = found is not None and (found.edited or file.path not in self.installed.listed)
             if by_hand:
-                self.warnings.append(f"{file.path} was written or changed by hand, and is replaced; a copy is kept")
+                message = f"{file.path} was written or changed by hand, and is replaced; a copy is kept"
+                self.warnings.append(Finding.impact("edited-file-replaced", message))
             changed_lines += _content_lines(file, found, by_hand=by_hand)
             old_text = found.text if found else None
             if file.source or old_text is None or not lines.have_same_effect(file.path, old_text, _text_of(file)):
@@ -348,7 +356,9 @@ class HostFiles:
             return
         if readers := self._readers(path, self.new_texts):
             users = ", ".join(sorted(readers))
-            self.leave_to_operator(f"{path} is kept, since {users} uses it; the inventory lacks it for new hosts")
+            message = f"{path} is kept, since {users} uses it; the inventory lacks it for new hosts"
+            fix = "put it back into the inventory, or delete the setting that names it"
+            self.leave_to_operator(Finding.unmet("removed-file-in-use", message, fix=fix))
             self.new_texts[path] = self.old_texts.get(path, "")
             return
         group = group_of(self._former_role(path))

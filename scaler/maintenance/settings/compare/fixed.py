@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import assets
 from scaler.maintenance.settings.compare.values import PROGRAM
+from scaler.model.findings import Finding
 from scaler.model.redaction import redact
 
 if TYPE_CHECKING:
@@ -14,14 +15,13 @@ if TYPE_CHECKING:
     from scaler.maintenance.settings.compare.values import EffectiveValues
 
 RESTORE = "restore the previous value in the inventory"
+# The cause of a refusal whose setting a host that joins would get.
+NEEDS_NEW_HOST = "needs-new-host"
 
 
-class SettingsRefusal(NamedTuple):
-    """A difference that apply does not change; with ``needs_new_host``, a host that joins would get it."""
-
-    message: str
-    hint: str = RESTORE
-    needs_new_host: bool = False
+def refusal(message: str, fix: str = RESTORE, *, needs_new_host: bool = False) -> Finding:
+    """Return a difference that apply refuses to change."""
+    return Finding.unmet(NEEDS_NEW_HOST if needs_new_host else "setting-refused", message, fix=fix)
 
 
 class _Fixed(NamedTuple):
@@ -119,7 +119,7 @@ _FIXED = {
 }
 
 
-def refusals(service: str, old: EffectiveValues, new: EffectiveValues) -> Iterator[SettingsRefusal]:
+def refusals(service: str, old: EffectiveValues, new: EffectiveValues) -> Iterator[Finding]:
     """Yield a refusal for each fixed setting of ``service`` that differs."""
     for setting in _FIXED.get(service, ()):
         before = old.first(*setting.names, default=setting.default)
@@ -128,4 +128,4 @@ def refusals(service: str, old: EffectiveValues, new: EffectiveValues) -> Iterat
         if before != after and not has_grown:
             change = redact(f"from {before or 'no value'} to {after or 'no value'}")
             message = f"{setting.title} cannot change {change}: {setting.reason}"
-            yield SettingsRefusal(message, setting.hint, needs_new_host=setting.needs_new_host)
+            yield refusal(message, setting.hint, needs_new_host=setting.needs_new_host)

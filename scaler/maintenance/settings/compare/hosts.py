@@ -15,10 +15,10 @@ from scaler.maintenance.settings import outages
 from scaler.maintenance.settings.compare import credentials, drains, fixed, installation, join_checks, objects, tokens
 from scaler.maintenance.settings.compare.facts import unit_path
 from scaler.maintenance.settings.compare.files import HostFiles
-from scaler.maintenance.settings.compare.fixed import SettingsRefusal
 from scaler.maintenance.settings.compare.validation import FileValidator
 from scaler.maintenance.settings.compare.values import EffectiveValues
 from scaler.model import edited_files
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.settings_change import HostChange
 from scaler.model.summaries import as_lines, host_list
 from scaler.preflight import priorities
@@ -34,20 +34,19 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.settings_change import ServiceGroup
     from scaler.model.state import ClusterState
-    from scaler.preflight import Finding, Violation
 
 
 class HostComparison(NamedTuple):
     """What changes on a host; ``conflicts`` are differences that stay. The sentences lack the host's name."""
 
     change: HostChange
-    warnings: tuple[str, ...]
+    warnings: tuple[Finding, ...]
     conflicts: tuple[str, ...]
     machine_id: str
     # The warnings that are differences from the inventory.
-    left_to_operator: tuple[str, ...] = ()
+    left_to_operator: tuple[Finding, ...] = ()
     # The warnings about edits by hand that stay.
-    kept_edits: tuple[str, ...] = ()
+    kept_edits: tuple[Finding, ...] = ()
 
 
 def compare_hosts(
@@ -65,7 +64,7 @@ def compare_hosts(
         return files
 
     for refusal in installation.other_version(cluster.settings, "kube-apiserver", state.server_version):
-        raise PreflightError(refusal.message, hint=f"nothing was changed; {refusal.hint}")
+        raise PreflightError(refusal.message, hint=f"nothing was changed; {refusal.fix}")
     progress("comparing the files of " + host_list(host.name for host in hosts))
     outcomes = on_each(hosts, read)
     results: dict[str, HostComparison | ScalerError] = {}
@@ -153,7 +152,7 @@ def _must_not_be_left_behind(files: HostFiles) -> None:
     if files.is_master_or_member:
         return
     for refusal in installation.other_versions(files):
-        raise PreflightError(f"{name}: {refusal.message}", hint=refusal.hint)
+        raise PreflightError(f"{name}: {refusal.message}", hint=refusal.fix)
     server = installation.kubelet_server(files)
     if not server or any(installation.other_services(files)):
         return
@@ -165,7 +164,7 @@ def _must_not_be_left_behind(files: HostFiles) -> None:
         )
 
 
-def _installation_refusals(files: HostFiles) -> Iterator[SettingsRefusal]:
+def _installation_refusals(files: HostFiles) -> Iterator[Finding]:
     if refusals := list(installation.other_services(files)):
         yield from refusals
         return
@@ -178,9 +177,7 @@ def _installation_refusals(files: HostFiles) -> Iterator[SettingsRefusal]:
         yield from credentials.missing_names(files)
 
 
-def _file_refusals(
-    files: HostFiles, masters: Sequence[HostFiles], validator: FileValidator
-) -> Iterator[SettingsRefusal]:
+def _file_refusals(files: HostFiles, masters: Sequence[HostFiles], validator: FileValidator) -> Iterator[Finding]:
     """Yield why the host must not get its new files, and add the warnings about them."""
     if not files.changes:
         return
@@ -196,7 +193,9 @@ def _file_refusals(
         if service == "etcd":
             yield from _small_quota(old, new, files.installed.etcd_bytes)
         if service == "kube-proxy" and old.first(*drains.PROXY_MODE) != new.first(*drains.PROXY_MODE):
-            files.warnings.append("kube-proxy may leave rules of its old mode; afterwards run: scaler reboot --all")
+            message = "kube-proxy may leave rules of its old mode"
+            fix = f"afterwards run: scaler reboot {files.host.name}"
+            files.warnings.append(Finding.action("old-proxy-rules", message, fix=fix))
     if "master" in files.bundles:
         yield from credentials.unsafe_encryption(files, masters)
         yield from tokens.refusals(files, masters)
@@ -219,7 +218,7 @@ def _check_as_joins(session: Session, state: ClusterState, compared: Mapping[str
     return errors
 
 
-def _priority_refusals(cluster: Cluster, compared: Mapping[str, HostFiles]) -> dict[str, list[SettingsRefusal]]:
+def _priority_refusals(cluster: Cluster, compared: Mapping[str, HostFiles]) -> dict[str, list[Finding]]:
     """Check Keepalived's priorities; a load balancer that was not read counts with that of the inventory."""
     before = priorities.of_inventory(cluster, cluster.loadbalancers)
     after = dict(before)
@@ -234,35 +233,37 @@ def _priority_refusals(cluster: Cluster, compared: Mapping[str, HostFiles]) -> d
     return {first.host.name: list(_as_refusals(first, priorities.findings(before, after)))}
 
 
-def _as_refusals(files: HostFiles, violations: Iterable[Violation | Finding]) -> Iterator[SettingsRefusal]:
-    """Yield the ``violations`` that fail preflight, and add the others to the host's warnings."""
-    for violation in violations:
-        if violation.warning:
-            files.warnings.append(violation.message)
+def _as_refusals(files: HostFiles, findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield the ``findings`` that fail preflight, and add the others to the host's warnings."""
+    for finding in findings:
+        if finding.kind is FindingKind.unmet:
+            yield Finding.unmet("setting-fails-preflight", finding.message, fix=finding.fix)
         else:
-            yield SettingsRefusal(violation.message, violation.remedy)
+            files.warnings.append(finding)
 
 
-def _overriding_drop_ins(files: HostFiles, unit: Unit) -> Iterator[str]:
+def _overriding_drop_ins(files: HostFiles, unit: Unit) -> Iterator[Finding]:
     path = unit_path(unit.component)
     for drop_in in unit.files[1:]:
         if path in files.changes and parse_unit(drop_in.text).value("ExecStart"):
-            yield f"{drop_in.path} overrides the command line of {path}, whose flags have no effect"
+            message = f"{drop_in.path} overrides the command line of {path}, whose flags have no effect"
+            fix = f"make the change in that drop-in too, and restart {unit.component}"
+            yield Finding.unmet("unit-overridden", message, fix=fix)
 
 
-def _small_quota(old: EffectiveValues, new: EffectiveValues, database_bytes: int) -> Iterator[SettingsRefusal]:
+def _small_quota(old: EffectiveValues, new: EffectiveValues, database_bytes: int) -> Iterator[Finding]:
     names = (f"--{QUOTA}", QUOTA)
     quota = new.first(*names, default="0")
     if quota != old.first(*names, default="0") and quota.isdecimal() and (int(quota) or QUOTA_BYTES) <= database_bytes:
-        yield SettingsRefusal(
+        yield fixed.refusal(
             f"etcd's database has {database_bytes} bytes, more than the new {QUOTA}: it would refuse all writes",
             "raise the quota in etcd_config",
         )
 
 
-def _refuse(cluster: Cluster, refusals_by_host: Mapping[str, Sequence[SettingsRefusal]], *last_hints: str) -> None:
+def _refuse(cluster: Cluster, refusals_by_host: Mapping[str, Sequence[Finding]], *last_hints: str) -> None:
     """Raise one PreflightError for all refusals, if there are any."""
-    hosts_by_refusal: dict[SettingsRefusal, list[str]] = {}
+    hosts_by_refusal: dict[Finding, list[str]] = {}
     for name, refusals in refusals_by_host.items():
         for refusal in refusals:
             hosts_by_refusal.setdefault(refusal, []).append(name)
@@ -272,8 +273,8 @@ def _refuse(cluster: Cluster, refusals_by_host: Mapping[str, Sequence[SettingsRe
     hints = ["nothing was changed"]
     for refusal, names in hosts_by_refusal.items():
         messages.append(host_list(names) + f": {refusal.message}")
-        hints.append(refusal.hint)
-        if refusal.needs_new_host:
+        hints.append(refusal.fix)
+        if refusal.cause == fixed.NEEDS_NEW_HOST:
             hints.append(f"or replace each of these hosts: {_replacement(cluster, names)}")
     raise PreflightError(as_lines(messages), hint="; ".join(dict.fromkeys([*hints, *last_hints])))
 

@@ -9,8 +9,8 @@ from scaler.drivers.lb import haproxy, local, nginx
 from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
 from scaler.errors import IntegrityError
 from scaler.install.binaries import worker_binaries
+from scaler.maintenance.settings.compare import fixed
 from scaler.maintenance.settings.compare.facts import unit_path
-from scaler.maintenance.settings.compare.fixed import SettingsRefusal
 from scaler.model import edited_files
 from scaler.model.component_versions import VARIABLES
 from scaler.model.upgrade import RUNTIME, project_of
@@ -21,12 +21,13 @@ if TYPE_CHECKING:
 
     from scaler.gateways.local.store import Store
     from scaler.maintenance.settings.compare.files import HostFiles
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Settings
 
-_KIND = SettingsRefusal("loadbalancer cannot change: the API would not answer while its load balancers are exchanged")
-_CNI = SettingsRefusal("cni cannot change: pods of two networks cannot reach each other")
-_RUNTIME = SettingsRefusal("runtime_source cannot change: running containers use the old programs", needs_new_host=True)
-_PROXY = SettingsRefusal("kube_proxy_mode cannot change to or from none: apply neither installs nor removes kube-proxy")
+_KIND = fixed.refusal("loadbalancer cannot change: the API would not answer while its load balancers are exchanged")
+_CNI = fixed.refusal("cni cannot change: pods of two networks cannot reach each other")
+_RUNTIME = fixed.refusal("runtime_source cannot change: running containers use the old programs", needs_new_host=True)
+_PROXY = fixed.refusal("kube_proxy_mode cannot change to or from none: apply neither installs nor removes kube-proxy")
 # The files that a host has only with some value of a variable, by bundle.
 _SERVICE_FILES = {
     "worker": {unit_path("pod-routes"): _CNI, unit_path("containerd"): _RUNTIME, unit_path("kube-proxy"): _PROXY},
@@ -37,7 +38,7 @@ _NETWORKS = re.compile("calico|cilium|flannel")
 _PORT = re.compile(r"(?m)^\s*(?:bind|listen)\s+\S*:([0-9]+)")
 
 
-def other_version(settings: Settings, component: str, version: str) -> Iterator[SettingsRefusal]:
+def other_version(settings: Settings, component: str, version: str) -> Iterator[Finding]:
     """Yield a refusal if the inventory has another ``version`` for ``component``; an unknown one is accepted."""
     project = project_of(component)
     variable = VARIABLES[project]
@@ -52,10 +53,10 @@ def other_version(settings: Settings, component: str, version: str) -> Iterator[
         hint = f"run: scaler upgrade --to {newest}"
     if newest == present:
         hint = f'scaler does not downgrade: set {variable}: "{present}", or {hint}'
-    yield SettingsRefusal(f"{variable} is {wanted}, but {present} is installed, and apply changes no versions", hint)
+    yield fixed.refusal(f"{variable} is {wanted}, but {present} is installed, and apply changes no versions", hint)
 
 
-def other_versions(files: HostFiles) -> Iterator[SettingsRefusal]:
+def other_versions(files: HostFiles) -> Iterator[Finding]:
     """Yield a refusal for each component that an upgrade has to change first."""
     settings = files.cluster.settings
     setup = files.installed.setup
@@ -68,7 +69,7 @@ def other_versions(files: HostFiles) -> Iterator[SettingsRefusal]:
             yield from other_version(settings, component, version)
     if files.installed.upgrading:
         message = f"the upgrade of {', '.join(files.installed.upgrading)} is incomplete"
-        yield SettingsRefusal(message, f"run: scaler upgrade --to {settings.kubernetes_version}")
+        yield fixed.refusal(message, f"run: scaler upgrade --to {settings.kubernetes_version}")
 
 
 def other_programs(files: HostFiles, store: Store) -> Iterator[str]:
@@ -88,9 +89,9 @@ def other_programs(files: HostFiles, store: Store) -> Iterator[str]:
             yield f"{path} is not {binary.path}, and apply does not replace the runtime; replace the node to get it"
 
 
-def other_services(files: HostFiles) -> Iterator[SettingsRefusal]:
+def other_services(files: HostFiles) -> Iterator[Finding]:
     """Yield a refusal for each service that the host would get or lose."""
-    refusals: dict[str, SettingsRefusal] = {}
+    refusals: dict[str, Finding] = {}
     for bundle in files.bundles:
         refusals |= _SERVICE_FILES.get(bundle, {})
     if "master" not in files.bundles:
@@ -115,16 +116,16 @@ def kubelet_server(files: HostFiles) -> str:
     return "" if api.server.rstrip("/").lower() == f"https://{settings.api_endpoint}".lower() else api.server
 
 
-def moved_endpoint(settings: Settings, evidence: str) -> SettingsRefusal:
+def moved_endpoint(settings: Settings, evidence: str) -> Finding:
     """Return the refusal of an ``api_endpoint`` or a ``vip`` that was changed in the inventory."""
     option = f"--vip {settings.vip}" if settings.vip else f"--address {settings.api_endpoint}"
-    return SettingsRefusal(
+    return fixed.refusal(
         f"apply does not move the API endpoint to {settings.api_endpoint}: {evidence}",
         f"restore api_endpoint and vip in the inventory, then run: scaler set-endpoint {option}",
     )
 
 
-def other_listeners(files: HostFiles) -> Iterator[SettingsRefusal]:
+def other_listeners(files: HostFiles) -> Iterator[Finding]:
     """Yield a refusal if a load balancer would answer at another port or VIP."""
     settings = files.cluster.settings
     for path, file in files.wanted.items():
@@ -135,23 +136,23 @@ def other_listeners(files: HostFiles) -> Iterator[SettingsRefusal]:
             continue
         if path == local.DRIVER.configuration:
             message = f"local_api_port cannot change from {old_ports[0]}: the node's kubeconfigs have it"
-            yield SettingsRefusal(message, needs_new_host=True)
+            yield fixed.refusal(message, needs_new_host=True)
         else:
             yield moved_endpoint(settings, f"the load balancer listens on port {old_ports[0]}")
     if "loadbalancer" in files.bundles:
         yield from _other_vrrp(files)
 
 
-def _other_vrrp(files: HostFiles) -> Iterator[SettingsRefusal]:
+def _other_vrrp(files: HostFiles) -> Iterator[Finding]:
     settings = files.cluster.settings
     keepalived = files.installed.texts().get(KEEPALIVED_CONFIGURATION, "")
     holds_endpoint = edited_files.with_priority_for(keepalived, settings.api_host, 0) is not None
     if settings.vip and not holds_endpoint:
         yield moved_endpoint(settings, f"{KEEPALIVED_CONFIGURATION} lacks that VIP")
     elif holds_endpoint and not settings.vip:
-        yield SettingsRefusal("vip cannot be removed while it is the API endpoint", f"set vip: {settings.api_host}")
+        yield fixed.refusal("vip cannot be removed while it is the API endpoint", f"set vip: {settings.api_host}")
     elif settings.vip:
         for keyword, title in _FIXED_VRRP.items():
             before = edited_files.vrrp_setting(keepalived, keyword)
             if before and before != edited_files.vrrp_setting(files.new_texts[KEEPALIVED_CONFIGURATION], keyword):
-                yield SettingsRefusal(f"{title} cannot change from {before}: two hosts would hold the VIP")
+                yield fixed.refusal(f"{title} cannot change from {before}: two hosts would hold the VIP")

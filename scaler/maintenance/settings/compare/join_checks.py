@@ -48,7 +48,7 @@ class _NodeSettings:
         """Return what the probe has to read; it contacts no API server."""
         return probe.request(self.cluster, self.host, "masters" if self._is_master else "workers", b"", (), None, ())
 
-    def violations(self, facts: HostFacts) -> list[preflight.Violation]:
+    def violations(self, facts: HostFacts) -> list[preflight.HostFinding]:
         """Return what a join with these settings would find on a host with ``facts``."""
         subject = NewHost(
             host=self.host,
@@ -63,7 +63,7 @@ class _NodeSettings:
         return [violation for _, violation in preflight.run_checks(subject, without=_OF_INVENTORY)]
 
 
-def new_violations(ssh: Ssh, files: HostFiles) -> list[preflight.Violation]:
+def new_violations(ssh: Ssh, files: HostFiles) -> list[preflight.HostFinding]:
     """Return the violations that the node's new files bring, or make worse. Only a node that changes is probed."""
     if not any(change.group == "node" for change in files.changes.values()):
         return []

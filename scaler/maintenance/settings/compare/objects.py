@@ -8,6 +8,7 @@ from scaler.errors import ScalerError
 from scaler.maintenance.rolling.dns import read_own
 from scaler.maintenance.settings import corefile
 from scaler.model import coredns
+from scaler.model.findings import Finding
 from scaler.model.network import REFLECTOR_LABEL
 from scaler.model.settings_change import ForwardChange
 from scaler.plan import pool_marks
@@ -29,13 +30,15 @@ def compare_node(files: HostFiles, node: Node) -> None:
         advice = f"to follow master_is_worker, run: scaler kubectl -- taint node {node.name} {change}"
         recorded = pool_marks.recorded_master_is_worker(node)
         if recorded is None:
-            files.leave_to_operator(f"no record shows whether its taint was changed by hand; {advice}")
+            message = "no record shows whether its taint was changed by hand"
+            files.leave_to_operator(Finding.unmet("master-taint-differs", message, fix=advice))
         elif recorded == settings.master_is_worker:
-            files.warn_of_edit(f"its taint was changed by hand, and that is kept; {advice}")
+            message = f"its taint was changed by hand, and that is kept; {advice}"
+            files.keep_edit(Finding.note("edited-taint-kept", message))
     is_reflector = settings.cni_routing == "bgp-reflector" and files.host.variables.get("cni_reflector")
     if is_reflector and REFLECTOR_LABEL not in node.metadata.labels:
         command = f"scaler kubectl -- label node {node.name} {REFLECTOR_LABEL}=true"
-        files.leave_to_operator(f"it is no route reflector yet; run: {command}")
+        files.leave_to_operator(Finding.unmet("no-reflector", "it is no route reflector yet", fix=f"run: {command}"))
 
 
 def compare_dns(master: HostFiles, kube: Kube) -> ForwardChange | None:
@@ -47,7 +50,8 @@ def compare_dns(master: HostFiles, kube: Kube) -> ForwardChange | None:
         deployment = read_own(kube, settings)
         present = corefile.read(kube)
     except ScalerError as error:
-        master.leave_to_operator(f"CoreDNS is not compared: {error.message}")
+        message = f"CoreDNS is not compared: {error.message}"
+        master.leave_to_operator(Finding.unmet("dns-not-compared", message, fix=error.hint))
         return None
     if deployment is None:
         return None
@@ -55,12 +59,12 @@ def compare_dns(master: HostFiles, kube: Kube) -> ForwardChange | None:
     if why := deployment.why_behind(settings.coredns_image):
         # An interrupted change of the Corefile leaves the same annotation as an upgrade.
         if is_upgrading or present.previous_forward is None:
-            master.leave_to_operator(f"CoreDNS needs an upgrade: {why}; run: {_upgrade_command(settings)}")
+            fix = f"run: {_upgrade_command(settings)}"
+            master.leave_to_operator(Finding.unmet("dns-outdated", f"CoreDNS needs an upgrade: {why}", fix=fix))
     elif deployment.image != settings.coredns_image:
-        master.leave_to_operator(
-            f"CoreDNS runs {deployment.image}, which is no older version of coredns_image; correct the inventory, "
-            f"or run: {KUBECTL} set image deployment/coredns coredns={settings.coredns_image}"
-        )
+        message = f"CoreDNS runs {deployment.image}, which is no older version of coredns_image"
+        fix = f"correct the inventory, or run: {KUBECTL} set image deployment/coredns coredns={settings.coredns_image}"
+        master.leave_to_operator(Finding.unmet("foreign-dns-image", message, fix=fix))
     change = _forward_change(master, present)
     if change and (is_upgrading or deployment.paused):
         command = f"{KUBECTL} rollout resume deployment/coredns" if deployment.paused else _upgrade_command(settings)
@@ -81,14 +85,19 @@ def _forward_change(master: HostFiles, present: corefile.Corefile) -> ForwardCha
     wanted = " ".join(settings.coredns_forward.split())
     if not present.is_as_written(settings):
         if wanted not in present.forwards:
-            master.warn_of_edit(
-                "the Corefile was changed by hand, and is kept, although it does not forward as coredns_forward says; "
-                f"to change it: {KUBECTL} edit configmap/coredns"
+            message = (
+                "the Corefile was changed by hand, and is kept, although it does not forward as coredns_forward says"
             )
+            fix = f"to change it: {KUBECTL} edit configmap/coredns"
+            if "coredns_forward" in settings.model_fields_set:
+                master.leave_to_operator(Finding.unmet("dns-forward-differs", message, fix=fix))
+            else:
+                master.keep_edit(Finding.note("edited-corefile-kept", f"{message}; {fix}"))
         return None
     before = present.verified_forward
     if before != wanted and "coredns_forward" not in settings.model_fields_set:
-        master.warn_of_edit(f"CoreDNS keeps forwarding to {before or 'no server'}, since coredns_forward is not set")
+        message = f"CoreDNS keeps forwarding to {before or 'no server'}, since coredns_forward is not set"
+        master.keep_edit(Finding.note("dns-forward-kept", message))
         wanted = before
     if before == wanted and present.previous_forward is None:
         return None

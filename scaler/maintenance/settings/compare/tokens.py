@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.maintenance.settings.compare.fixed import SettingsRefusal
+from scaler.maintenance.settings.compare import fixed
 from scaler.maintenance.settings.compare.values import EffectiveValues
 from scaler.model.redaction import redact
 
@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.maintenance.settings.compare.files import HostFiles
+    from scaler.model.findings import Finding
 
 _ISSUER = "--service-account-issuer"
 _INVALID = "the tokens of running pods would become invalid"
@@ -38,7 +39,7 @@ def _settings(files: HostFiles, texts: Mapping[str, str]) -> _TokenSettings:
     )
 
 
-def refusals(files: HostFiles, masters: Sequence[HostFiles]) -> Iterator[SettingsRefusal]:
+def refusals(files: HostFiles, masters: Sequence[HostFiles]) -> Iterator[Finding]:
     """Yield why the master must not get its new issuers, audiences or keys; ``masters`` are all that were read."""
     present = {master.host.name: _settings(master, master.old_texts | master.before_edits) for master in masters}
     old = present[files.host.name]
@@ -52,7 +53,7 @@ def refusals(files: HostFiles, masters: Sequence[HostFiles]) -> Iterator[Setting
     if any(settings.issuers[0] == signer for settings in present.values()):
         return
     if rejecting := [name for name, settings in present.items() if signer not in settings.issuers]:
-        yield SettingsRefusal(
+        yield fixed.refusal(
             redact(
                 f"the API server would sign tokens as the issuer {signer}, which {rejecting[0]} does not accept yet"
             ),
@@ -64,15 +65,13 @@ def refusals(files: HostFiles, masters: Sequence[HostFiles]) -> Iterator[Setting
         master.host.name for master in masters if master is files or "apiserver" not in master.installed.unfinished
     }
     if unverified := ", ".join(host.name for host in files.cluster.masters if host.name not in verified):
-        yield SettingsRefusal(
+        yield fixed.refusal(
             redact(f"the API server would sign tokens as the issuer {signer}, which {unverified} may not accept"),
             "keep that issuer in the second place until apply has succeeded on all masters",
         )
 
 
-def _lost_values(
-    old: _TokenSettings, new: _TokenSettings, masters: Sequence[_TokenSettings]
-) -> Iterator[SettingsRefusal]:
+def _lost_values(old: _TokenSettings, new: _TokenSettings, masters: Sequence[_TokenSettings]) -> Iterator[Finding]:
     """Yield a refusal for each removed value that tokens may need; one that some master lacks can be rolled back."""
     issuers = set(old.issuers)
     audiences = set(old.audiences)
@@ -82,21 +81,19 @@ def _lost_values(
     issuers.update(master.issuers[0] for master in masters if master.issuers[0] in old.issuers)
     if lost := ", ".join(sorted(issuers.difference(new.issuers))):
         message = f"the service account issuer {lost} cannot be removed: {_INVALID}"
-        yield SettingsRefusal(
-            redact(message), "keep it in the list service-account-issuer of kube_apiserver_extra_args"
-        )
+        yield fixed.refusal(redact(message), "keep it in the list service-account-issuer of kube_apiserver_extra_args")
     elif lost := ", ".join(sorted(audiences.difference(new.audiences))):
         message = f"the audience {lost} cannot be removed: {_INVALID}"
-        yield SettingsRefusal(redact(message), "keep it in api-audiences, whose default is the issuers")
+        yield fixed.refusal(redact(message), "keep it in api-audiences, whose default is the issuers")
 
 
-def _replaced_keys(files: HostFiles, old: _TokenSettings) -> Iterator[SettingsRefusal]:
+def _replaced_keys(files: HostFiles, old: _TokenSettings) -> Iterator[Finding]:
     """Yield a refusal for a key in the user's own files that changes under the same path."""
     written = [path for path in files.changes if path in files.wanted and path in files.installed.files]
     if old.signing_key in written and files.has_other_content(old.signing_key):
-        yield SettingsRefusal(f"{old.signing_key} cannot change: service account tokens are signed with it")
+        yield fixed.refusal(f"{old.signing_key} cannot change: service account tokens are signed with it")
     if old.signing_key == _OWN_KEY and _OWN_PUBLIC_KEY in old.public_keys:
         return
     for path in old.public_keys:
         if path in written and not set(files.old_texts.get(path, "").split()) <= set(files.new_texts[path].split()):
-            yield SettingsRefusal(f"{path} cannot lose a key: {_INVALID}", "keep the present keys beside the new one")
+            yield fixed.refusal(f"{path} cannot lose a key: {_INVALID}", "keep the present keys beside the new one")

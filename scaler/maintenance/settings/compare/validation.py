@@ -10,8 +10,8 @@ from scaler.lint import rules
 from scaler.lint.rules.values import feature_gates
 from scaler.maintenance.rolling.binaries import NewBinaries
 from scaler.maintenance.rolling.new_files import finding_text, parse_component
+from scaler.maintenance.settings.compare import fixed
 from scaler.maintenance.settings.compare.facts import CONFIGURATIONS, ENVIRONMENT_FILES, unit_path
-from scaler.maintenance.settings.compare.fixed import SettingsRefusal
 from scaler.model.component_versions import VARIABLES
 from scaler.model.redaction import redact
 from scaler.model.setting_lines import with_word
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from scaler.facts.components.model import Component
     from scaler.gateways.local.store import Store
     from scaler.maintenance.settings.compare.files import HostFiles
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Host
 
 
@@ -34,7 +35,7 @@ class FileValidator:
         self._binaries = NewBinaries(store)
         self._errors: dict[Hashable, list[str]] = {}
 
-    def refusals(self, files: HostFiles, old: Unit, new: Unit) -> list[SettingsRefusal]:
+    def refusals(self, files: HostFiles, old: Unit, new: Unit) -> list[Finding]:
         """Return a refusal for each error that the ``new`` unit has, and the ``old`` one has not."""
         if new.component not in NAMES:
             return []
@@ -42,7 +43,7 @@ class FileValidator:
         key = (new.version, machine, _shared_text(old, files.host), _shared_text(new, files.host))
         if key not in self._errors:
             self._errors[key] = [_with_variable(error, new.component) for error in self._new_errors(files, old, new)]
-        return [SettingsRefusal(redact(error), "correct the setting in the inventory") for error in self._errors[key]]
+        return [fixed.refusal(redact(error), "correct the setting in the inventory") for error in self._errors[key]]
 
     def _new_errors(self, files: HostFiles, old: Unit, new: Unit) -> list[str]:
         settings = files.cluster.settings.for_host(files.host)

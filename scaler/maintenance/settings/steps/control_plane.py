@@ -15,6 +15,7 @@ from scaler.drivers.lb import Balancer
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import catch_error
 from scaler.maintenance.settings.steps import files
+from scaler.model.findings import Finding
 from scaler.plan import may_stop
 from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext, hosts_except
 from scaler.steps.control_plane import clients
@@ -38,7 +39,7 @@ _RESTORES = "After a failure, restore the previous files."
 class _ServingRestart(HostRestart):
     """A restart of an etcd member or an API server; other masters may be down if one of them serves."""
 
-    def refusal(self) -> may_stop.StopRefusal | None:
+    def refusal(self) -> Finding | None:
         """Also refuse to stop the last ready one of several API servers."""
         if refusal := super().refusal():
             return refusal
@@ -194,7 +195,9 @@ class RecoverSettings(FixedDescription, NoUndo):
             failures = restart.finish(
                 partial(files.activate, context, host, group), partial(_roll_back, restart, group)
             )
-            context.warn(failures.get(host.name, ""))
+            for name, reason in failures.items():
+                # The command's next plan tries the settings again.
+                context.warn(Finding.note("recovered-by-rollback", reason, subject=name))
         # With a member on its own host, the masters become ready only now.
         backends.enable_ready_masters(context, excluding=())
         backends.wait_for_api_endpoint(context)

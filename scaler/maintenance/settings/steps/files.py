@@ -13,6 +13,7 @@ from scaler.gateways.ssh import host_script
 from scaler.maintenance.settings.compare.facts import IMAGES_SERVICE, unit_path
 from scaler.maintenance.settings.compare.hosts import files_to_write
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 from scaler.model.imported_images import IMAGES_ON_HOSTS
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.steps import units
@@ -113,10 +114,9 @@ def restore(context: StepContext, host: Host, group: ServiceGroup, *, must_start
         return False
     context.say(f"{host.name}: restoring its previous files")
     if result.superseded:
-        context.warn(
-            f"{host.name} keeps the settings of an interrupted run, since a later command has changed the same "
-            "services; to compare them with the inventory: scaler apply --plan"
-        )
+        message = "it keeps the settings of an interrupted run, since a later command has changed the same services"
+        fix = "compare them with the inventory: scaler apply --plan"
+        context.warn(Finding.action("settings-not-restored", message, fix=fix, subject=host.name))
     if must_start:
         _restart(context, host, result)
     else:
@@ -141,7 +141,9 @@ def _call(context: StepContext, host: Host, verb: str, group: ServiceGroup, **ar
         context.ssh, host, f"settings.{verb}", request, _OperationResult, failed=failed, timeout=300
     )
     for path, copy in result.saved.items():
-        context.warn(f"{host.name}: {path} was changed by hand; that version is now {copy}")
+        message = f"{path} was changed by hand, and is replaced"
+        fix = f"if you still need that edit, take it from {copy}"
+        context.warn(Finding.action("edited-file-saved", message, fix=fix, subject=host.name))
     return result
 
 

@@ -10,6 +10,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.install import settings_record
 from scaler.maintenance.rolling.readiness import READY_SECONDS, why_not_ready
 from scaler.maintenance.settings.steps import files
+from scaler.model.findings import Finding
 from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext, failures_on
 from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.units import failing_units
@@ -103,7 +104,8 @@ class FinishSettings(FixedDescription, NoUndo):
                 context.kube.annotate([host.name], {settings_record.ANNOTATION: annotations[host.name]})
 
         for name, error in failures_on(hosts, finish).items():
-            context.postpone(name, f"its settings are not recorded: {error}; to finish that: scaler apply")
+            message = f"its settings are not recorded: {error}"
+            context.postpone(name, Finding.unmet("settings-not-recorded", message, fix="to finish that: scaler apply"))
         return {}
 
 

@@ -16,6 +16,7 @@ from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh import https
 from scaler.maintenance.rolling.readiness import READY_SECONDS
 from scaler.maintenance.settings.steps import files
+from scaler.model.findings import Finding
 from scaler.model.summaries import without_name
 from scaler.steps import units
 from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext, failures_on
@@ -101,7 +102,7 @@ class ConfigureUnhealthyHosts(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Change the hosts, and leave those that stay down to the operator."""
         for name, reason in _configure_groups(context, hosts).items():
-            context.postpone(name, reason)
+            context.postpone(name, Finding.unmet("host-stays-unhealthy", reason))
         return {}
 
 
@@ -120,8 +121,8 @@ class RepairApi(FixedDescription, NoUndo):
         backends.enable_ready_masters(context, excluding=())
         if error := catch_error(partial(backends.wait_for_api_endpoint, context)):
             raise StepError("\n".join([error.message, *faults]), hint="find the cause: scaler status")
-        for fault in faults:
-            context.warn(fault)
+        # The command's next plan finds what is still down.
+        context.warn(*(Finding.note("service-stays-down", fault) for fault in faults))
         return {}
 
 

@@ -13,6 +13,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import catch_error
 from scaler.maintenance.upgrade.facts import etcd_cluster_version
 from scaler.maintenance.upgrade.steps import components
+from scaler.model.findings import Finding
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER
 from scaler.model.versions import Parts, minor
 from scaler.plan import may_stop
@@ -41,7 +42,7 @@ def why_needed(context: StepContext, host: Host, *, stops_member: bool) -> str:
         refusal = may_stop.refuse_stop(state, None, may_stop.UPGRADE)
     # Also if the host has only etcd: the API servers are next.
     refusal = refusal or HostRestart(context, host, may_stop.UPGRADE).refuse_unready_masters()
-    return refusal.text if refusal else ""
+    return refusal.message if refusal else ""
 
 
 def _member_restart(context: StepContext, host: Host) -> HostRestart:
@@ -121,7 +122,8 @@ def _repair_member(context: StepContext, host: Host, cause: ScalerError) -> Fail
 
     # A restart also reports an error if etcd only takes long to start, or if the response is lost.
     if not (catch_error(lambda: _install_and_restart(context, host, MEMBER)) or catch_error(verify)):
-        context.warn(f"{host.name}: etcd runs its new version after an error: {cause.message}")
+        message = f"etcd runs its new version after an error: {cause.message}"
+        context.warn(Finding.note("member-started-late", message, subject=host.name))
         return {}
     raise StepError(
         f"{cause.message}\nit keeps its new files: "
@@ -223,8 +225,9 @@ class RecoverUpgrade(FixedDescription, NoUndo):
             restart = HostRestart(context, host, may_stop.UPGRADE, may_have_disabled_masters=True)
             start = partial(components.restart, context, host, API_SERVER, new=False)
             rolled_back |= restart.finish(start, partial(_roll_back, context, host, API_SERVER, restart.verify))
-        for reason in rolled_back.values():
-            context.warn(reason)
+        for name, reason in rolled_back.items():
+            # The command's next plan tries the upgrade again.
+            context.warn(Finding.note("recovered-by-rollback", reason, subject=name))
         # With a member on its own host, the masters become ready only now.
         enable_ready_masters(context, excluding=())
         wait_for_api_endpoint(context)
