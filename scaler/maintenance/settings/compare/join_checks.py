@@ -60,7 +60,7 @@ class _NodeSettings:
             ca_digest="",
             becomes="masters" if self._is_master else "workers",
         )
-        return [violation for _, violation in preflight.run_checks(subject, without=_OF_INVENTORY)]
+        return preflight.examine(subject, prepare=None, without=_OF_INVENTORY)
 
 
 def new_violations(ssh: Ssh, files: HostFiles) -> list[preflight.HostFinding]:
