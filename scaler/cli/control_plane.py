@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -248,13 +247,17 @@ def remove_etcd(
 
 def snapshot(
     *,
-    keep: Annotated[int, typer.Option(min=1, help="Number of this command's snapshots to keep.")] = 7,
+    keep: Annotated[
+        int | None, typer.Option(min=1, help="Delete all but this many of the snapshots that were taken by hand.")
+    ] = None,
     directory: Annotated[
         Path | None, typer.Option(help="Target directory; by default below the state directory.")
     ] = None,
     flags: ClusterFlags,
 ) -> None:
     """Save a snapshot of etcd to this machine, and verify it.
+
+    Nothing is deleted without --keep, and never a snapshot of a job.
 
     Exit code 0: saved. 7: no member answers. 8: the copy does not match the original.
     """
@@ -266,11 +269,7 @@ def snapshot(
         with opened(known) as session:
             session.require_known_hosts()
             saved = use_case.take(session, directory, keep=keep, progress=report.say)
-        if others := saved.of_other_data:
-            report.warn(
-                f"etcd has been emptied or replaced since {others[-1]}; {len(others)} snapshots of its former data are "
-                f"kept; to go back: scaler restore --snapshot {shlex.quote(str(others[-1]))}"
-            )
+        report.warn(*saved.findings)
         data = {
             "snapshot": str(saved.path),
             "revision": saved.revision,

@@ -109,20 +109,27 @@ def _ends_with_digest(path: Path) -> bool:
         return file.read() == found.digest()
 
 
-def rotate(paths: Iterable[Path], newest: Path, keep: int) -> tuple[list[Path], list[Path]]:
+def rotate(paths: Iterable[Path], newest: Path, keep: int) -> list[Path]:
     """Delete all but ``keep`` of the snapshots with the same data as ``newest``; their names begin with their time.
 
-    Returns the deleted snapshots, and those that are kept because etcd has been emptied or replaced since. The
-    snapshots that lead back from the last upgrades stay too.
+    Returns the deleted snapshots. Those from before etcd was emptied or replaced stay, and so do those that lead back
+    from the last upgrades.
     """
-    uid, others = uid_in(newest), {path: uid_in(path) for path in sorted(paths) if path != newest}
-    own = [*(path for path in others if others[path] == uid), newest]
+    uid = uid_in(newest)
+    older = [path for path in sorted(paths) if path != newest and uid_in(path) == uid]
+    own = [*older, newest]
     ways_back = _ways_back(own)
     old = [path for path in own[:-keep] if path not in ways_back]
     for path in old:
         path.unlink()
         record_path(path).unlink(missing_ok=True)
-    return old, [path for path in others if others[path] not in {uid, ""}]
+    return old
+
+
+def of_other_data(paths: Iterable[Path], newest: Path) -> list[Path]:
+    """Return those of ``paths`` that have another Kubernetes cluster than ``newest``, the oldest first."""
+    uid = uid_in(newest)
+    return [path for path in sorted(paths) if uid_in(path) not in {uid, ""}]
 
 
 def _ways_back(paths: Iterable[Path]) -> set[Path]:

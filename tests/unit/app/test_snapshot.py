@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import shutil
 from typing import TYPE_CHECKING
 
 import pytest
@@ -7,10 +8,14 @@ import pytest
 from scaler.app import snapshot
 from scaler.errors import IntegrityError, StepError
 from scaler.facts import snapshots
+from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.model.etcd import SnapshotStatus
 from tests.fakes import etcd_files
 from tests.fakes.context import hosts
+from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.session import FakeSession, session
+from tests.messages import causes, naming
+from tests.unit.cli.commands import opened, run_json
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -22,7 +27,7 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
     return session(tmp_path, hosts("n1"))
 
 
-def take(live: FakeSession, place: Path | None = None, keep: int = 7) -> snapshot.SavedSnapshot:
+def take(live: FakeSession, place: Path | None = None, keep: int | None = None) -> snapshot.SavedSnapshot:
     live.clock.sleep(1)
     return snapshot.take(live, place, keep=keep, progress=lambda _: None)
 
@@ -70,10 +75,36 @@ def test_a_snapshot_older_than_etcd_is_deleted_and_the_others_are_kept(
 def test_snapshots_of_another_cluster_in_the_same_directory_stay(live: FakeSession, tmp_path: Path) -> None:
     place = tmp_path / "backup"
     place.mkdir()
-    other = place / f"snapshot-{live.name}-eu-20300101-000000-aaaa.db"
+    other = place / f"snapshot-{live.name}-eu-20200101-000000-aaaa.manual.db"
     other.write_text("")
     paths = [take(live, place, keep=1).path for _ in range(2)]
     assert sorted(place.glob("*.db")) == sorted([paths[1], other])
+
+
+@pytest.mark.parametrize("owner", ["", "night", "night-2", "manual"])
+def test_only_the_snapshots_of_the_same_owner_are_rotated(
+    live: FakeSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, owner: str
+) -> None:
+    place = tmp_path / "backup"
+    taken: dict[str, Path] = {}
+    for job in ("", "night", "night-2", "manual"):
+        monkeypatch.setenv(JOB_VARIABLE, job)
+        taken[job] = take(live, place).path
+    of_last_release = place / f"snapshot-{live.name}-20200101-000000-aaaa.db"
+    shutil.copy(taken[owner], of_last_release)
+    shutil.copy(snapshots.record_path(taken[owner]), snapshots.record_path(of_last_release))
+    monkeypatch.setenv(JOB_VARIABLE, owner)
+    newest = take(live, place, keep=1)
+    assert newest.removed == (taken.pop(owner),)
+    assert set(place.glob("*.db")) == {newest.path, of_last_release, *taken.values()}
+
+
+def test_the_command_deletes_nothing_without_keep(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    opened(FakeControlPlane(tmp_path), monkeypatch, tmp_path)
+    place = tmp_path / "backup"
+    for _ in range(8):
+        assert run_json("snapshot", "--directory", str(place))["data"]["removed"] == []
+    assert len(run_json("snapshot", "--directory", str(place), "--keep", "2")["data"]["removed"]) == 7
 
 
 def serve(live: FakeSession, monkeypatch: pytest.MonkeyPatch, uid: str) -> None:
@@ -112,6 +143,8 @@ def test_the_snapshots_of_an_emptied_etcd_replace_no_good_ones(
     snapshots.record_path(good[0]).unlink()
     serve(live, monkeypatch, uid)
     later = [take(live, keep=2) for _ in range(3)]
-    assert (later[-1].of_other_data, later[-1].removed) == (tuple(good), (later[0].path,))
+    assert later[-1].removed == (later[0].path,)
+    assert causes(later[-1].findings) == ["action: etcd-data-replaced"]
+    assert later[-1].findings[0].fix == naming(f"scaler restore --snapshot {good[-1]}")
     assert all(path.exists() for path in good)
     assert not snapshots.record_path(later[0].path).exists()
