@@ -19,15 +19,17 @@ if TYPE_CHECKING:
 CHANGE = "restore"
 # A new revision follows the clock, so that it is above those of all earlier restores, also of unknown ones.
 _REVISIONS_PER_SECOND = 100_000
+# The members may take this many writes between the reading of their revisions and their stop.
+_MARGIN = 1_000_000
 # Only for data that is ahead of the clock already: the clock needs almost three hours to catch up with this,
-# and until then a restore of older data would lower the revision.
+# and until then a restore without a readable member would lower the revision.
 _FALLBACK_BUMP = 1_000_000_000
 
 
-def new_revision(restore: Restore, revision: int) -> int:
-    """Return the revision at which data with ``revision`` continues: clients then list all objects again."""
+def new_revision(restore: Restore, highest: int) -> int:
+    """Return the revision at which etcd continues, above the ``highest`` known one: clients then list all again."""
     by_clock = int(restore.began.timestamp()) * _REVISIONS_PER_SECOND
-    return by_clock if by_clock > revision else revision + _FALLBACK_BUMP
+    return by_clock if by_clock > highest + _MARGIN else highest + _FALLBACK_BUMP
 
 
 def new_balancers(cluster: Cluster, restore: Restore) -> list[str]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 from scaler.errors import IntegrityError, ScalerError, StepError
 from scaler.facts import etcd_data
 from scaler.gateways.local.store import Binary
-from scaler.gateways.ssh import host_script, large_files
+from scaler.gateways.ssh import host_script, large_files, on_each
 from scaler.gateways.ssh.large_files import RemoteFile
 from scaler.gateways.timeouts import seconds_for
 from scaler.host.change.etcd.restore import ARCHIVE, PROGRAM_SECONDS, SNAPSHOT, SOURCE
@@ -26,7 +26,7 @@ from scaler.steps.etcd.bootstrap import end_bootstrap
 from scaler.steps.etcd.health import peer_url
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
     from pathlib import Path
 
     from scaler.facts.etcd_data import InstalledComponents, InstalledMember
@@ -84,6 +84,22 @@ def member_on(context: StepContext, host: Host) -> InstalledMember:
     if member is None:
         raise StepError(f"{host.name} has no unit etcd.service any more")
     return member
+
+
+def read_member(context: StepContext, host: Host) -> MemberFiles:
+    """Return the present data of the member on ``host``."""
+    installed = etcd_data.read_installed(context.ssh, host)
+    return etcd_data.read_member(context.ssh, host, installed, context.cluster.settings) or MemberFiles()
+
+
+def on_all(members: Sequence[Host], read: Callable[[Host], MemberFiles]) -> dict[str, MemberFiles]:
+    """Return the result of ``read`` for each member, by name; raises the error of the first that fails."""
+    found = {}
+    for name, result in on_each(members, read).items():
+        if isinstance(result, ScalerError):
+            raise result
+        found[name] = result
+    return found
 
 
 def run_script(
@@ -224,7 +240,10 @@ class StageData(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Copy the snapshot from the host of the trial, and restore it on each host."""
         restore, proof = restore_of(context), context[PROOFS][-1]
-        source, revision = context.plan.host(proof.host), new_revision(restore, proof.data.revision)
+        source = context.plan.host(proof.host)
+        present = on_all(hosts, lambda host: read_member(context, host))
+        revisions = [files.data.revision for files in present.values() if files.data]
+        revision = new_revision(restore, max([proof.data.revision, *revisions]))
         urls = {host.name: member_on(context, host).peer_urls or peer_url(host) for host in hosts}
         members = ",".join(f"{name}={url}" for name in urls for url in urls[name].split(","))
         # All members raise the revision in the same way, or the digests of their data would differ.

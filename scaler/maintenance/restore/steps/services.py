@@ -4,13 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import ScalerError, StepError
-from scaler.facts import etcd_data
-from scaler.gateways.ssh import on_each
+from scaler.errors import StepError
 from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.steps.api_servers import start_api_server
-from scaler.maintenance.restore.steps.data import PROOFS, PROVE_DATA, STAGE_DATA, restore_of, run_script
+from scaler.maintenance.restore.steps.data import (
+    PROOFS,
+    PROVE_DATA,
+    STAGE_DATA,
+    on_all,
+    read_member,
+    restore_of,
+    run_script,
+)
 from scaler.maintenance.restore.steps.fence import must_be_silent
 from scaler.maintenance.restore.steps.guard import must_be_replaceable
 from scaler.maintenance.restore.steps.unverified_settings import start_or_revert
@@ -22,7 +28,7 @@ from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_
 from scaler.steps.etcd.health import client_url, data_difference, retry_until_done
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
 
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
@@ -64,7 +70,7 @@ class HaltControlPlane(FixedDescription, NoUndo):
         restore = restore_of(context)
         members, masters = ([h for h in hosts if h.name in names] for names in (restore.members, restore.masters))
         must_be_silent(context.ssh, members, restore.fenced)
-        before = _on_all(members, lambda host: _read_member(context, host))
+        before = on_all(members, lambda host: read_member(context, host))
         _must_still_be_safe(context, before)
 
         def stop_master(host: Host) -> None:
@@ -86,23 +92,9 @@ class HaltControlPlane(FixedDescription, NoUndo):
         return failures
 
 
-def _on_all(members: Sequence[Host], read: Callable[[Host], MemberFiles]) -> dict[str, MemberFiles]:
-    found = {}
-    for name, result in on_each(members, read).items():
-        if isinstance(result, ScalerError):
-            raise result
-        found[name] = result
-    return found
-
-
-def _read_member(context: StepContext, host: Host) -> MemberFiles:
-    installed = etcd_data.read_installed(context.ssh, host)
-    return etcd_data.read_member(context.ssh, host, installed, context.cluster.settings) or MemberFiles()
-
-
 def _record_stop(context: StepContext, members: Sequence[Host]) -> dict[str, MemberFiles]:
     failed = "the end of its log cannot be recorded"
-    return _on_all(members, lambda host: run_script(context, host, "record_stop", MemberFiles, failed))
+    return on_all(members, lambda host: run_script(context, host, "record_stop", MemberFiles, failed))
 
 
 def _must_still_be_safe(context: StepContext, members: Mapping[str, MemberFiles]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -111,6 +112,26 @@ def test_a_second_restore_keeps_the_old_data_of_both(build: Build) -> None:
         revisions.append(cluster.etcd.revision)
         cluster.fakes.clock.sleep(60)
     assert (len(set(cluster.old_data("m1"))), revisions[0] < revisions[1]) == (2, True)
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+@pytest.mark.parametrize("seconds", [-3600, 1])
+def test_the_revision_stays_above_that_of_the_members_whatever_the_clock_says(
+    build: Build, monkeypatch: pytest.MonkeyPatch, seconds: int, *, is_running: bool
+) -> None:
+    cluster = build(masters=1)
+    snapshot, clock = save(cluster), cluster.fakes.clock
+    began = clock.now()
+    run("restore", "--snapshot", snapshot)
+    cluster.etcd.revision += 500_000
+    cluster.write("newer")
+    served = cluster.etcd.revision
+    if not is_running:
+        cluster.stop("m1")
+    read_time, error = clock.now, began + timedelta(seconds=seconds) - clock.now()
+    monkeypatch.setattr(clock, "now", lambda: read_time() + error)
+    run("restore", "--snapshot", snapshot)
+    assert cluster.etcd.revision > served
 
 
 def test_the_revision_rises_when_an_old_snapshot_follows_one_of_restored_data(build: Build) -> None:
