@@ -68,6 +68,7 @@ def list_certificates(
 
         with opened(read_cluster(flags.cluster)) as session:
             found = listing.collect(session, hosts or (), report.say)
+        report.warn(*listing.unread_hosts(found))
         report.result(certs_view.data(found), partial(certs_view.show, found, verbose=verbose), listing.error(found))
 
 
@@ -92,17 +93,16 @@ def renew(
 
     Each keeps its key, subject, names and usages. It lasts a year, or keeps its end if that is later, and never
     outlasts its CA. Masters restart one at a time, out of the load balancer, and workers in batches; pods keep running.
-    A worker that is off is named, and blocks nothing.
+    A host that is off blocks no other.
 
     If certificates have expired and the API does not answer, this command recovers the cluster over SSH.
 
-    Exit code 0: all that is due is renewed, or nothing is. 2: a certificate that ends soon had to be left, or a host
-    that you named was not read.
+    Exit code 0: all that is due is renewed, or nothing is. 2: a certificate had to be left, or a host
+    was not read.
     """
     with changing("certs renew", flags) as command:
         from datetime import timedelta
 
-        from scaler.cli.output import outcome
         from scaler.maintenance.certs import planning
         from scaler.model.durations import of_option
 
@@ -120,11 +120,7 @@ def renew(
                 timedelta(seconds=seconds), everything, ca, runtime_restarts=allowed, command=command_line
             )
             wanted = planning.prepare(session, hosts or (), options, progress=command.report.say)
-            run = command.change.perform(session, wanted)
-            now = session.clock.now()
-            left = None if flags.plan else planning.error(wanted, options, session.cluster, now, named=bool(hosts))
-            show = partial(outcome.show, run, verbose=flags.verbose)
-            command.report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}) or left)
+            command.carry_out(session, wanted)
 
         command.change.on_hosts(flags.cluster, " ".join(["certs renew", *(hosts or ())]), act)
 
@@ -158,5 +154,6 @@ def approve_requests(
                 command.change.check_digest(session, Proposal(wanted, None, bool(hosts), custom_printer=show))
 
             found = serving.approve(session, plan_only=flags.plan, check=check)
+        command.report.warn(*found.refused)
         show = partial(requests_view.show, found, plan_only=flags.plan, verbose=verbose)
         command.report.result(requests_view.data(found, plan_only=flags.plan), show)

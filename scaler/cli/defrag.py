@@ -20,8 +20,8 @@ def defrag(flags: BasicChangeFlags) -> None:
     Defragment one member at a time, the leader last: those with at least 100 MiB of which 45% are unused, and those
     near their quota. With the alarm NOSPACE: compact, defragment all members, and disarm the alarm.
 
-    Exit code 0: done, or no member needs it. 4: etcd's version is unsafe, or a disk is too small. 5: etcd's quorum
-    would be lost. 9: a step failed, or etcd is still full.
+    Exit code 0: done, or no member needs it. 2: a member that may need it was skipped. 4: etcd's version is unsafe, or
+    a disk is too small. 5: etcd's quorum would be lost. 9: a step failed, or etcd is still full.
     """
     with changing("defrag", flags) as command:
         from scaler.maintenance.defrag.planning import prepare

@@ -52,7 +52,7 @@ def set_endpoint(
     Add the new name to the API servers' certificates, set up the load balancers, and move one node, then the others in
     batches. The old endpoint keeps working, workloads keep running, and tokens stay valid.
 
-    A host that is off is named, and blocks nothing. Run the same command again to move it.
+    Exit code 0: all hosts use the new endpoint. 2: a host or an object was left out; the same command moves it later.
     """
     with changing("set-endpoint", replace(flags, prepare=prepare)) as command:
         from scaler.cli.output import outcome
@@ -68,7 +68,7 @@ def set_endpoint(
 
             def show() -> None:
                 outcome.show(run, verbose=flags.verbose)
-                if wanted.empty:
+                if wanted.empty and not wanted.findings:
                     typer.echo(f"{session.cluster.settings.api_endpoint} is the endpoint already: nothing to do")
 
             command.report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}))

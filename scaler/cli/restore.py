@@ -55,9 +55,9 @@ def restore(
 
     Data that a quorum serves is replaced only with --snapshot.
 
-    Exit code 0: the API is back. 3: an unknown host, or the snapshot is missing or of another cluster. 4: a host
-    neither answers nor is named with --dead-hosts, or cannot take the data. 5: etcd has quorum, and no snapshot is
-    named. 8: the snapshot is damaged. 9: a step failed.
+    Exit code 0: the API is back, and pods run. 2: a part is not repaired or not verified. 3: an unknown host, or the
+    snapshot is missing or of another cluster. 4: a host neither answers nor is named with --dead-hosts, or cannot take
+    the data. 5: etcd has quorum, and no snapshot is named. 8: the snapshot is damaged. 9: a step failed.
     """
     with changing("restore", flags) as command:
         from scaler.maintenance.restore.planning import RestoreRequest, prepare

@@ -6,17 +6,20 @@ from typing import TYPE_CHECKING
 
 from scaler.app.certs import last_seen
 from scaler.engine.journal import state_dir
-from scaler.errors import InputError, PartialError, PreflightError, UnreachableError
+from scaler.errors import InputError, PreflightError, UnreachableError
 from scaler.install.certificates import etcd_and_masters, survey
 from scaler.model.certificates import HERE, CertificateList
-from scaler.model.summaries import host_list
+from scaler.model.findings import Finding, as_error
+from scaler.model.summaries import host_list, without_name
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from scaler.app.session import Session
     from scaler.errors import ScalerError
     from scaler.model.inventory import Cluster, Host
+
+_AGAIN = "fix the cause, then run the same command again"
 
 
 def choose_hosts(cluster: Cluster, names: Sequence[str]) -> list[Host]:
@@ -53,11 +56,17 @@ def collect(
     return found
 
 
+def unread_hosts(found: CertificateList) -> Iterator[Finding]:
+    """Yield a finding for each host whose certificates are not listed."""
+    for name, reason in found.away.items():
+        message = f"its certificates were not read: {without_name(name, reason)}"
+        yield Finding.unmet("certificates-not-read", message, fix=_AGAIN, subject=name)
+
+
 def error(found: CertificateList) -> ScalerError | None:
-    """Return the error that the command ends with: a certificate has expired, or a host was not read."""
+    """Return an error if a certificate has expired, or if no host was read."""
     if expired := [each.host for each in found.certificates if each.ends < found.at]:
         return PreflightError("certificates have expired on " + host_list(expired), hint="scaler certs renew")
-    if not found.away:
-        return None
-    kind = PartialError if any(each.host != HERE for each in found.certificates) else UnreachableError
-    return kind("not read: " + host_list(found.away), hint="run the same command again when they answer")
+    if found.away and all(each.host == HERE for each in found.certificates):
+        return as_error(unread_hosts(found), UnreachableError)
+    return None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.gateways import kube
+from scaler.model.findings import Finding
 from scaler.pki.approval import SERVING_SIGNER, waiting
 
 if TYPE_CHECKING:
@@ -14,23 +15,25 @@ if TYPE_CHECKING:
 
 
 class ServingRequests(NamedTuple):
-    """By node: the pending request that is exactly its own, or else why its request is refused."""
+    """The pending request that is exactly its own, by node, and a finding for each other request."""
 
     matching: dict[str, str]
-    refused: dict[str, str]
+    refused: list[Finding]
 
 
 def approve(
     session: Session, *, plan_only: bool, check: Callable[[ServingRequests], None] = lambda _: None
 ) -> ServingRequests:
     """Approve the newest matching request of each inventory node, unless ``plan_only`` or ``check`` raises."""
-    api, cluster, found = session.kube, session.cluster, ServingRequests({}, {})
+    api, cluster, found = session.kube, session.cluster, ServingRequests({}, [])
     members = {host.name: host for host in (*cluster.masters, *cluster.workers)}
     pending = [csr for csr in kube.csrs(api) if csr.pending and csr.spec.signer == SERVING_SIGNER]
     for name, each in sorted(waiting(pending, kube.nodes(api) if pending else (), members).items()):
         # A kubelet reports its addresses itself, so only the inventory can confirm them.
         if why := each.refusal if name in members else "the node is not in the inventory":
-            found.refused[name] = f"its request {each.request} is not approved: {why}"
+            message = f"its request {each.request} is not approved: {why}"
+            fix = f"check it, then approve or deny it: scaler kubectl -- describe csr {each.request}"
+            found.refused.append(Finding.action("serving-request-refused", message, fix=fix, subject=name))
         else:
             found.matching[name] = each.request
     check(found)

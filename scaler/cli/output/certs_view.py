@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.cli.output.console import lines, out, paragraph
-from scaler.model.summaries import by_host, host_list, shown
+from scaler.cli.output.console import lines, out
+from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -35,9 +35,6 @@ def show(found: CertificateList, *, verbose: bool = False) -> None:
     console = out()
     for row, line in zip(rows, lines(rows), strict=True):
         console.out(line, style="red" if row[1] == "expired" else None)
-    if found.away:
-        away = by_host((name, f"not read: {why}") for name, why in found.away.items())
-        paragraph(console, shown(away, verbose=verbose), "yellow")
 
 
 def _left(ends: datetime, now: datetime) -> str:

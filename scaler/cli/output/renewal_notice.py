@@ -10,6 +10,7 @@ from scaler.cli.output.console import out, paragraph
 from scaler.cli.output.hints import add_cluster_option
 from scaler.gateways.kube import kubeconfig
 from scaler.install.workers import CERTIFICATES_END
+from scaler.model.findings import Finding
 from scaler.pki import bundles
 
 if TYPE_CHECKING:
@@ -46,6 +47,17 @@ def _has_renewal_job(cluster: Cluster) -> bool:
     from scaler.jobs.certificates import are_renewed
 
     return are_renewed(cluster)
+
+
+def finding(cluster: Cluster, end: datetime) -> Finding:
+    """Return that a certificate expires at ``end``, and how to renew it."""
+    jobs_file = cluster.directory / "jobs.yaml"
+    return Finding.action(
+        "no-renewal-job",
+        f"no job renews certificates, and the earliest known one expires on {end:%Y-%m-%d}",
+        fix=f"add a job with the action {{do: certs, renew: true}} to {jobs_file}, "
+        "or run in the weeks before: scaler certs renew",
+    )
 
 
 def show(cluster: Cluster, end: datetime) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -10,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app.certs.listing import choose_hosts
 from scaler.drivers import lb
 from scaler.engine.journal import state_dir
-from scaler.errors import GuardError, InputError, PartialError, PreflightError, ScalerError, UnreachableError
+from scaler.errors import GuardError, InputError, PreflightError, ScalerError, UnreachableError
 from scaler.facts.certificates import needs_restart
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import node_metadata
@@ -19,6 +20,7 @@ from scaler.host.read.certificates import SERVICES
 from scaler.install.certificates import etcd_and_masters, signer_for, survey
 from scaler.maintenance.certs import recipe
 from scaler.model.certificates import HERE, DueCertificate, Renewal
+from scaler.model.findings import Finding
 from scaler.model.summaries import by_host, host_list, shown, without_name
 from scaler.pki.certificates import BACKDATE, LEAF_LIFE
 from scaler.plan import may_stop, standby_nodes
@@ -76,22 +78,6 @@ def replan(session: Session, intended: Plan, *, progress: Callable[[str], None])
     return _plan(session, hosts, options, progress, named=True)
 
 
-def error(
-    plan: Plan, options: RenewalOptions, cluster: Cluster, now: datetime, *, named: bool = False
-) -> ScalerError | None:
-    """Return an error if a certificate that ends soon stays, or if a master, member or ``named`` host was not read."""
-    renewal = plan.renewal or Renewal()
-    urgent = [each.host for each in renewal.left if each.ends < now + options.within]
-    control_plane = {host.name for host in etcd_and_masters(cluster)}
-    unread = [name for name in renewal.away if named or name in control_plane]
-    if not urgent and not unread:
-        return None
-    return PartialError(
-        "not all certificates are renewed on " + host_list([*urgent, *unread]),
-        hint="fix what the warnings name, then run the same command again",
-    )
-
-
 def _plan(
     session: Session, hosts: Sequence[Host], options: RenewalOptions, progress: Callable[[str], None], *, named: bool
 ) -> Plan:
@@ -112,17 +98,18 @@ def _plan(
         restarts={host.name: restarts[host.name] for host in hosts if host.name in restarts},
         left=tuple(selection.not_renewable.values()),
         away={host.name: skipped_hosts[host.name] for host in hosts if host.name in skipped_hosts},
-        runtime_restarts=tuple(runtimes),
+        runtime_restarts=tuple(each.subject for each in runtimes),
     )
     broken, without_api = _diagnose(session, selection, changed) if changed or selection.not_renewable else ([], False)
     if not broken and not without_api:
         _must_allow_etcd_restart(session, planned, renewal, read)
     warnings = [
-        *_omission_warnings(not_renewable=renewal.left, skipped_hosts=renewal.away),
-        *_outage_warnings(cluster, renewal, broken),
-        *runtimes.values(),
+        *selection.unmet(selection.not_renewable),
+        *_left_out(renewal.away, options.command),
+        *_outages(cluster, renewal, broken),
+        *runtimes,
+        *_network_copies(selection),
     ]
-    warnings += _network_warnings(selection)
     if cluster.standby and not named and not without_api:
         warnings += _standby_warnings(session)
     plan = recipe.plan(
@@ -170,6 +157,7 @@ class _Selection:
         self.read, self.now, self._signer, self._options = read, now, signer, options
         self.due: list[FoundCertificate] = []
         self.not_renewable: dict[tuple[str, str], DueCertificate] = {}
+        self._obstacles: dict[tuple[str, str], Finding] = {}
         self._restarts: dict[str, set[str]] = {}
         # What a process serves is renewed in its file.
         self.every = [each for each in read.certificates() if each.entry.source == "file" or each.entry.kind != "leaf"]
@@ -184,7 +172,7 @@ class _Selection:
         for each in own:
             everything = self._options.everything and (all_here or each.entry.host != HERE)
             if each.entry.kind != "ca" and (everything or self._is_due(each) or self._ends_with_old_ca(each)):
-                self._add(each, "" if each.entry.kind == "loopback" else self._why_not(each))
+                self._add(each, None if each.entry.kind == "loopback" else self._why_not(each))
 
     def restarts(self, host: str) -> tuple[str, ...]:
         """Return the services of ``host`` that are restarted, in order."""
@@ -205,6 +193,14 @@ class _Selection:
         entries = (each.entry for each in (*self.every, *served) if each.entry.ends < self.now)
         return {each.host for each in entries if each.kind != "ca" or each.fingerprint in cas}
 
+    def unmet(self, keys: Iterable[tuple[str, str]]) -> Iterator[Finding]:
+        """Yield a finding for each reason why certificates are left; ``keys`` are those of ``not_renewable``."""
+        by_obstacle: dict[Finding, list[DueCertificate]] = {}
+        for key in keys:
+            by_obstacle.setdefault(self._obstacles[key], []).append(self.not_renewable[key])
+        for obstacle, certificates in by_obstacle.items():
+            yield replace(obstacle, message=f"{_not_renewed(certificates)}: {obstacle.message}")
+
     def _is_due(self, each: FoundCertificate) -> bool:
         return each.entry.fingerprint in self._options.planned or each.entry.ends < self.now + self._options.within
 
@@ -223,32 +219,42 @@ class _Selection:
         ending = newest.not_valid_after_utc < self.now + max(options.within, LEAF_LIFE)
         wanted = entry.fingerprint in options.planned or (options.ca and (ending or options.everything))
         if newest != each.parsed or (wanted and self._signer.can_sign(newest)):
-            self._add(each, "")
-        elif signs and (wanted or self._is_due(each)):
-            reason = f"it is a CA: {_RENEW_CA}" if self._signer.can_sign(newest) else self._no_key(each)
-            self.not_renewable.setdefault(("", entry.fingerprint), _as_due(each, reason))
+            self._add(each, None)
+        elif signs and (wanted or self._is_due(each)) and ("", entry.fingerprint) not in self.not_renewable:
+            is_ca = Finding.unmet("ca-not-renewed", "it is a CA", fix=_RENEW_CA)
+            self._leave(("", entry.fingerprint), each, is_ca if self._signer.can_sign(newest) else _no_key(each))
 
-    def _why_not(self, each: FoundCertificate) -> str:
+    def _why_not(self, each: FoundCertificate) -> Finding | None:
         if not self._signer.can_sign(each.parsed):
-            return self._no_key(each)
+            return _no_key(each)
         end, day = self._signer.end(each.parsed), timedelta(days=1)
         if end < self.now + LEAF_LIFE - day and end < max(self.now, each.entry.ends) + day:
-            return f"no certificate outlasts its CA, which ends on {end:%Y-%m-%d}: {_RENEW_CA}"
-        return ""
+            message = f"no certificate outlasts its CA, which ends on {end:%Y-%m-%d}"
+            return Finding.unmet("ca-ends-first", message, fix=_RENEW_CA)
+        return None
 
-    def _no_key(self, each: FoundCertificate) -> str:
-        return f"the key of {each.entry.issuer} is neither in pki_dir nor on the control plane; copy it into pki_dir"
+    def _leave(self, key: tuple[str, str], each: FoundCertificate, obstacle: Finding) -> None:
+        self.not_renewable[key] = _as_due(each, str(obstacle))
+        self._obstacles[key] = obstacle
 
-    def _add(self, each: FoundCertificate, reason: str) -> None:
+    def _add(self, each: FoundCertificate, obstacle: Finding | None) -> None:
         entry, services = each.entry, self.read.found[each.entry.host].services
         if in_pods := [name for name in entry.used_by if not services[name].unit]:
-            reason = f"{', '.join(in_pods)} has no systemd unit; for static pods use: kubeadm certs renew all"
+            obstacle = Finding.unmet(
+                "certificate-of-static-pod",
+                f"{', '.join(in_pods)} has no systemd unit",
+                fix="for static pods use: kubeadm certs renew all",
+            )
         if entry.host == HERE and not os.access(Path(entry.what).resolve().parent, os.W_OK):
-            reason = "this user cannot write to its directory"
-        if reason and entry.kind == "ca" and self._options.ca:
-            raise GuardError(f"{entry.host}: {entry.what} cannot be replaced: {reason}", hint="nothing was changed")
-        if reason:
-            self.not_renewable[entry.host, f"{entry.what} {entry.fingerprint}"] = _as_due(each, reason)
+            obstacle = Finding.unmet(
+                "certificate-not-writable",
+                "this user cannot write to its directory",
+                fix="run the same command as the directory's owner",
+            )
+        if obstacle and entry.kind == "ca" and self._options.ca:
+            raise GuardError(f"{entry.host}: {entry.what} cannot be replaced: {obstacle}", hint="nothing was changed")
+        if obstacle:
+            self._leave((entry.host, f"{entry.what} {entry.fingerprint}"), each, obstacle)
             return
         self.due.append(each)
         self._signer.due.add(each.parsed)
@@ -256,14 +262,19 @@ class _Selection:
         self._restarts.setdefault(entry.host, set()).update(restarted)
 
 
+def _no_key(each: FoundCertificate) -> Finding:
+    message = f"the key of {each.entry.issuer} is neither in pki_dir nor on the control plane"
+    return Finding.unmet("ca-key-missing", message, fix="copy it into pki_dir")
+
+
 def _as_due(each: FoundCertificate, reason: str = "", new_ends: datetime | None = None) -> DueCertificate:
     fields = each.entry.model_dump(include=set(DueCertificate.model_fields))
     return DueCertificate(**fields, reason=reason, new_ends=new_ends)
 
 
-def _check_runtimes(selection: _Selection, hosts: Iterable[Host], options: RenewalOptions) -> dict[str, str]:
-    """Return a warning for each host whose container runtime restarts; raises GuardError if that is not allowed."""
-    warnings = {}
+def _check_runtimes(selection: _Selection, hosts: Iterable[Host], options: RenewalOptions) -> list[Finding]:
+    """Return a finding for each host whose container runtime restarts; raises GuardError if that is not allowed."""
+    findings = []
     for host in hosts:
         restarts = selection.restarts(host.name)
         # The run also restarts a component of the control plane that is down.
@@ -273,14 +284,15 @@ def _check_runtimes(selection: _Selection, hosts: Iterable[Host], options: Renew
             if service.runtimes and (name in restarts or (name in CONTROL_PLANE and not service.started))
         ]
         if causes:
-            warnings[host.name] = f"{host.name}: systemd restarts {', '.join(causes)}, which can stop all pods there"
-    if refused := [(name, why) for name, why in warnings.items() if name not in options.runtime_restarts]:
+            message = f"systemd restarts {', '.join(causes)}, which can stop all pods there"
+            findings.append(Finding.impact("runtime-restarts", message, subject=host.name))
+    if refused := [(each.subject, each.problem) for each in findings if each.subject not in options.runtime_restarts]:
         raise GuardError(
             by_host(refused),
             hint="nothing was changed; change the runtime's dependency to Wants=, or drain each node before you "
             f"renew it by name; to accept the restart: {options.command} --allow-runtime-restart",
         )
-    return warnings
+    return findings
 
 
 def _diagnose(session: Session, selection: _Selection, changed: Collection[str]) -> tuple[list[str], bool]:
@@ -296,10 +308,11 @@ def _diagnose(session: Session, selection: _Selection, changed: Collection[str])
     broken = [name for name in members if name in changed and name in {*expired, *interrupted}]
     if not why or not (changed or expired):
         return broken, False
-    hopeless = [each for each in selection.not_renewable.values() if each.ends < selection.now and each.host in expired]
+    left = selection.not_renewable
+    hopeless = [key for key, each in left.items() if each.ends < selection.now and each.host in expired]
     if hopeless and not (broken or HERE in expired & set(changed)):
         raise PreflightError(
-            "\n".join([f"the API does not answer: {why}", *_why_not_renewed(hopeless)]),
+            "\n".join([f"the API does not answer: {why}", *map(str, selection.unmet(hopeless))]),
             hint="nothing was changed",
         )
     if others := [name for name in members if name in expired and name not in changed]:
@@ -315,22 +328,18 @@ def _diagnose(session: Session, selection: _Selection, changed: Collection[str])
     return broken, True
 
 
-def _why_not_renewed(certificates: Iterable[DueCertificate]) -> Iterator[str]:
-    """Yield a sentence for each reason why ``certificates`` cannot be renewed; the plan has each certificate."""
-    by_reason: dict[str, list[DueCertificate]] = {}
-    for certificate in certificates:
-        by_reason.setdefault(certificate.reason, []).append(certificate)
-    for reason, group in by_reason.items():
-        paths = list(dict.fromkeys(certificate.what for certificate in group))
-        named = ", ".join(paths[:_NAMED])
-        if len(paths) > _NAMED:
-            named += f" and {len(paths) - _NAMED} more"
-        hosts = shown(host_list(certificate.host for certificate in group))
-        first_end = min(certificate.ends for certificate in group)
-        yield f"not renewed, first end {first_end:%Y-%m-%d}: {named} on {hosts}: {reason}"
+def _not_renewed(certificates: Sequence[DueCertificate]) -> str:
+    """Return a summary of ``certificates``; the plan has each one."""
+    paths = list(dict.fromkeys(certificate.what for certificate in certificates))
+    named = ", ".join(paths[:_NAMED])
+    if len(paths) > _NAMED:
+        named += f" and {len(paths) - _NAMED} more"
+    hosts = shown(host_list(certificate.host for certificate in certificates))
+    first_end = min(certificate.ends for certificate in certificates)
+    return f"not renewed, first end {first_end:%Y-%m-%d}: {named} on {hosts}"
 
 
-def _standby_warnings(session: Session) -> list[str]:
+def _standby_warnings(session: Session) -> list[Finding]:
     """Return the warning about nodes on standby; none if the API does not answer, which a renewal does not need."""
     try:
         nodes = node_metadata(session.kube.within(_API_SECONDS))
@@ -339,28 +348,38 @@ def _standby_warnings(session: Session) -> list[str]:
     return standby_nodes.warnings(standby_nodes.find(session.cluster, nodes))
 
 
-def _network_warnings(selection: _Selection) -> Iterator[str]:
+def _network_copies(selection: _Selection) -> Iterator[Finding]:
     due = (each.entry for each in selection.due)
     if entries := [each for each in due if each.what in selection.read.found[each.host].of_network]:
-        yield (
-            f"the CNI plugin's {', '.join(sorted({each.what for each in entries}))} is renewed only on the hosts. If a "
-            "Secret such as calico-etcd-secrets has a copy, put the new file into it and restart its pods before "
-            f"{min(each.ends for each in entries):%Y-%m-%d}"
+        paths = ", ".join(sorted({each.what for each in entries}))
+        first_end = min(each.ends for each in entries)
+        yield Finding.action(
+            "cni-certificate-copy",
+            f"the CNI plugin's {paths} is renewed only on the hosts",
+            fix="if a Secret such as calico-etcd-secrets has a copy, put the new file into it and restart its pods "
+            f"before {first_end:%Y-%m-%d}",
         )
 
 
-def _omission_warnings(not_renewable: Iterable[DueCertificate], skipped_hosts: Mapping[str, str]) -> Iterator[str]:
-    """Yield the warnings for certificates that cannot be renewed, and for each skipped host with its reason."""
-    yield from _why_not_renewed(not_renewable)
-    for name, message in skipped_hosts.items():
-        reason = without_name(name, message)
-        yield f"{name} is left out: {reason}"
+def _left_out(reasons: Mapping[str, str], command: str) -> Iterator[Finding]:
+    """Yield a finding for each host in ``reasons``: nobody knows when its certificates end."""
+    for name, reason in reasons.items():
+        yield Finding.unmet(
+            "host-left-out",
+            f"its certificates are not renewed: {without_name(name, reason)}",
+            fix=f"fix the cause, then: {command}",
+            subject=name,
+        )
 
 
-def _outage_warnings(cluster: Cluster, renewal: Renewal, broken: Collection[str]) -> Iterator[str]:
+def _outages(cluster: Cluster, renewal: Renewal, broken: Collection[str]) -> Iterator[Finding]:
     restarted = {service for name, services in renewal.restarts.items() if name not in broken for service in services}
     balanced = cluster.masters[1:] and lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
     if "kube-apiserver" in restarted and not balanced:
-        yield "no load balancer has a second master: the API does not answer while its API server restarts"
+        yield Finding.impact(
+            "api-outage", "no load balancer has a second master: the API does not answer while its API server restarts"
+        )
     if "etcd" in restarted and not cluster.etcd[2:]:
-        yield "etcd has fewer than 3 members: it takes no writes while one of them restarts"
+        yield Finding.impact(
+            "etcd-outage", "etcd has fewer than 3 members: it takes no writes while one of them restarts"
+        )

@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from scaler.model.certificates import Renewal
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
 
 BATCH = 25
@@ -33,7 +34,7 @@ def plan(
     here: bool,
     broken: Sequence[str] = (),
     without_api: bool = False,
-    warnings: Iterable[str] = (),
+    warnings: Iterable[Finding] = (),
 ) -> Plan:
     """Return the plan for ``hosts``, and with ``here`` for this machine; ``broken`` hosts may be out of service.
 

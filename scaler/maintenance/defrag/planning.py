@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING
 from scaler.errors import PreflightError
 from scaler.maintenance.defrag import recipe, steps
 from scaler.model.etcd import Database
+from scaler.model.findings import Finding
 from scaler.plan import quorum
 from scaler.plan.refused import must_have_etcd_tls
 from scaler.steps.etcd import health
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.model.etcd import EtcdState, Member
@@ -37,7 +38,8 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     databases = {member: _database(state, member, hosts.get(member.id)) for member in state.members}
     chosen = [member for member, each in databases.items() if not each.skipped]
     steps.must_allow(state, chosen)
-    unsafe = [each for each in databases.values() if each.skipped and each.skipped == recipe.why_unsafe(each)]
+    omissions = list(_omissions(state, databases, hosts))
+    unsafe = any(each.cause == "etcd-unsafe-to-defragment" for each in omissions)
     if not chosen and (unsafe or state.is_full):
         raise PreflightError(
             "\n".join(["no member of etcd can be defragmented:", *(each.description for each in databases.values())]),
@@ -47,7 +49,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     for member in () if state.is_full else chosen:
         steps.must_have_room(session.ssh, hosts[member.id], databases[member].used_bytes)
     found = sorted(databases.values(), key=lambda each: each.member)
-    warnings = [*_warnings(state, found), *(f"{each.member} is skipped until its etcd is upgraded" for each in unsafe)]
+    warnings = [*_effects(state, found), *omissions]
     return recipe.plan(session.cluster, found, full=state.is_full, warnings=warnings)
 
 
@@ -73,18 +75,43 @@ def _database(state: EtcdState, member: Member, host: Host | None) -> Database:
     return database.model_copy(update={"skipped": why if host else "its host is not in the inventory's group etcd"})
 
 
-def _warnings(state: EtcdState, databases: Sequence[Database]) -> Iterator[str]:
+def _omissions(state: EtcdState, databases: Mapping[Member, Database], hosts: Mapping[int, Host]) -> Iterator[Finding]:
+    """Yield a finding for each skipped member that needs a defragmentation, or may need one."""
+    for member, database in databases.items():
+        name, message = database.member, f"it is not defragmented: {database.skipped}"
+        if not database.skipped:
+            continue
+        if member.learner:
+            # etcd defragments no learner; one that would raise the alarm again was refused before.
+            yield Finding.note("learner-not-defragmented", message, subject=name)
+        elif member.id not in state.healthy or member.id not in state.status:
+            yield Finding.unmet("member-unhealthy", message, fix="find the cause: scaler status", subject=name)
+        elif recipe.why_needless(database) and not state.is_full:
+            continue
+        elif member.id not in hosts:
+            yield Finding.unmet("member-not-listed", message, fix="list it there, then: scaler defrag", subject=name)
+        else:
+            fix = "upgrade etcd, then: scaler defrag"
+            yield Finding.unmet("etcd-unsafe-to-defragment", message, fix=fix, subject=name)
+
+
+def _effects(state: EtcdState, databases: Sequence[Database]) -> Iterator[Finding]:
+    chosen = [each for each in databases if not each.skipped]
     if state.is_full:
-        yield "etcd is full and takes no writes; until the alarm is disarmed, only this machine is locked"
-        for each in databases:
-            if each.skipped:
-                yield f"{each.member} is skipped, and may raise the alarm again"
-            elif why := recipe.why_unsafe(each):
-                yield f"{each.member}: {why}; a snapshot is taken first"
+        yield Finding.impact(
+            "etcd-full", "etcd is full and takes no writes; until the alarm is disarmed, only this machine is locked"
+        )
+        for each in chosen:
+            if why := recipe.why_unsafe(each):
+                yield Finding.impact("unsafe-defragmentation", f"{why}; a snapshot is taken first", subject=each.member)
         return
-    if not quorum.tolerance(count := len(state.voting_members)) and not all(each.skipped for each in databases):
-        yield f"etcd tolerates no failure (voting members: {count}): the API waits while a member is defragmented"
+    count = len(state.voting_members)
+    if chosen and not quorum.tolerance(count):
+        yield Finding.impact(
+            "api-outage",
+            f"etcd tolerates no failure (voting members: {count}): the API waits while a member is defragmented",
+        )
     for each in databases:
         if recipe.is_near_quota(each, each.used_bytes):
-            fill = each.used_bytes / each.quota_bytes
-            yield f"{each.member}: the data in use takes {fill:.0%} of the quota; {steps.MORE_SPACE}"
+            message = f"the data in use takes {each.used_bytes / each.quota_bytes:.0%} of the quota"
+            yield Finding.action("etcd-near-quota", message, fix=steps.MORE_SPACE, subject=each.member)

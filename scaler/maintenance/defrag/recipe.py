@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from scaler.model.etcd import Database
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster
 
 CHANGE = "defrag"
@@ -47,7 +48,7 @@ def why_unsafe(database: Database) -> str:
     return needed and f"etcd {database.version} can damage its database while it defragments (fixed in {needed})"
 
 
-def plan(cluster: Cluster, databases: Sequence[Database], *, full: bool, warnings: Iterable[str] = ()) -> Plan:
+def plan(cluster: Cluster, databases: Sequence[Database], *, full: bool, warnings: Iterable[Finding] = ()) -> Plan:
     """Return the plan for the ``databases`` that are not skipped; ``full`` is whether etcd has the alarm NOSPACE."""
     chosen = sorted((each for each in databases if not each.skipped), key=lambda each: (each.leader, each.member))
     names, hosts = [each.member for each in chosen], {host.name: host for host in cluster.etcd}

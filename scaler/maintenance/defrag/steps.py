@@ -9,6 +9,7 @@ from scaler.gateways.etcd import etcdctl_line
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import seconds_for
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import CompactIntent
 from scaler.plan import may_stop
 from scaler.steps.base import FixedDescription, NoUndo
@@ -154,7 +155,7 @@ class DisarmAlarm(FixedDescription, NoUndo):
                 )
             if health.is_nearly_full(size, quota):
                 advice = "remove this learner, which cannot be defragmented" if member.learner else MORE_SPACE
-                context.warn(f"etcd will soon be full again: {fill}; {advice}")
+                context.warn(Finding.action("etcd-near-quota", f"etcd will soon be full again: {fill}", fix=advice))
         context.etcd.disarm()
         return {}
 

@@ -27,7 +27,7 @@ class DefragView(ChangeView):
     def details(self) -> Iterator[str]:
         """Yield the database of each member, also of members that are skipped."""
         if self.plan.empty:
-            yield "no member is defragmented: nothing to do"
+            yield "no member is defragmented"
         yield from section("Databases:", [database.description for database in self.plan.databases])
 
     def edits(self, cluster: Cluster, common: Iterable[PlannedEdit]) -> Iterator[PlannedEdit]:

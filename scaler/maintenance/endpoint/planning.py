@@ -17,6 +17,7 @@ from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.local_files import changed_files
 from scaler.maintenance.endpoint.steps.objects import find_objects
 from scaler.model import summaries
+from scaler.model.findings import Finding
 from scaler.model.summaries import by_host, host_list
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.base import hosts_except
@@ -135,7 +136,7 @@ def _plan(
         without_name=[master.name for master in serving if master.name in {*lacking, *interrupted}],
         balancers=[host.name for host in balancers],
         new_backends=new_backends,
-        warnings=(*_warnings(cluster, change, lacking), *warnings),
+        warnings=(*_findings(cluster, change, lacking), *warnings),
     )
     return with_checks(session, after, plan, progress=progress) if balancers else session.with_checked_balancers(plan)
 
@@ -187,18 +188,31 @@ def _missing_backends(session: Session, change: EndpointChange) -> list[str]:
     return [m.name for m in cluster.masters if any(m.address not in {b.address for b in each} for each in found)]
 
 
-def _warnings(cluster: Cluster, change: EndpointChange, lacking: Sequence[str]) -> Iterator[str]:
-    yield from (f"{name} is left out: {why}" for name, why in change.away.items())
-    yield from (f"{name}: its container runtime restarts, which can stop all pods" for name in change.runtime_restarts)
-    if lacking and not (cluster.masters[1:] and (cluster.loadbalancers or cluster.settings.balancer_on_each_node)):
-        yield (
-            f"if the API server of {' or '.join(lacking)} does not reload its certificate, scaler restarts it; "
-            "the API does not answer there during the restart"
+def _findings(cluster: Cluster, change: EndpointChange, lacking: Sequence[str]) -> Iterator[Finding]:
+    for name, why in change.away.items():
+        fix = f"fix the cause, then: {change.command}"
+        yield Finding.unmet("host-left-out", f"it is left out: {why}", fix=fix, subject=name)
+    for name in change.runtime_restarts:
+        yield Finding.impact(
+            "runtime-restarts", "its container runtime restarts, which can stop all pods", subject=name
         )
-    if change.former_balancers:
-        yield f"the load balancer on {', '.join(change.former_balancers)} keeps running, but gets no new backends"
+    if lacking and not (cluster.masters[1:] and (cluster.loadbalancers or cluster.settings.balancer_on_each_node)):
+        yield Finding.impact(
+            "api-outage",
+            f"if the API server of {' or '.join(lacking)} does not reload its certificate, scaler restarts it; "
+            "the API does not answer there during the restart",
+        )
+    for name in change.former_balancers:
+        yield Finding.impact(
+            "balancer-retired", "its load balancer keeps running, but gets no new backends", subject=name
+        )
     if change.old == change.new or change.installs_balancers:
         return
     for master in cluster.masters:
         if master.name in change.away:
-            yield f"keep {master.name} out of {change.new} until a second run has added that name to its certificate"
+            yield Finding.action(
+                "master-lacks-endpoint-name",
+                f"its certificate may lack {change.name}",
+                fix=f"keep it out of {change.new} until a second run has added that name",
+                subject=master.name,
+            )

@@ -11,6 +11,7 @@ from scaler.plan.recipes import only_if, together
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.endpoint_change import EndpointChange
 
@@ -25,7 +26,7 @@ def plan(
     without_name: Sequence[str],
     balancers: Sequence[str],
     new_backends: Sequence[str],
-    warnings: Iterable[str],
+    warnings: Iterable[Finding],
 ) -> Plan:
     """Return the plan for ``hosts``; ``without_name`` are the masters whose certificate lacks the endpoint's name."""
     names, masters = [host.name for host in hosts], {master.name for master in cluster.masters}

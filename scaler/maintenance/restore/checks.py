@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
 from scaler.maintenance.restore.survey import UNCHANGED
+from scaler.model.findings import Finding
 from scaler.model.versions import parts
 
 if TYPE_CHECKING:
@@ -59,11 +60,12 @@ def must_have_room(name: str, files: MemberFiles, size_bytes: int) -> None:
             )
 
 
-def quota_warnings(members: Mapping[str, InstalledMember], data: DataSummary) -> Iterator[str]:
-    """Warn of data that may not fit; its final size is known only after the trial."""
+def quota_warnings(members: Mapping[str, InstalledMember], data: DataSummary) -> Iterator[Finding]:
+    """Name data that may not fit; its final size is known only after the trial."""
     for name, member in members.items():
         if not member.has_quota_for(data.size_bytes):
-            yield (
+            yield Finding.note(
+                "data-may-exceed-quota",
                 f"the data has {data.size_bytes >> 20} MiB, and the quota of {name} is {member.quota >> 20} MiB: "
-                "if defragmenting frees too little, the restore fails before anything stops"
+                "if defragmenting frees too little, the restore fails before anything stops",
             )

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 from pydantic import ValidationError
 
-from scaler.errors import InputError, PreflightError
+from scaler.errors import InputError
 from scaler.gateways.local import safe_yaml, user_files
 from scaler.gateways.ssh import host_files
-from scaler.maintenance.restore.survey import UNCHANGED
+from scaler.model.findings import Finding, refuse
 from scaler.pki.encryption import IDENTITY, EncryptionConfiguration
 
 if TYPE_CHECKING:
@@ -20,25 +20,26 @@ if TYPE_CHECKING:
 _FLAG = "--encryption-provider-config"
 
 
-def check_keys(session: Session, found: HostSurvey, restore: Restore, data: DataSummary) -> list[str]:
-    """Refuse a master that cannot read Secrets or ConfigMaps, and so would not get ready; warn of other objects."""
+def check_keys(session: Session, found: HostSurvey, restore: Restore, data: DataSummary) -> list[Finding]:
+    """Refuse a master that cannot read Secrets or ConfigMaps, and so would not get ready; report other objects."""
     warnings = []
     # The other masters have served a survivor's data before.
     names = [name for name in restore.masters if restore.snapshot or name in restore.rebuilt]
     for name in names:
         where, configuration = _read(session, found.states[name], rebuilt=name in restore.rebuilt)
         if configuration is None:
-            warnings.append(f"{name}: its encryption keys are not checked, since {where} cannot be read")
+            message = f"its encryption keys are not checked beforehand, since {where} cannot be read"
+            warnings.append(Finding.impact("encryption-keys-unchecked", message, subject=name))
             continue
         for stored in data.encryptions:
             if configuration.can_read(stored):
                 continue
-            problem = f"{name} cannot read the restored {stored.resource or 'objects'} {_how(stored)}"
+            message = f"it cannot read the restored {stored.resource or 'objects'} {_how(stored)}"
+            fix = f"{_remedy(stored)} to {where}, and on the other masters"
+            unreadable = Finding.unmet("encryption-key-missing", message, fix=fix, subject=name)
             if stored.resource:
-                raise PreflightError(
-                    problem, hint=f"{_remedy(stored)} to {where}, and on the other masters; {UNCHANGED}"
-                )
-            warnings.append(f"{problem}: {_remedy(stored)} to {where}")
+                refuse([unreadable])
+            warnings.append(unreadable)
     return warnings
 
 

@@ -13,6 +13,7 @@ from scaler.maintenance.restore import recipe
 from scaler.maintenance.restore.steps.observe import member_hosts
 from scaler.model import coredns
 from scaler.model.endpoints import join_host_port
+from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.model.summaries import host_list
 from scaler.plan.plan import Plan
@@ -47,15 +48,16 @@ def with_nodes(session: Session, plan: Plan, data_nodes: Collection[str] = ()) -
     return plan.model_copy(update={"restored_nodes": restored, "dns_nodes": dns_nodes, "warnings": warnings})
 
 
-def _silent_workers(session: Session, plan: Plan) -> Iterator[str]:
-    """Warn of the workers that cannot be compared with a snapshot; the run reuses the connections to the others."""
+def _silent_workers(session: Session, plan: Plan) -> Iterator[Finding]:
+    """Name the workers that cannot be compared with a snapshot; the run reuses the connections to the others."""
     if plan.restore is None or plan.restore.way != "snapshot":
         return
     results = on_each(session.cluster.working(), lambda host: installed_node.read(session.ssh, host))
     if silent := [name for name, result in results.items() if isinstance(result, ScalerError)]:
-        yield (
+        yield Finding.impact(
+            "workers-unreadable",
             f"these workers cannot be read, so their pod CIDRs cannot be compared: {host_list(silent)}; "
-            "power them on first, or they may stay cordoned until you run add-node"
+            "power them on first, or they may stay cordoned until you run add-node",
         )
 
 

@@ -22,6 +22,7 @@ from scaler.maintenance.restore.steps.guard import must_be_replaceable
 from scaler.maintenance.restore.survey import UNCHANGED
 from scaler.model import versions
 from scaler.model.etcd_data import Restore
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
 from scaler.plan.endpoint import find_owner
@@ -87,7 +88,8 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
             warnings += _check_hosts(session, found, restore, chosen.data)
     else:
         began = f"{restore.began:%Y-%m-%d %H:%M:%S} UTC"
-        warnings.append(f"this continues the restore that began on {began}; no member's data is replaced twice")
+        message = f"this continues the restore that began on {began}; no member's data is replaced twice"
+        warnings.append(Finding.impact("restore-continues", message))
         # The cluster may still have the journals of the snapshot, by which the inventory would be out of date.
         session.ignore_shared_journals()
     warnings += standby.balancer_warnings(session, recipe.new_balancers(session.cluster, restore))
@@ -128,8 +130,8 @@ def _choose_data(
     has_api = any(APISERVER in state.installed.running for state in found.states.values())
     was_halted = not has_api and any(record.phase != "finished" for record in found.records)
     if was_halted or (begun.unfinished and not found.outsiders):
-        warning = "this ends the unfinished restore, and keeps the present data; to replace it, add --snapshot FILE"
-        return chosen._replace(warnings=(warning,))
+        message = "this ends the unfinished restore, and keeps the present data; to replace it, add --snapshot FILE"
+        return chosen._replace(warnings=(Finding.impact("restore-ends", message),))
     raise _quorum_error(cluster, found)
 
 
@@ -218,7 +220,7 @@ def _versions(cluster: Cluster, found: HostSurvey, names: Sequence[str]) -> dict
     return {name: member.version if member else cluster.settings.etcd_version for name, member in installed.items()}
 
 
-def _check_hosts(session: Session, found: HostSurvey, restore: Restore, data: DataSummary) -> list[str]:
+def _check_hosts(session: Session, found: HostSurvey, restore: Restore, data: DataSummary) -> list[Finding]:
     """Raise PreflightError if a host cannot serve ``data``; return the warnings."""
     warnings = encryption.check_keys(session, found, restore, data)
     if restore.way == "start":
@@ -231,7 +233,7 @@ def _check_hosts(session: Session, found: HostSurvey, restore: Restore, data: Da
     return [*warnings, *checks.quota_warnings(installed, data)]
 
 
-def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warnings: Sequence[str]) -> Plan:
+def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warnings: Sequence[Finding]) -> Plan:
     cluster = session.cluster
     serving = [found.states[name].host for name in restore.serving]
     lost = [host for host in found.lost if host.address in restore.fenced]
@@ -281,7 +283,8 @@ def _with_balancers(session: Session, plan: Plan) -> Plan:
     has_balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
     if lost and not has_balancers and not find_owner(cluster.masters, cluster.settings.api_host, ()):
         names = host_list(host.name for host in lost)
-        warnings.append(f"scaler manages no load balancer: first remove {names} from {cluster.settings.api_endpoint}")
+        fix = f"first remove {names} from {cluster.settings.api_endpoint}"
+        warnings.append(Finding.action("lost-hosts-are-backends", "scaler manages no load balancer", fix=fix))
     return session.with_skipped_balancers(plan, warnings)
 
 
@@ -296,12 +299,16 @@ def _must_set_etcd_servers(session: Session, found: HostSurvey, restore: Restore
             )
 
 
-def _risks(session: Session, restore: Restore, lost: Sequence[Host]) -> Iterator[str]:
+def _risks(session: Session, restore: Restore, lost: Sequence[Host]) -> Iterator[Finding]:
     if lost and restore.way != "start" and not tolerance(len(restore.members)):
         count = len(restore.members)
-        yield f"etcd has {count} member{'s' * (count > 1)} afterwards, and tolerates no failure until you add more"
+        yield Finding.impact(
+            "no-fault-tolerance",
+            f"etcd has {count} member{'s' * (count > 1)} afterwards, and tolerates no failure until you add more",
+        )
     if owner := endpoint.lost_owner(session.cluster, lost):
-        yield (
+        yield Finding.impact(
+            "endpoint-lost",
             f"api_endpoint {session.cluster.settings.api_endpoint} is lost with {owner}: workers have no API until you "
-            f"run set-endpoint, and would use the old data if {owner} returned"
+            f"run set-endpoint, and would use the old data if {owner} returned",
         )

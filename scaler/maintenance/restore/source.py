@@ -13,6 +13,7 @@ from scaler.gateways.kube import kubeconfig
 from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.survey import UNCHANGED
 from scaler.model import versions
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.pki import bundles
 from scaler.plan.quorum import quorum
@@ -33,7 +34,7 @@ class DataSource(NamedTuple):
     way: Literal["start", "survivor", "snapshot"]
     member: str = ""
     data: DataSummary | None = None
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Finding, ...] = ()
 
 
 def read_snapshot(cluster: Cluster, path: Path) -> Snapshot:
@@ -64,7 +65,7 @@ def choose(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot | None, *, m
         return DataSource("start")
     if not voting or not voting[0].data.uid:
         raise PreflightError(
-            "\n".join(["no member of etcd that answers has the cluster's data", *warnings]),
+            "\n".join(["no member of etcd that answers has the cluster's data", *map(str, warnings)]),
             hint=_snapshot_hint(cluster),
         )
     sound = replacement.sound(voting)
@@ -75,7 +76,8 @@ def choose(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot | None, *, m
                 f"{alarm}, and no other member has the cluster's data",
                 hint=f"{_snapshot_hint(cluster)}; as a last resort, that file can be a copy of its member/snap/db",
             )
-        return DataSource("survivor", sound[0].name, sound[0].data, (*warnings, f"{alarm}; that data is not used"))
+        unused = Finding.impact("member-corrupt", f"{alarm}; that data is not used")
+        return DataSource("survivor", sound[0].name, sound[0].data, (*warnings, unused))
     if may_start and len(voting) >= quorum(survey.voters) and not survey.outsiders:
         if all(ETCD in survey.states[each.name].installed.running for each in voting):
             raise GuardError(
@@ -88,18 +90,16 @@ def choose(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot | None, *, m
     return DataSource("survivor", voting[0].name, voting[0].data, warnings)
 
 
-def _member_warnings(survey: HostSurvey) -> Iterator[str]:
-    for name, state in survey.states.items():
-        if state.files and not (state.files.data and state.files.log):
-            yield (
-                f"{name}: its data cannot be read: {state.files.damage}"
-                if state.files.damage
-                else f"{name} has no data"
-            )
+def _member_warnings(survey: HostSurvey) -> Iterator[Finding]:
+    for name, files in survey.members.items():
+        if not (files.data and files.log):
+            message = f"its data cannot be read: {files.damage}" if files.damage else "it has no data"
+            yield Finding.impact("member-without-data", message, subject=name)
     for each in survey.outsiders:
         written = f", last written on {each.data.written:%Y-%m-%d %H:%M:%S} UTC" if each.data.written else ""
         position = f"at revision {each.data.revision}{written}"
-        yield f"{each.name} has the data of another etcd cluster, {position}; it is not used"
+        message = f"it has the data of another etcd cluster, {position}; that is not used"
+        yield Finding.impact("member-of-other-cluster", message, subject=each.name)
 
 
 def _snapshot_hint(cluster: Cluster) -> str:
@@ -111,7 +111,7 @@ def _snapshot_hint(cluster: Cluster) -> str:
     return f"run the same command with {option}; {UNCHANGED}"
 
 
-def _snapshot_warnings(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot) -> Iterator[str]:
+def _snapshot_warnings(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot) -> Iterator[Finding]:
     """Yield what the members have and the snapshot lacks; refuse one of a cluster that only shares the CA."""
     data, record, newest = snapshot.data, snapshot.record, next(iter(survey.survivors), None)
     same_data = newest is not None and newest.data.uid == data.uid
@@ -121,30 +121,39 @@ def _snapshot_warnings(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot)
             hint=f"if the cluster was only renamed, delete {snapshots.record_path(snapshot.path)}; {UNCHANGED}",
         )
     if record and versions.parts(record.etcd_version)[:2] > versions.parts(cluster.settings.etcd_version)[:2]:
-        yield f"the snapshot is of etcd {record.etcd_version}, which is newer than {cluster.settings.etcd_version}"
+        message = f"the snapshot is of etcd {record.etcd_version}, which is newer than {cluster.settings.etcd_version}"
+        yield Finding.note("snapshot-of-newer-etcd", message)
     if not snapshot.has_digest:
-        yield f"{snapshot.path} has no digest, so damage inside its values would not be noticed"
+        message = f"{snapshot.path} has no digest, so damage inside its values would not be noticed"
+        yield Finding.impact("snapshot-without-digest", message)
     if any(alarm.called == "CORRUPT" for alarm in data.alarms):
-        yield "the snapshot was taken during the alarm CORRUPT, and may have wrong data; the restore clears the alarm"
+        message = "the snapshot was taken during the alarm CORRUPT, and may have wrong data; the alarm is cleared"
+        yield Finding.impact("snapshot-may-be-corrupt", message)
     if newest is None:
-        yield "no member's data can be read, so the namespaces and Nodes that are lost cannot be listed"
+        message = "no member's data can be read, so the namespaces and Nodes that are lost cannot be listed"
+        yield Finding.impact("losses-unknown", message)
         return
     if not same_data:
-        yield f"{newest.name} has another kube-system than the snapshot: etcd was emptied, or these are two clusters"
+        message = (
+            f"{newest.name} has another kube-system than the snapshot: etcd was emptied, or these are two clusters"
+        )
+        yield Finding.impact("snapshot-of-other-data", message)
     elif not survey.has_quorum and newest.data.revision > data.revision:
-        yield f"{newest.name} has newer data than the snapshot; without --snapshot, that data is restored"
+        message = f"{newest.name} has newer data than the snapshot; without --snapshot, that data is restored"
+        yield Finding.impact("member-newer-than-snapshot", message)
     yield from _namespace_differences(newest.data, data)
     yield from _node_differences(cluster, newest.data, data)
 
 
-def _namespace_differences(current: DataSummary, restored: DataSummary) -> Iterator[str]:
+def _namespace_differences(current: DataSummary, restored: DataSummary) -> Iterator[Finding]:
     if lost := set(current.namespaces).difference(restored.namespaces):
-        yield f"these namespaces are not in the snapshot, and are lost: {host_list(sorted(lost))}"
+        message = f"these namespaces are not in the snapshot, and are lost: {host_list(sorted(lost))}"
+        yield Finding.impact("namespaces-lost", message)
     if returning := set(restored.namespaces).difference(current.namespaces):
-        yield f"these deleted namespaces return: {host_list(sorted(returning))}"
+        yield Finding.impact("namespaces-return", f"these deleted namespaces return: {host_list(sorted(returning))}")
 
 
-def _node_differences(cluster: Cluster, current: DataSummary, restored: DataSummary) -> Iterator[str]:
+def _node_differences(cluster: Cluster, current: DataSummary, restored: DataSummary) -> Iterator[Finding]:
     listed = {host.name for host in (*cluster.masters, *cluster.workers)}
     now, then = current.node_uids, restored.node_uids
     joined = now.keys() - then.keys()
@@ -159,4 +168,4 @@ def _node_differences(cluster: Cluster, current: DataSummary, restored: DataSumm
     )
     for names, text in differences:
         if names:
-            yield f"{text}: {host_list(sorted(names))}"
+            yield Finding.impact("nodes-differ", f"{text}: {host_list(sorted(names))}")

@@ -13,7 +13,9 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.restore.steps.fence import must_be_silent
 from scaler.maintenance.restore.survey import UNCHANGED, lacks_unit, read_host
+from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
+from scaler.model.summaries import without_name
 from scaler.preflight import components, selinux
 from scaler.steps.base import hosts_except
 from scaler.steps.host_identity import HostIdentity, other_owner, read_identity
@@ -36,7 +38,7 @@ class Roles(NamedTuple):
     masters: list[Host]
     members: list[Host]
     rebuilt: list[Host]
-    warnings: list[str]
+    warnings: list[Finding]
 
 
 def assign_roles(session: Session, found: HostSurvey, named: Sequence[str], progress: Callable[[str], None]) -> Roles:
@@ -63,7 +65,7 @@ def assign_roles(session: Session, found: HostSurvey, named: Sequence[str], prog
     return roles
 
 
-def balancer_warnings(session: Session, names: Sequence[str]) -> Iterator[str]:
+def balancer_warnings(session: Session, names: Sequence[str]) -> Iterator[Finding]:
     """Yield what the hosts ``names`` lack as new load balancers; that is no reason to keep etcd and the API down."""
     cluster = session.cluster
     for name in names:
@@ -71,7 +73,8 @@ def balancer_warnings(session: Session, names: Sequence[str]) -> Iterator[str]:
         try:
             facts = balancer_host.inspect(session.ssh, host, cluster.settings)
         except ScalerError as e:
-            yield e.message
+            message = f"it is not checked as a load balancer: {without_name(name, e.message)}"
+            yield Finding.note("new-balancer-unchecked", message, subject=name)
             continue
         variables = cluster.variables_of(host)
         violations = (
@@ -80,7 +83,8 @@ def balancer_warnings(session: Session, names: Sequence[str]) -> Iterator[str]:
             *selinux.violations(facts, cluster.settings.api_port),
         )
         for violation in violations:
-            yield f"{name} becomes the load balancer: {violation.message}; remedy: {violation.remedy}"
+            message = f"it becomes the load balancer: {violation.message}"
+            yield Finding.action("new-balancer-fails-preflight", message, fix=violation.remedy, subject=name)
 
 
 def _must_have_no_member_on_standby(session: Session, blank: Host) -> None:
@@ -112,7 +116,7 @@ def _has_pool(host: Host) -> bool:
 
 def _choose(
     session: Session, group: Group, hosts: Sequence[Host], progress: Callable[[str], None]
-) -> tuple[Host, list[str]]:
+) -> tuple[Host, list[Finding]]:
     """Return the host on which an earlier run began, or else the first that passes preflight, with its warnings."""
     cluster, installer = session.cluster, session.installer.masters
     role = "master" if group == "masters" else "member of etcd"

@@ -8,18 +8,16 @@ from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.certs.steps import files
 from scaler.maintenance.certs.steps.services import Restarts
+from scaler.model.findings import Finding
 from scaler.steps.base import FixedDescription, NoUndo, hosts_except
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
+    from datetime import datetime
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
-
-_COPIES = (
-    "copy the new CA into kubeconfigs and other files that scaler does not know, and restart the pods that call the API"
-)
 
 
 class RenewLocalFiles:
@@ -87,11 +85,12 @@ def on_reachable(
     work: Callable[[Host], None],
     command: str = "scaler certs renew {host}",
 ) -> Failures:
-    """Run ``work`` for all ``hosts``; one that does not answer has not failed, and is left for a later ``command``."""
+    """Run ``work`` for all ``hosts``; one that does not answer stops no other, and is left for a later ``command``."""
     failures = {}
     for name, result in on_each(hosts, work).items():
         if isinstance(result, UnreachableError):
-            context.postpone(name, f"{result.message}; when it answers: {command.format(host=name)}")
+            fix = f"when it answers: {command.format(host=name)}"
+            context.postpone(name, Finding.unmet("host-left-out", result.message, fix=fix))
         elif isinstance(result, ScalerError):
             failures[name] = result.with_hint
     return failures
@@ -108,10 +107,18 @@ class DeletePrevious(FixedDescription, NoUndo):
         """Delete the records; a host that is left for later keeps its own, which has the restarts that it owes."""
         due = context.plan.renewal.due if context.plan.renewal else ()
         if ends := [each.ends for each in due if each.kind == "ca"]:
-            context.postpone("CA", f"before {min(ends):%Y-%m-%d}, {_COPIES}")
+            context.warn(*_after_new_ca(min(ends)))
         files.forget(context, None, of_all_runs=True)
         reached = hosts_except(hosts, context.postponed)
         return on_reachable(context, reached, lambda host: files.forget(context, host, of_all_runs=True))
+
+
+def _after_new_ca(old_end: datetime) -> Iterator[Finding]:
+    """Yield what people must do for the clients that have the previous CA."""
+    message = f"the previous one ends on {old_end:%Y-%m-%d}"
+    copy = "until then, copy the new CA into kubeconfigs and other files that scaler does not know"
+    yield Finding.action("old-ca-in-files", message, fix=copy, subject="CA")
+    yield Finding.action("old-ca-in-pods", message, fix="until then, restart the pods that call the API", subject="CA")
 
 
 RENEW_LOCAL_FILES = RenewLocalFiles()

@@ -10,6 +10,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.host.common import CONTROL_PLANE
 from scaler.host.read.certificates import SERVICES
 from scaler.maintenance.certs.steps import files
+from scaler.model.findings import Finding
 from scaler.steps.units import log_excerpt, restart
 
 if TYPE_CHECKING:
@@ -28,6 +29,16 @@ def restart_service(context: StepContext, host: Host, name: str, service: HostSe
     context.say(f"{host.name}: restarting {name}")
     if (error := restart(context, host, name, service.unit)) and service.started:
         raise StepError(f"{host.name}: {name} was not restarted: {error}{log_excerpt(context, host, service.unit)}")
+
+
+def was_down_before(host: Host, name: str, fault: str, service: HostService) -> Finding:
+    """Return the finding for a service that did not work before its restart, and has ``fault`` after it."""
+    return Finding.action(
+        "service-was-down",
+        f"{name} did not work before its restart, and {fault} after it",
+        fix=f"see why, on {host.name}: journalctl -u {service.unit}",
+        subject=host.name,
+    )
 
 
 class Restarts:
@@ -70,10 +81,10 @@ class Restarts:
             return {name: why for name in self._restarted if (why := self._fault(name, found))}
 
         for name, why in wait_while(self._context.clock, faults, timeout=SETTLE_SECONDS, every=1.0).items():
-            message = f"{self._host.name}: {name} {why} {limit_text(SETTLE_SECONDS)} after its restart{self._log(name)}"
             if not self.is_down(name):
-                raise StepError(message)
-            self._context.warn(message)
+                limit = limit_text(SETTLE_SECONDS)
+                raise StepError(f"{self._host.name}: {name} {why} {limit} after its restart{self._log(name)}")
+            self._context.warn(was_down_before(self._host, name, why, self._before.services[name]))
 
     def _fault(self, name: str, found: HostCertificates) -> str:
         if name not in found.services or not found.services[name].started:

@@ -1,4 +1,4 @@
-"""Delete the records of the move, and report the hosts and clients that do not use the new endpoint."""
+"""Delete the records of the move, and report the load balancers and clients that do not use the new endpoint."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from scaler.gateways.ssh import on_each
 from scaler.host.read.api_clients import source_address
 from scaler.maintenance.certs.steps.renew import on_reachable
 from scaler.maintenance.endpoint.steps import edits
+from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.departure import Departure, group_hosts
 from scaler.steps.base import FixedDescription, NoUndo, hosts_except
@@ -31,29 +32,37 @@ class FinishMove(FixedDescription, NoUndo):
     title = "List what is left"
     description = (
         "Delete the records that were kept for a rollback.",
-        "Name the hosts that were not moved, and the clients that are connected to a master directly.",
+        "Name the clients that are connected to a master directly.",
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Report, and delete the records."""
         change, reached = edits.change_in(context.plan), hosts_except(hosts, context.postponed)
-        for name in change.away:
-            context.postpone(name, f"it was left out; as soon as it runs: {change.command}")
-        for name in change.former_balancers:
-            context.postpone(name, f"once no client uses its load balancer: scaler remove-loadbalancer {name}")
-        for master in hosts_except(context.masters, change.balancers) if change.on_masters else ():
-            context.postpone(master.name, f"to let it hold the VIP: scaler add-loadbalancer {master.name}")
-        for name in _masters_lacking_members(context, change):
-            context.postpone(name, f"its --etcd-servers lacks members; to add them: scaler add-master {name}")
-        if change.old != change.new:
-            context.postpone(
-                "kubeconfigs", f"those of people and pipelines still name {change.old}: write {change.new}"
-            )
-        # scaler still uses the old endpoint. Behind NAT or a jump host, its connections are known only by being short.
-        first = _direct_clients(context, change)
-        if lines := group_hosts(first and first & _direct_clients(context, change)):
-            context.postpone("clients", "\n  ".join([f"connected to a master directly; use {change.new}:", *lines]))
+        context.warn(*_work_on_hosts(context, change), *_work_on_clients(context, change))
         return on_reachable(context, reached, partial(edits.delete_record, context), change.command)
+
+
+def _work_on_hosts(context: StepContext, change: EndpointChange) -> Iterator[Finding]:
+    for name in change.former_balancers:
+        fix = f"once no client uses it: scaler remove-loadbalancer {name}"
+        yield Finding.action("former-balancer-runs", "its load balancer still runs", fix=fix, subject=name)
+    for master in hosts_except(context.masters, change.balancers) if change.on_masters else ():
+        fix = f"scaler add-loadbalancer {master.name}"
+        yield Finding.action("master-without-vip", "it cannot hold the VIP", fix=fix, subject=master.name)
+    for name in _masters_lacking_members(context, change):
+        fix = f"to add them: scaler add-master {name}"
+        yield Finding.action("etcd-servers-incomplete", "its --etcd-servers lacks members", fix=fix, subject=name)
+
+
+def _work_on_clients(context: StepContext, change: EndpointChange) -> Iterator[Finding]:
+    if change.old != change.new:
+        message = f"those of people and pipelines still name {change.old}"
+        yield Finding.action("old-endpoint-in-kubeconfigs", message, fix=f"write {change.new}", subject="kubeconfigs")
+    # scaler still uses the old endpoint. Behind NAT or a jump host, its connections are known only by being short.
+    first = _direct_clients(context, change)
+    for client in group_hosts(first and first & _direct_clients(context, change)):
+        message = f"connected to a master directly: {client}"
+        yield Finding.action("direct-api-client", message, fix=f"use {change.new}", subject="clients")
 
 
 def _masters_lacking_members(context: StepContext, change: EndpointChange) -> Iterator[str]:

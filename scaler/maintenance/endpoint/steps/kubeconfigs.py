@@ -13,7 +13,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.host.read.certificates import SERVICES
 from scaler.maintenance.certs.recipe import restart_batches
 from scaler.maintenance.certs.steps.renew import on_reachable
-from scaler.maintenance.certs.steps.services import SETTLE_SECONDS, restart_service
+from scaler.maintenance.certs.steps.services import SETTLE_SECONDS, restart_service, was_down_before
 from scaler.maintenance.endpoint import facts
 from scaler.maintenance.endpoint.steps import edits
 from scaler.model.endpoints import split_host_port
@@ -135,11 +135,10 @@ def _restart_pending(context: StepContext, host: Host) -> None:
 
     for name, why in wait_while(context.clock, faults, timeout=SETTLE_SECONDS, every=1.0).items():
         service = before.services[name]
-        message = f"{host.name}: {name} {why} {limit_text(SETTLE_SECONDS)} after its restart"
-        message += log_excerpt(context, host, service.unit)
         if service.started and all(node.ready for node in nodes):
-            raise StepError(message)
-        context.warn(message)
+            log = log_excerpt(context, host, service.unit)
+            raise StepError(f"{host.name}: {name} {why} {limit_text(SETTLE_SECONDS)} after its restart{log}")
+        context.warn(was_down_before(host, name, why, service))
     edits.clear_pending(context, host)
 
 

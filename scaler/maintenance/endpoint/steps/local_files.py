@@ -17,6 +17,7 @@ from scaler.install.reference.endpoint import with_server
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.references import former_servers, mentions
 from scaler.model.endpoints import split_host_port
+from scaler.model.findings import Finding
 from scaler.steps.base import FixedDescription, NoUndo, hosts_except
 from scaler.steps.cluster.inventory import move_hosts
 
@@ -107,22 +108,33 @@ class WriteEndpoint(FixedDescription, NoUndo):
         change = change_in(context.plan)
         context.fence()
         context.cluster, _ = _edit(context.cluster, change, context.plan.hosts, write=True)
-        for name, advice in _manual_edits(context.cluster, change) if change.old != change.new else ():
-            context.postpone(name, advice)
+        if change.old != change.new:
+            context.warn(*_manual_edits(context.cluster, change))
         return {}
 
 
-def _manual_edits(cluster: Cluster, change: EndpointChange) -> Iterator[tuple[str, str]]:
+def _manual_edits(cluster: Cluster, change: EndpointChange) -> Iterator[Finding]:
     settings = cluster.settings
     server = endpoint.server_of(settings.admin_kubeconfig)
     if change.new not in {server, f"{server}:443"}:
-        yield settings.admin_kubeconfig.name, f"its server {server} stays; let that tunnel or name lead to {change.new}"
+        yield Finding.action(
+            "admin-kubeconfig-unchanged",
+            f"its server {server} stays",
+            fix=f"let that tunnel or name lead to {change.new}",
+            subject=settings.admin_kubeconfig.name,
+        )
     if tool := installer.tool_of(cluster):
-        yield tool.name, tool.endpoint_advice.format(host=settings.api_host, port=settings.api_port)
+        fix = tool.endpoint_advice.format(host=settings.api_host, port=settings.api_port)
+        yield Finding.action("old-endpoint-in-installer", "it has the old endpoint", fix=fix, subject=tool.name)
     for path in settings.network_manifests:
         with suppress(OSError, InputError):
             if mentions(user_files.read_text(path), change.old):
-                yield "network_manifests", f"before you apply {path} again, replace {change.old} there by {change.new}"
+                yield Finding.action(
+                    "old-endpoint-in-manifest",
+                    f"{path} names {change.old}",
+                    fix=f"write {change.new} there before you apply it again",
+                    subject="network_manifests",
+                )
 
 
 WRITE_ENDPOINT = WriteEndpoint()

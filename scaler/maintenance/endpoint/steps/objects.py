@@ -16,6 +16,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.endpoint.steps import references
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.model.etcd_list import ALL_PODS, RESTART_ANNOTATION
+from scaler.model.findings import Finding
 from scaler.model.network import network_driver
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.etcd.client_pods import OTHERS_SECONDS, READY_SECONDS, ClientPods, PodRestart
@@ -59,20 +60,22 @@ class _Search:
     def __init__(self, kube: Kube, former: Collection[str], change: EndpointChange) -> None:
         self.move = partial(references.with_endpoint, former=former, new=change.new)
         self.objects, self.workloads, self.outdated = list[_Object](), list[_Object](), set[_Object]()
-        self.warnings = dict[_Object, str]()
+        self.findings: list[Finding] = []
         changed_keys = set[tuple[str, str, str | None]]()
         for each, manifest in _system_objects(kube):
             moved = self.move(manifest)
-            if moved != manifest and (obstacle := _obstacle(manifest)):
-                self.warnings[each] = f"it is not changed, since {obstacle}; check whether it needs {change.new}"
+            if moved != manifest and (obstacle := _obstacle(manifest, change.new)):
+                self.findings.append(obstacle.about(str(each)))
             elif moved != manifest:
                 self.objects.append(each)
                 keys = [key for key, value in moved.get("data", {}).items() if value != manifest["data"][key]]
                 changed_keys |= {(each.namespace, each.name, key) for key in (*keys, None) if keys}
                 if manager := _manager(manifest):
-                    self.warnings[each] = f"{manager} would revert the change: set {change.new} there too"
+                    message, fix = f"{manager} would revert the change", f"set {change.new} there too"
+                    self.findings.append(Finding.action("object-is-managed", message, fix=fix, subject=str(each)))
             elif change.old != change.new and _mentions(manifest, change.old):
-                self.warnings[each] = f"it names {change.old} in a setting that scaler leaves: {each.command('edit')}"
+                message, fix = f"it names {change.old} in a setting that scaler leaves", each.command("edit")
+                self.findings.append(Finding.action("old-endpoint-in-object", message, fix=fix, subject=str(each)))
             if each.kind != "ConfigMap":
                 if each in self.objects or any((each.namespace, *key) in changed_keys for key in _read_keys(manifest)):
                     self.outdated.add(each)
@@ -82,11 +85,10 @@ class _Search:
 
 def find_objects(
     kube: Kube, cluster: Cluster, change: EndpointChange
-) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
-    """Return the objects that change, the workloads whose pods restart, and warnings."""
+) -> tuple[tuple[str, ...], tuple[str, ...], list[Finding]]:
+    """Return the objects that change, the workloads whose pods restart, and what is left to people."""
     found = _Search(kube, references.former_servers(cluster, change), change)
-    warnings = tuple(f"{each}: {warning}" for each, warning in found.warnings.items())
-    return tuple(map(str, found.objects)), tuple(map(str, found.workloads)), warnings
+    return tuple(map(str, found.objects)), tuple(map(str, found.workloads)), found.findings
 
 
 def _system_objects(kube: Kube) -> Iterator[tuple[_Object, JsonObject]]:
@@ -103,15 +105,22 @@ def _annotations(manifest: JsonObject) -> dict[str, str]:
     return dict(manifest["metadata"].get("annotations") or {})
 
 
-def _obstacle(manifest: JsonObject) -> str:
-    """Return why scaler must not change the object; empty if it may."""
+def _obstacle(manifest: JsonObject, new: str) -> Finding | None:
+    """Return why scaler must not change the object, if so; an operator's object and kube-vip may need no change."""
+    check = f"check whether it needs {new}"
     for owner in manifest["metadata"].get("ownerReferences") or ():
-        return f"the operator of {owner['kind']} {owner['name']} would revert that"
+        message = f"it is not changed, since the operator of {owner['kind']} {owner['name']} would revert that"
+        return Finding.action("object-has-operator", message, fix=check)
     if "kube-vip" in manifest["metadata"]["name"]:
-        return "it may serve the endpoint itself"
+        message = "it is not changed, since it may serve the endpoint itself"
+        return Finding.action("object-serves-endpoint", message, fix=check)
     if manifest.get("spec", {}).get("paused"):
-        return "its rollout is paused"
-    return "it is immutable" if manifest.get("immutable") else ""
+        message = "it is not changed, since its rollout is paused"
+        return Finding.unmet("object-is-paused", message, fix=f"resume it, and write {new} into it")
+    if manifest.get("immutable"):
+        message = "it is not changed, since it is immutable"
+        return Finding.unmet("object-is-immutable", message, fix=f"create it again with {new}")
+    return None
 
 
 def _manager(manifest: JsonObject) -> str:
@@ -168,17 +177,16 @@ class MoveObjects(FixedDescription, NoUndo):
         _move(context, found, objects, workloads)
         for each in sorted({*found.objects} - {*objects} | {*found.workloads} - {*workloads}):
             command = each.command("edit" if each in found.objects else "rollout restart")
-            context.postpone(str(each), f"it needs {change.new}, but was not in the plan: {command}")
-        for each, warning in found.warnings.items():
-            context.postpone(str(each), warning)
+            message = f"it needs {change.new}, but was not in the plan"
+            context.warn(Finding.unmet("object-not-planned", message, fix=command, subject=str(each)))
+        context.warn(*found.findings)
         return {}
 
 
 def move_from(context: StepContext, former: Collection[str], change: EndpointChange) -> None:
     """Move all objects that name one of the ``former`` endpoints, for a plan that could not read them."""
     found = _Search(context.kube, former, change)
-    for target, warning in found.warnings.items():
-        context.postpone(str(target), warning)
+    context.warn(*found.findings)
     for target in found.objects:
         context.say(f"{target}: setting the endpoint {change.new}")
     _move(context, found, found.objects, found.workloads)

@@ -14,6 +14,7 @@ from scaler.maintenance.restore.steps.nodes import report_repair
 from scaler.maintenance.restore.steps.observe import READ_HOSTS, cni_clients, member_hosts
 from scaler.model.address_records import NetworkPod
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 from scaler.steps.base import FixedDescription, NoUndo
 
 if TYPE_CHECKING:
@@ -39,7 +40,8 @@ class RenewPodAddresses(FixedDescription, NoUndo):
             if _read_records(context):
                 _restart_unrecorded(context)
         except ScalerError as e:
-            context.warn(f"the pods' addresses are not compared with the CNI's records: {e.message}")
+            # The last step compares again, and reports what is left then.
+            context.warn(Finding.note("pods-not-restarted", f"no pod was restarted for a new address: {e.message}"))
         return {}
 
 
@@ -64,9 +66,9 @@ def _restart_unrecorded(context: StepContext) -> None:
             _terminate_sandboxes(context, host, list(stale.values()))
             report_repair(context, host.name, f"restarted these pods for new addresses: {', '.join(stale)}")
 
-    for error in on_each(hosts, restart).values():
+    for name, error in on_each(hosts, restart).items():
         if error:
-            context.warn(error.message)
+            context.warn(Finding.note("pods-not-restarted", error.message, subject=name))
 
 
 def _terminate_sandboxes(context: StepContext, host: Host, sandboxes: Sequence[installed_node.Sandbox]) -> None:
@@ -80,8 +82,8 @@ def _read_records(context: StepContext) -> AddressRecords | None:
     return cni.driver_for(context.cluster.settings.cni).address_records(cni_clients(context))
 
 
-def unrecorded_pods(context: StepContext) -> Iterator[tuple[str, str]]:
-    """Wait for the pods that restart; yield each pod that still has an unrecorded address, with its advice."""
+def unrecorded_pods(context: StepContext) -> Iterator[Finding]:
+    """Wait for the pods that restart; yield each pod that still has an unrecorded address."""
 
     def read_pods() -> list[NetworkPod]:
         running = list(context.kube.scan(resources.PODS, NetworkPod, fields="status.phase=Running"))
@@ -93,11 +95,13 @@ def unrecorded_pods(context: StepContext) -> Iterator[tuple[str, str]]:
             return
         left = wait_while(context.clock, read_pods, timeout=RESTART_SECONDS, every=2.0)
     except ScalerError as e:
-        context.warn(f"the pods' addresses are not compared with the CNI's records: {e.message}")
+        message = f"the pods' addresses are not compared with the CNI's records: {e.message}"
+        yield Finding.unmet("pod-addresses-not-compared", message, fix="find pods that share an address: scaler status")
         return
     for pod in left:
         command = f"scaler kubectl -- -n {pod.namespace} delete pod {pod.name}"
-        yield f"Pod {pod.key}", f"the CNI may give its address {pod.ips[0]} to another pod: {command}"
+        message = f"the CNI may give its address {pod.ips[0]} to another pod"
+        yield Finding.unmet("pod-address-unrecorded", message, fix=command, subject=f"Pod {pod.key}")
 
 
 RENEW_POD_ADDRESSES = RenewPodAddresses()

@@ -8,6 +8,7 @@ from scaler.errors import StepError
 from scaler.gateways.kube import KubeError
 from scaler.maintenance.endpoint.steps import objects
 from scaler.maintenance.restore.steps.observe import planned_nodes
+from scaler.model.findings import Finding
 from scaler.plan.endpoint import find_owner
 from scaler.plan.endpoint_change import EndpointChange
 from scaler.steps.base import FixedDescription, NoUndo
@@ -46,11 +47,13 @@ class MoveRestoredObjects(FixedDescription, NoUndo):
         try:
             objects.move_from(context, former, change)
         except (StepError, KubeError) as e:
-            context.postpone("api_endpoint", f"pods may use a former one: {e.message}; to finish: {change.command}")
+            message, fix = f"pods may use a former one: {e.message}", f"to finish: {change.command}"
+            context.warn(Finding.unmet("objects-not-moved", message, fix=fix, subject="api_endpoint"))
             return {}
         direct, _, _ = objects.find_objects(context.kube, cluster, change)
         for name in direct:
-            context.warn(f"{name} names a single master in place of {change.new}; to change that: {change.command}")
+            message = f"it names a single master in place of {change.new}"
+            context.warn(Finding.action("object-names-master", message, fix=change.command, subject=name))
         return {}
 
 

@@ -19,6 +19,7 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import host_files, on_each
 from scaler.maintenance.restore.steps.data import installed_on, restore_of
 from scaler.model import edited_files
+from scaler.model.findings import Finding
 from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
 from scaler.steps.etcd.fence import block
 from scaler.steps.etcd.health import client_url
@@ -112,8 +113,10 @@ def _keep_vip(context: StepContext, hosts: Sequence[Host]) -> None:
         old = host_files.read(context.ssh, host, KEEPALIVED_CONFIGURATION)
         new = edited_files.with_priority_for(old, vip, MAX_PRIORITY - rank)
         if new is None:
-            why = f"{KEEPALIVED_CONFIGURATION} has no priority for {vip}"
-            context.postpone(host.name, f"a returning host may take the VIP, so raise Keepalived's priority: {why}")
+            message = f"a returning host may take the VIP: {KEEPALIVED_CONFIGURATION} has no priority for {vip}"
+            context.postpone(
+                host.name, Finding.unmet("vip-not-fenced", message, fix="raise Keepalived's priority there")
+            )
         elif new != old:
             change = host_files.TextChange(KEEPALIVED_CONFIGURATION, old, new)
             host_files.replace(context.ssh, host, change, reload=host_files.RELOAD_KEEPALIVED)

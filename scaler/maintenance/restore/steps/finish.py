@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -12,7 +13,9 @@ from scaler.gateways.kube import KubeError, resources
 from scaler.maintenance.restore.steps import addresses, traffic
 from scaler.maintenance.restore.steps.data import Paths, restore_of, run_script
 from scaler.maintenance.restore.steps.nodes import REPAIRED, join_command, leave_cordoned
+from scaler.maintenance.restore.steps.observe import READ_HOSTS, member_hosts
 from scaler.maintenance.rolling import dns
+from scaler.model.findings import Finding
 from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
 from scaler.plan.endpoint import find_owner
 from scaler.plan.quorum import tolerance
@@ -52,8 +55,8 @@ class VerifyRestore(FixedDescription, NoUndo):
             ) from e
         masters = [host.name for host in context.masters]
         workers = [host.name for host in context.cluster.working()]
-        if advice := _if_endpoint_is_down(context):
-            context.postpone("api_endpoint", advice)
+        if endpoint_down := _if_endpoint_is_down(context):
+            context.warn(endpoint_down)
             leave_cordoned(context, {name: "it has no API endpoint" for name in workers if name in context[REPAIRED]})
             workers = []
         traffic.wait_for_repaired(context)
@@ -63,30 +66,32 @@ class VerifyRestore(FixedDescription, NoUndo):
         # The namespace of a rebuilt master's smoke tests may still be terminating.
         own = replace(context, run=f"{context.run}-pod")
         node, failure = start_pod(own, workers or masters, "the restore")
-        if node and not advice:
+        if node and not endpoint_down:
             failure = traffic.send_traffic(context, node)
         if failure:
             return {hosts[0].name: failure}
         traffic.uncordon_repaired(context)
         # Only the smoke tests show that new pods start and are reached.
-        if node and not advice:
+        if node and not endpoint_down:
             traffic.renew_dns(context)
         return {}
 
 
-def _if_endpoint_is_down(context: StepContext) -> str:
+def _if_endpoint_is_down(context: StepContext) -> Finding | None:
     """Return what to do if the API does not answer through the endpoint of the workers."""
     cluster, settings = context.cluster, context.cluster.settings
     lost = find_owner(context.plan.leaving, settings.api_host, ()) or (settings.vip and not cluster.loadbalancers)
     probe = context.kube.at(settings.api_endpoint).within(5).why_not_ready
     why = "it is lost" if lost else wait_while(context.clock, probe, timeout=ENDPOINT_SECONDS, every=0.5)
     if not why or settings.balancer_on_each_node:
-        return ""
+        return None
     direct = settings.endpoint_for(context.masters[0], master=True)
     balancer = "set up a load balancer: scaler add-loadbalancer HOST; or " if settings.vip else ""
-    return (
-        f"workers have no API, since {settings.api_endpoint} does not answer: {why}; {balancer}move the endpoint: "
-        f"scaler set-endpoint --address {direct}"
+    return Finding.unmet(
+        "endpoint-down",
+        f"workers have no API, since {settings.api_endpoint} does not answer: {why}",
+        fix=f"{balancer}move the endpoint: scaler set-endpoint --address {direct}",
+        subject="api_endpoint",
     )
 
 
@@ -101,60 +106,80 @@ class FinishRestore(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Compare the Nodes with the inventory, then record the end of the restore on each member."""
         restore = restore_of(context)
-        differences = [*_node_differences(context), *_member_differences(context), *_dns_differences(context)]
+        context.warn(*_missing_nodes(context), *_unexpected_nodes(context))
+        context.warn(*_member_differences(context), *_dns_differences(context))
         if context.plan.has_step("renews-pod-addresses"):
-            differences += addresses.unrecorded_pods(context)
-        for name, advice in differences:
-            context.postpone(name, advice)
+            context.warn(*addresses.unrecorded_pods(context))
 
         def finish(host: Host) -> None:
             found = run_script(context, host, "finish", Paths, "the copies cannot be deleted", suffix=restore.suffix)
             old_data.update({host.name: found.paths} if found.paths else {})
 
         old_data = context.measures["old_data"] = dict[str, tuple[str, ...]]()
-        return failures_on([host for host in hosts if host.name in restore.members], finish)
+        failures = failures_on([host for host in hosts if host.name in restore.members], finish)
+        for name, paths in sorted(old_data.items()):
+            message = "it keeps etcd's old data, with all Secrets"
+            fix = f"once you no longer need it, run there as root: {shlex.join(['rm', '-r', *paths])}"
+            context.warn(Finding.action("old-etcd-data", message, fix=fix, subject=name))
+        return failures
 
 
-def _node_differences(context: StepContext) -> Iterator[tuple[str, str]]:
-    cluster = context.cluster
-    nodes = {node.name: node for node in kube.node_metadata(context.kube)}
-    for host in hosts_except(cluster.working(), nodes):
-        yield host.name, f"it is a worker, but the data has no Node for it: scaler add-node {host.name}"
-    for host in hosts_except(cluster.masters if cluster.settings.masters_are_nodes else (), nodes):
-        yield host.name, f"it is a master, but the data has no Node for it: scaler add-master {host.name}"
-    listed = {host.name for host in (*cluster.masters, *cluster.workers)}
-    for name, node in nodes.items():
+def _missing_nodes(context: StepContext) -> Iterator[Finding]:
+    """Yield the hosts without a Node; the restore owes one only to a host that it was to compare, but could not read."""
+    names = {node.name for node in kube.node_metadata(context.kube)}
+    for host in hosts_except(member_hosts(context.cluster), {*names, *context.postponed}):
+        name, fix = host.name, join_command(context, host.name)
+        is_unread = name not in context[READ_HOSTS] and name not in context.plan.dead
+        if is_unread and context.plan.has_step("repairs-nodes"):
+            message = "the data has no Node for it, and its host cannot be read"
+            yield Finding.unmet("node-not-created", message, fix=f"once it answers: {fix}", subject=name)
+        else:
+            yield Finding.action("node-missing", "the data has no Node for it", fix=fix, subject=name)
+
+
+def _unexpected_nodes(context: StepContext) -> Iterator[Finding]:
+    listed = {host.name for host in (*context.cluster.masters, *context.cluster.workers)}
+    for node in kube.node_metadata(context.kube):
+        name = node.name
         if name in context.postponed:
             continue
         if name not in listed:
-            yield name, f"the data has its Node, but it is not in the cluster: scaler kubectl -- delete node {name}"
+            message = "the data has its Node, but it is not in the cluster"
+            yield Finding.action("node-of-no-host", message, fix=f"scaler kubectl -- delete node {name}", subject=name)
         elif RUN_ANNOTATION in node.metadata.annotations:
-            yield name, f"the data has its Node cordoned by an unfinished join: {join_command(context, name)}"
+            message = "the data has its Node cordoned by an unfinished join"
+            yield Finding.action("join-unfinished", message, fix=join_command(context, name), subject=name)
         elif LEAVING_ANNOTATION in node.metadata.annotations:
-            yield name, f"the data has its Node cordoned by an unfinished run: scaler kubectl -- uncordon {name}"
+            message = "the data has its Node cordoned by an unfinished run"
+            yield Finding.action("node-cordoned", message, fix=f"scaler kubectl -- uncordon {name}", subject=name)
 
 
-def _dns_differences(context: StepContext) -> Iterator[tuple[str, str]]:
+def _dns_differences(context: StepContext) -> Iterator[Finding]:
     settings = context.cluster.settings
     deployment = dns.read_own(context.kube, settings)
     if deployment and (why := deployment.why_behind(settings.coredns_image)):
-        yield "CoreDNS", f"{why}: scaler upgrade --to {settings.kubernetes_version} --control-plane-only"
+        fix = f"scaler upgrade --to {settings.kubernetes_version} --control-plane-only"
+        yield Finding.action("coredns-behind", why, fix=fix, subject="CoreDNS")
 
 
-def _member_differences(context: StepContext) -> Iterator[tuple[str, str]]:
+def _member_differences(context: StepContext) -> Iterator[Finding]:
     cluster, restore = context.cluster, restore_of(context)
     group = "masters" if cluster.has_stacked_etcd else "etcd"
     for name in restore.fenced.values():
-        yield name, "it is fenced, and still has the old data and its keys: reinstall it before it is switched on"
+        message = "it is fenced, and still has the old data and its keys"
+        yield Finding.action("host-fenced", message, fix="reinstall it before it is switched on", subject=name)
     for host in hosts_except((*cluster.masters, *hosts_except(cluster.etcd, restore.masters)), restore.members):
         remove = f"scaler {REMOVE_COMMANDS['masters' if host in cluster.masters else 'etcd']} {host.name} --allow-even"
         if host.name in context.plan.dead:
-            yield host.name, f"it is lost, and still in the cluster: {remove} --dead"
+            message = "it is lost, and still in the cluster"
+            yield Finding.action("lost-host-listed", message, fix=f"{remove} --dead", subject=host.name)
         elif host in cluster.etcd:
-            yield host.name, f"its member has no data; remove it, then add it again: {remove}"
+            fix = f"remove it, then add it again: {remove}"
+            yield Finding.unmet("member-not-started", "its member has no data", fix=fix, subject=host.name)
     if restore.fenced and not tolerance(count := len(cluster.etcd)):
         hosts = " ".join(["HOST"] * (3 - count))
-        yield "etcd", f"it tolerates no failure; put new hosts on standby, then: scaler {ADD_COMMANDS[group]} {hosts}"
+        fix = f"put new hosts on standby, then: scaler {ADD_COMMANDS[group]} {hosts}"
+        yield Finding.action("no-fault-tolerance", "it tolerates no failure", fix=fix, subject="etcd")
 
 
 VERIFY_RESTORE, FINISH_RESTORE = VerifyRestore(), FinishRestore()

@@ -9,6 +9,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.kube import nodes
 from scaler.maintenance.restore.steps.nodes import REPAIRED, leave_cordoned
 from scaler.maintenance.restore.steps.observe import READ_HOSTS
+from scaler.model.findings import Finding
 from scaler.steps import units
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.rejoin.pods import DELETE_DAEMON_PODS, RESET_POD_NETWORK
@@ -44,10 +45,11 @@ def _warn_of_rejected_pods(context: StepContext) -> None:
     try:
         restarts = KubeletRestarts(context.kube, nodes(context.kube, context[REPAIRED].keys()))
     except ScalerError as e:
-        context.warn(f"{NOT_CHECKED}: {e.message}")
+        context.warn(Finding.note("kubelet-restart-unchecked", f"{NOT_CHECKED}: {e.message}"))
         return
     for name in restarts.rejected:
-        context.warn(restarts.message(name))
+        fix = f"check that they run again: scaler kubectl -- get pods -A --field-selector spec.nodeName={name}"
+        context.warn(Finding.action("kubelet-rejects-pods", restarts.message(name), fix=fix, subject=name))
 
 
 def _restart_kubelets(context: StepContext, hosts: Sequence[Host]) -> Failures:

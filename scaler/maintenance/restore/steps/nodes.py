@@ -19,9 +19,11 @@ from scaler.maintenance.restore.steps import node_manifests
 from scaler.maintenance.restore.steps.data import restore_of
 from scaler.maintenance.restore.steps.observe import NodeSurvey, planned_nodes
 from scaler.maintenance.restore.steps.records import DELETE_LOST_NODES
+from scaler.model.findings import Finding
 from scaler.model.rejoin import BEFORE_ANNOTATION, CORDONED, SCHEDULABLE
 from scaler.model.run_state import RunState
 from scaler.model.state import ClusterState
+from scaler.model.summaries import without_name
 from scaler.plan.plan import RecordedIdentity
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.plan.restored_nodes import Presence, plan_repairs
@@ -53,6 +55,7 @@ def join_command(context: StepContext, name: str) -> str:
 def report_repair(context: StepContext, name: str, what: str) -> None:
     """Add what was done for the node called ``name`` to the run's result."""
     context.measures.setdefault("node_repairs", {}).setdefault(name, []).append(what)
+    context.warn(Finding.note("node-repaired", what, subject=name))
     context.changed_hosts.add(name)
 
 
@@ -60,7 +63,8 @@ def leave_cordoned(context: StepContext, failures: Failures) -> None:
     """Give up the repair of some nodes, and report the command that finishes it."""
     for name, why in failures.items():
         context[REPAIRED].pop(name, None)
-        context.postpone(name, f"it stays cordoned: {why}; to finish its repair: {join_command(context, name)}")
+        fix = f"to finish its repair: {join_command(context, name)}"
+        context.postpone(name, Finding.unmet("node-stays-cordoned", f"it stays cordoned: {why}", fix=fix))
 
 
 def cordon_for_test(context: StepContext, node: Node) -> None:
@@ -131,10 +135,12 @@ class _NodeRepairs:
             yield
         except KubeError as e:
             self.fixed.add(entry.name)
-            self.context.warn(f"the Node {entry.name} cannot be repaired: {e.message}")
+            message = f"its Node cannot be repaired: {e.message}"
+            fix = join_command(self.context, entry.name)
+            if not entry.member:
+                fix = f"scaler kubectl -- delete node {entry.name}"
+            self.context.postpone(entry.name, Finding.unmet("node-not-repaired", message, fix=fix))
             if entry.member and entry.node:
-                command = join_command(self.context, entry.name)
-                self.context.postpone(entry.name, f"its Node may not match its host: {command}")
                 with suppress(KubeError):
                     cordon_for_test(self.context, entry.node)
 
@@ -180,7 +186,8 @@ class _NodeRepairs:
         try:
             DELETE_LOST_NODES.apply(context, [host])
         except ScalerError as e:
-            context.warn(f"{name}: some of its objects are left: {e.message}")
+            message = f"some of its objects are left: {e.message}"
+            context.warn(Finding.unmet("node-objects-left", message, fix=e.hint, subject=name))
 
     def _forget_lost(self, node: Node) -> None:
         """Delete the pods of a host that the inventory lacks, and deny it a Node without contacting it."""
@@ -208,11 +215,12 @@ class _NodeRepairs:
         else:
             if entry.presence is Presence.ANSWERING and self._may_have_moved():
                 why = f"its pod CIDR was not compared: {self.survey.errors[name]}"
-                context.postpone(name, f"{why}; once it answers: {join_command(context, name)}")
+                fix = f"once it answers: {join_command(context, name)}"
+                context.postpone(name, Finding.unmet("pod-cidr-not-compared", why, fix=fix))
             return
         if name in self.survey.errors:
-            context.warn(self.survey.errors[name])
-            leave_cordoned(context, {name: "its host cannot be compared with its Node; check that it is powered on"})
+            error = without_name(name, self.survey.errors[name])
+            leave_cordoned(context, {name: f"its host cannot be compared with its Node: {error}"})
         elif repair.conflict:
             leave_cordoned(context, {name: f"its host uses the pod CIDR {entry.cidrs[0]}, which its Node cannot get"})
         else:
@@ -252,7 +260,8 @@ class _NodeRepairs:
             return
         command = "add-master" if node.is_master else "add-node"
         target = name if name in self.survey.standby else f"{node.internal_ip} --name {name}"
-        context.postpone(name, f"it runs as a node, but the inventory does not list it so: scaler {command} {target}")
+        message = "it runs as a node, but the inventory does not list it so"
+        context.postpone(name, Finding.action("node-not-listed", message, fix=f"scaler {command} {target}"))
 
 
 REPAIR_NODES = RepairNodes()

@@ -13,6 +13,7 @@ from scaler.gateways.ssh import on_each
 from scaler.install.node_cidrs import are_from_node_cidrs
 from scaler.install.node_roles import masters_have_role
 from scaler.maintenance.restore.steps.data import restore_of
+from scaler.model.findings import Finding
 from scaler.model.rejoin import overlaps
 from scaler.model.run_state import RunState
 from scaler.plan.restored_nodes import ObservedNode, Presence, RestoredNodes
@@ -76,7 +77,9 @@ class NodeSurvey:
         try:
             return driver.needs_pod_cidr or are_from_node_cidrs(settings, driver.read(cni_clients(self._context)))
         except ScalerError as e:
-            self._context.warn(f"the pod CIDRs of the hosts are not compared with their Nodes: {e.message}")
+            message = f"the pod CIDRs of the hosts are not compared with their Nodes: {e.message}"
+            fix = "test the pod network: scaler verify"
+            self._context.warn(Finding.unmet("pod-cidrs-not-compared", message, fix=fix))
             return False
 
     def _read_hosts(self) -> None:

@@ -11,6 +11,7 @@ from scaler.gateways.kube import KubeError, applied, journals, lease, nodes, pod
 from scaler.gateways.kube.lease import LeaseChangedError
 from scaler.maintenance.restore.recipe import new_balancers
 from scaler.maintenance.restore.steps.data import restore_of
+from scaler.model.findings import Finding
 from scaler.plan.plan import RecordedIdentity
 from scaler.steps.base import FixedDescription, NoUndo, hosts_except
 from scaler.steps.cluster.inventory import move_hosts
@@ -59,11 +60,11 @@ class DeleteOldJournals(FixedDescription, NoUndo):
             applied.update(context.kube, partial(_without_outdated, context))
         except KubeError as e:
             # A webhook for Secrets may not run yet.
-            context.warn(f"the cluster has the snapshot's record of what was applied: {e.message}")
-        context.warn(
-            "the snapshot does not say which settings the hosts have, so a job may refuse to apply the inventory; "
-            "run this once by hand, with the current inventory: scaler apply"
-        )
+            message = f"the cluster has the snapshot's record of what was applied: {e.message}"
+            context.warn(Finding.note("applied-record-kept", message))
+        message = "the snapshot does not say which settings the hosts have, so a job may refuse to apply the inventory"
+        fix = "run this once by hand, with the current inventory: scaler apply"
+        context.warn(Finding.action("applied-settings-unknown", message, fix=fix))
         return {}
 
 

@@ -21,6 +21,7 @@ from scaler.maintenance.restore.steps.fence import must_be_silent
 from scaler.maintenance.restore.steps.guard import must_be_replaceable
 from scaler.maintenance.restore.steps.unverified_settings import start_or_revert
 from scaler.model.etcd_data import MemberFiles
+from scaler.model.findings import Finding
 from scaler.plan.quorum import quorum
 from scaler.steps import units
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
@@ -160,7 +161,10 @@ class StartMembers(FixedDescription, NoUndo):
                 hint="" if replaced else "if a member's data is damaged, rename its directory 'member'",
             )
         for host in (host for host in hosts if host.name in failures and not replaced):
-            context.postpone(host.name, f"etcd does not start{units.log_excerpt(context, host, ETCD_UNIT)}")
+            message = f"etcd does not start{units.log_excerpt(context, host, ETCD_UNIT)}"
+            context.postpone(
+                host.name, Finding.unmet("member-not-started", message, fix="find the cause: scaler status")
+            )
         return {}
 
 

@@ -9,6 +9,7 @@ from scaler.gateways import kube
 from scaler.gateways.clock import wait_while
 from scaler.maintenance.restore.steps.nodes import REPAIRED, cordon_for_test, leave_cordoned
 from scaler.maintenance.restore.steps.observe import planned_nodes
+from scaler.model.findings import Finding
 from scaler.model.rejoin import BEFORE_ANNOTATION
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.cluster import dns
@@ -47,7 +48,8 @@ def send_traffic(context: StepContext, sample: str) -> str:
             context.say(f"repeating the smoke tests on {', '.join(failures)}")
             failures = _test(context, list(failures), "net2")
     except UntestedError as e:
-        context.warn(f"no traffic was sent to verify the restore: {e.message}; test it later: scaler verify {sample}")
+        message = f"no traffic was sent to verify the restore: {e.message}"
+        context.warn(Finding.unmet("restore-untested", message, fix=f"scaler verify {sample}"))
         return ""
     if len(failures) == len(names):
         return "; ".join(f"the smoke tests fail on {name}: {why}" for name, why in failures.items())

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
 from scaler.maintenance.settings.steps import files
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -26,10 +27,8 @@ def start_or_revert(context: StepContext, host: Host, group: ServiceGroup, start
         if not _revert(context, host, group):
             raise
         start()
-        context.warn(
-            f"{host.name}: {group} did not start with the settings of an interrupted run, and has its previous files "
-            f"back; {files.ADVICE}"
-        )
+        message = f"{group} did not start with the settings of an interrupted run, and has its previous files back"
+        context.warn(Finding.action("settings-reverted", message, fix=files.ADVICE, subject=host.name))
 
 
 def _revert(context: StepContext, host: Host, group: ServiceGroup) -> bool:
