@@ -84,7 +84,7 @@ def balancer_warnings(session: Session, names: Sequence[str]) -> Iterator[Findin
         )
         for violation in violations:
             message = f"it becomes the load balancer: {violation.message}"
-            yield Finding.action("new-balancer-fails-preflight", message, fix=violation.remedy, subject=name)
+            yield Finding.action("new-balancer-fails-preflight", message, fix=violation.fix, subject=name)
 
 
 def _must_have_no_member_on_standby(session: Session, blank: Host) -> None:

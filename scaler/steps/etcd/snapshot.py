@@ -7,9 +7,11 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.facts import snapshots
+from scaler.gateways.local import git_ignore
 from scaler.gateways.local.files import sha256
 from scaler.host import disk
 from scaler.model.etcd import MemberStatus
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import SnapshotTaken
 from scaler.steps.base import NoUndo
 
@@ -23,6 +25,11 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
+
+# A snapshot has all Secrets. These also match its record, and a copy that is not complete yet.
+_IGNORED_BY_GIT = ("*snapshot-*.db*", "*etcd-*.db*")
+# The name of a run is in each, which sets them apart from the files that people have saved in the same directory.
+_OF_CHANGES = "etcd-????????-??????-????-*.db"
 
 
 def save(
@@ -39,6 +46,7 @@ def save(
     If the snapshot's revision is older than the one that etcd reported before the snapshot, the file is deleted and
     StepError is raised. ``before_upgrade_from`` names the cluster's old versions if an upgrade follows.
     """
+    git_ignore.ignore_in_work_tree(target.parent, _IGNORED_BY_GIT)
     statuses = etcd.status(etcd.members()).values()
     # If no member answers, an empty status stands in.
     newest_status = max(statuses, key=lambda status: status.header.revision, default=MemberStatus())
@@ -96,7 +104,8 @@ class SnapshotSaved(NoUndo):
         if _changes_versions(context.plan):
             # This snapshot is the only way back to the old versions, so the run's result names it.
             context.measures["snapshot"] = str(target)
-        snapshots.rotate(directory.glob("etcd-*.db"), newest=target, keep=context.cluster.settings.etcd_snapshots)
+            context.warn(Finding.note("snapshot-taken", f"this run's snapshot of etcd is {target}"))
+        snapshots.rotate(directory.glob(_OF_CHANGES), newest=target, keep=context.cluster.settings.etcd_snapshots)
         return {}
 
 

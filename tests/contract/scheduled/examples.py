@@ -12,7 +12,7 @@ import yaml
 ROOT = Path(__file__).parents[3]
 README = ROOT / "README.md"
 HOW_TO = ROOT / "docs/how-to/schedule-jobs.md"
-BACKUP = ROOT / "docs/how-to/back-up-etcd.md"
+BACKUP = ROOT / "docs/how-to/back-up-and-restore-etcd.md"
 
 
 def printed(page: Path, key: str = "jobs") -> list[Any]:

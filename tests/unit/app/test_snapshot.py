@@ -8,6 +8,7 @@ import pytest
 from scaler.app import snapshot
 from scaler.errors import IntegrityError, StepError
 from scaler.facts import snapshots
+from scaler.gateways.local.process import run
 from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.model.etcd import SnapshotStatus
 from tests.fakes import etcd_files
@@ -105,6 +106,14 @@ def test_the_command_deletes_nothing_without_keep(tmp_path: Path, monkeypatch: p
     for _ in range(8):
         assert run_json("snapshot", "--directory", str(place))["data"]["removed"] == []
     assert len(run_json("snapshot", "--directory", str(place), "--keep", "2")["data"]["removed"]) == 7
+
+
+def test_git_ignores_a_snapshot_in_a_work_tree(live: FakeSession, tmp_path: Path) -> None:
+    repository = tmp_path / "repository"
+    run(["git", "init", "-q", str(repository)])
+    take(live, repository / "backup")
+    untracked = run(["git", "-C", str(repository), "ls-files", "--others", "--exclude-standard"])
+    assert untracked.out.split() == ["backup/.gitignore"]
 
 
 def serve(live: FakeSession, monkeypatch: pytest.MonkeyPatch, uid: str) -> None:

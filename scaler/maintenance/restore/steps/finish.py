@@ -125,7 +125,7 @@ class FinishRestore(FixedDescription, NoUndo):
 
 
 def _missing_nodes(context: StepContext) -> Iterator[Finding]:
-    """Yield the hosts without a Node; the restore owes one only to a host that it was to compare, but could not read."""
+    """Yield the hosts without a Node; the restore owes one only to a host that it could not compare."""
     names = {node.name for node in kube.node_metadata(context.kube)}
     for host in hosts_except(member_hosts(context.cluster), {*names, *context.postponed}):
         name, fix = host.name, join_command(context, host.name)

@@ -146,14 +146,14 @@ def test_of_snapshots_the_newest_are_kept(plane: FakeControlPlane) -> None:
     plane.context.snapshots.mkdir()
     for day in ("20260101", "20260102", "20260103"):
         (plane.context.snapshots / f"etcd-{day}-000000-aaaa-m9.db").touch()
-    (plane.context.snapshots / "mine.db").touch()
+    (plane.context.snapshots / "etcd-1-mine.db").touch()
     snapshot.SNAPSHOT_ETCD.apply(plane.context, [M2])
     assert snapshots(plane) == [
+        "etcd-1-mine.db",
         "etcd-20260102-000000-aaaa-m9.db",
         "etcd-20260103-000000-aaaa-m9.db",
         f"etcd-{plane.context.run}-m2.db",
         f"etcd-{plane.context.run}-m2.db.json",
-        "mine.db",
     ]
 
 
