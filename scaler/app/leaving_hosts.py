@@ -16,7 +16,7 @@ from scaler.gateways.ssh import JumpHostError, on_each
 from scaler.model.names import is_address
 from scaler.plan.plan import RecordedIdentity
 from scaler.steps.host_identity import other_owner, read_identity
-from scaler.steps.workers import detach_host
+from scaler.steps.workers import detach_host, keep_out
 from scaler.steps.workers.reset_hosts import has_foreign_hosts
 
 if TYPE_CHECKING:
@@ -106,6 +106,8 @@ def must_be_lost(
             )
         machine = node.status.info.machine_id if node else ""
         identities[host.name] = RecordedIdentity(uid=node.metadata.uid if node else "", machine_id=machine)
+    if group != "etcd" and state.nodes:
+        keep_out.must_be_deniable(session.kube, {name: each.machine_id for name, each in identities.items()})
     return identities
 
 

@@ -18,7 +18,7 @@ scaler verify --cluster prod
 
 scaler verify n7 --cluster prod --checks services,full-mtu
 
-scaler verify n7 n8 --cluster prod --peer m1 --peer n2 --skip load-balancer --output json"""
+scaler verify n7 n8 --cluster prod --peer m1 --peer n2 --skip policy --output json"""
 
 Nodes = Annotated[
     list[str],
@@ -33,6 +33,9 @@ Peers = Annotated[
     typer.Option(
         "--peer", metavar="NODE", help="Node to test the network with; may be repeated.", autocompletion=names.hosts
     ),
+]
+WithLoadBalancer = Annotated[
+    bool, typer.Option("--with-load-balancer", help="Also create a Service of type LoadBalancer, which can cost money.")
 ]
 Outside = Annotated[
     list[str], typer.Option("--outside", metavar="NAME", help="A name outside of the cluster that pods can resolve.")
@@ -62,6 +65,7 @@ def verify(
     skip: Skip = "",
     peers: Peers = [],  # noqa: B006 - never changed
     outside: Outside = [],  # noqa: B006 - never changed
+    with_load_balancer: WithLoadBalancer = False,
     timeout: Timeout = None,
     flags: ClusterFlags,
 ) -> None:
@@ -69,20 +73,23 @@ def verify(
 
     The tests cover pods, probes, limits, Services, network, DNS and policies. All test objects are deleted afterwards.
 
-    Exit code 0: all checks passed or do not apply. 4: a check failed.
+    Exit code 0: all checks passed or do not apply. 2: a required check did not run. 4: a check failed.
     """
     with reporting("verify", flags.output) as report:
         from scaler.app import verify as use_case
         from scaler.app.session import any_opened, read_any
         from scaler.cli.output import verify_view
 
-        wanted = use_case.Wanted(nodes, _words(checks), _words(skip), peers, outside)
+        wanted = use_case.Wanted(
+            nodes, _words(checks), _words(skip), peers, outside, with_load_balancer=with_load_balancer
+        )
         if timeout:
             from scaler.gateways.timeouts import Exact
 
             wanted = wanted._replace(seconds=Exact(timeout))
         with any_opened(read_any(flags.cluster)) as session:
             done = use_case.verify(session, wanted, report.say)
+            report.warn(*done.findings)
             report.result(verify_view.data(done), lambda: verify_view.show(done), use_case.error(done))
 
 

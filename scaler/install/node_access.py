@@ -10,9 +10,12 @@ import json
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
+from pydantic import ConfigDict, ValidationError
+
 from scaler.gateways.kube import ForbiddenError, KubeError, UnknownResourceError, node_metadata, resources
 from scaler.gateways.kube.resources import ADMISSION_POLICIES, ADMISSION_POLICY_BINDINGS, WEBHOOKS
 from scaler.model import versions
+from scaler.model.base import Value
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
@@ -27,6 +30,8 @@ KUBELET_API_BINDING = "scaler:kubelet-api"
 WEBHOOK = "removed-node.scaler.dev"
 # The label of a denial. Its value is the Unix time at which the node's last certificate expires; empty if unknown.
 _LABEL = "scaler.dev/removed-node"
+# The annotation of the denial of a permanently lost node, whose host still has its certificate.
+_LOST_HOST = "scaler.dev/lost-host"
 # A denial is a webhook, or an admission policy with its binding. The resources are listed in the order of deletion.
 _DENIAL_RESOURCES = ((WEBHOOKS,), (ADMISSION_POLICY_BINDINGS, ADMISSION_POLICIES))
 _PRUNED_AT_ONCE = 20
@@ -37,6 +42,15 @@ _USER = "system:node:"
 _POLICIES, _FINGERPRINTS = (1, 30), (1, 32)
 _MACHINE = "object.?status.?nodeInfo.?machineID.orValue('')"
 _CREDENTIAL = "request.userInfo.?extra[?'authentication.kubernetes.io/credential-id'].orValue([])"
+
+
+class LostHost(Value):
+    """Where a permanently lost node was; ``system_uuid`` is empty if its Node did not have one."""
+
+    model_config = ConfigDict(extra="ignore")
+
+    address: str = ""
+    system_uuid: str = ""
 
 
 class RemovedNode(NamedTuple):
@@ -50,6 +64,7 @@ class RemovedNode(NamedTuple):
     until: datetime | None = None
     fingerprints: Sequence[str] = ()
     machine: str = ""
+    lost_host: LostHost | None = None
 
 
 class Means(NamedTuple):
@@ -111,26 +126,53 @@ def deny(kube: Kube, means: Means, nodes: Sequence[RemovedNode], *, members: Ite
 
     If certificate renewal must be limited to a list of nodes, ``members`` and the remaining Nodes keep that right.
     """
-    objects: list[JsonObject] = []
-    may_renew = False
-    for node in nodes:
-        if means.names and means.policies:
-            objects += _policy(node, "true")
-        elif node.fingerprints:
-            credentials = json.dumps([f"X509SHA256={each}" for each in node.fingerprints])
-            objects += _policy(node, f"{_CREDENTIAL}.exists(id, id in {credentials})")
-        else:
-            may_renew = True
-            if means.names:
-                objects.append(_webhook(node))
-            elif means.policies and node.machine:
-                objects += _policy(node, f"{_MACHINE} == {json.dumps(node.machine)}")
+    denies_every_certificate = means.names and means.policies
+    may_renew = not denies_every_certificate and not all(node.fingerprints for node in nodes)
     if may_renew and (binding := kube.find(resources.CLUSTER_ROLE_BINDINGS, RENEWAL_BINDING)):
         # RBAC cannot exclude a user from a group, so the binding lists every remaining node.
         listed = _listed_nodes(binding)
         allowed = {node.name for node in node_metadata(kube)} if listed is None else listed
         _set_renewal_subjects(kube, {*allowed, *members} - {node.name for node in nodes})
-    kube.apply(objects)
+    for node in nodes:
+        kube.apply(denial(means, node))
+
+
+def denial(means: Means, node: RemovedNode) -> list[JsonObject]:
+    """Return the objects that block ``node``; none if the cluster has no way to recognise it."""
+    if means.names:
+        return _policy(node, "true") if means.policies else [_webhook(node)]
+    if node.fingerprints:
+        credentials = json.dumps([f"X509SHA256={each}" for each in node.fingerprints])
+        return _policy(node, f"{_CREDENTIAL}.exists(id, id in {credentials})")
+    if means.policies and node.machine:
+        return _policy(node, f"{_MACHINE} == {json.dumps(node.machine)}")
+    return []
+
+
+def read_lost_hosts(kube: Kube, nodes: Collection[str], now: datetime) -> dict[str, tuple[LostHost, str]]:
+    """Return those of ``nodes`` that were lost with a certificate that may be valid, each with its denial's name."""
+    node_by_name = {_object_name(node): node for node in nodes}
+    lost = {}
+    for *_, kind in _DENIAL_RESOURCES if nodes else ():
+        # A user who may not read these resources cannot delete a denial either.
+        with suppress(UnknownResourceError, ForbiddenError):
+            for metadata in (each["metadata"] for each in kube.get(kind, list(node_by_name))):
+                recorded = metadata.get("annotations", {}).get(_LOST_HOST)
+                if recorded and not _has_expired(metadata, now):
+                    lost[node_by_name[metadata["name"]]] = _parse(recorded), f"{kind.plural}/{metadata['name']}"
+    return lost
+
+
+def _parse(recorded: str) -> LostHost:
+    try:
+        return LostHost.model_validate_json(recorded)
+    except ValidationError:
+        return LostHost()
+
+
+def _has_expired(denial_metadata: JsonObject, now: datetime) -> bool:
+    end = denial_metadata.get("labels", {}).get(_LABEL, "")
+    return bool(end.isdecimal()) and int(end) < now.timestamp()
 
 
 def prune(kube: Kube, now: datetime) -> None:
@@ -138,8 +180,7 @@ def prune(kube: Kube, now: datetime) -> None:
     for kinds in _DENIAL_RESOURCES:
         with suppress(KubeError):
             denials = (each["metadata"] for each in kube.get(kinds[-1], labels=_LABEL, metadata_only=True))
-            ends = {each["name"]: each["labels"][_LABEL] for each in denials}
-            expired = [name for name, end in ends.items() if end.isdecimal() and int(end) < now.timestamp()]
+            expired = [each["name"] for each in denials if _has_expired(each, now)]
             for kind in kinds:
                 kube.delete(kind, expired[:_PRUNED_AT_ONCE])
 
@@ -162,6 +203,8 @@ def _object_name(node: str) -> str:
 def _object(resource: resources.Resource, node: RemovedNode, **fields: object) -> JsonObject:
     until = str(int(node.until.timestamp())) if node.until else ""
     metadata = {"name": _object_name(node.name), "labels": {_LABEL: until}}
+    if node.lost_host:
+        metadata["annotations"] = {_LOST_HOST: node.lost_host.model_dump_json()}
     return {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata, **fields}
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler import preflight
 from scaler.app import addresses
 from scaler.app.joining import amendments
+from scaler.app.workers import lost_names
 from scaler.app.workers.examination import Examination, examine
 from scaler.errors import PreflightError
 from scaler.gateways import kube
@@ -81,6 +82,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     rejoins = {name: rejoin for name, rejoin in examined.rejoins.items() if name in names}
 
     joining = [host for host in hosts if examined.host_states[host.name].needs_join]
+    warnings += lost_names.findings(session, joining)
     joining_with_cidrs = [_with_kept_cidrs(host, rejoins.get(host.name)) for host in joining]
     # The build holds the steps and data that install new nodes; add the parts that differ for each host.
     build = session.installer.workers.complete_build(session, state, joining_with_cidrs, examined.build)

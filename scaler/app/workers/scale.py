@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler import preflight
 from scaler.app.leaving_hosts import SilentHostError
 from scaler.app.workers import add as add_node
-from scaler.app.workers import failed_joins, next_spare, outdated_settings
+from scaler.app.workers import failed_joins, lost_names, next_spare, outdated_settings
 from scaler.app.workers import remove as remove_node
 from scaler.app.workers.candidates import excluded_after, next_spares
 from scaler.app.workers.examination import Examination, examine
@@ -17,7 +17,7 @@ from scaler.engine.pod_evictions import read_workload
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
 from scaler.gateways.inventory import preview
-from scaler.model.findings import Finding
+from scaler.model.findings import Finding, FindingKind, of_kind
 from scaler.model.summaries import host_list, without_name
 from scaler.plan import standby
 from scaler.plan.drain import cordons
@@ -146,6 +146,7 @@ def _examine_standby(
     spares, invalid = preview.spares_as_workers(cluster, pool)
     hosts = [*unfinished, *spares]
     refusals = dict([*_contradicting(cluster, state, hosts), *invalid.items(), *failed])
+    refusals |= {each.subject: each.advice for each in of_kind(lost_names.findings(session, hosts), FindingKind.loss)}
     examined = examine(session, [host for host in hosts if host.name not in refusals], state, progress)
     refusals |= preflight.refusals(examined.findings)
     doubts = Counter(finding.subject for finding in preflight.warnings_in(examined.findings))

@@ -13,10 +13,10 @@ from scaler.plan.drain.fates import describe_finalizers
 from scaler.steps.base import hosts_except
 from scaler.steps.host_identity import is_same, not_planned
 from scaler.steps.workers import kept_marks
-from scaler.steps.workers.keep_out import keep_out
+from scaler.steps.workers.keep_out import SYSTEM_UUIDS, deny, keep_out
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
@@ -82,8 +82,10 @@ def _delete_nodes(context: StepContext, hosts: Sequence[Host], failures: Failure
     ours = [node.name for node in found if node.name not in failures]
     if not ours:
         if deleted := hosts_except(hosts, failures):
-            delete_related(context, deleted)
+            # The removal of a lost host stays unfinished until its certificate is denied.
+            delete_related(context, deleted, deny if context.plan.dead else keep_out)
         return {}
+    context[SYSTEM_UUIDS].update({node.name: node.status.info.system_uuid for node in found})
     kept_marks.keep(context.kube, context.plan.marks, [host for host in hosts if host.name in ours])
     context.kube.delete(resources.NODES, ours)
     finalizers = {node.name: describe_finalizers(node) for node in found}
@@ -91,12 +93,14 @@ def _delete_nodes(context: StepContext, hosts: Sequence[Host], failures: Failure
     return {name: finalizers.get(name) or others for name in names}
 
 
-def delete_related(context: StepContext, hosts: Sequence[Host]) -> None:
+def delete_related(
+    context: StepContext, hosts: Sequence[Host], block: Callable[[StepContext, Sequence[Host]], None] = keep_out
+) -> None:
     """Deny the kubelets of deleted Nodes a return, and delete their pods, certificate requests and CNI objects."""
     names = [host.name for host in hosts]
     for name in names:
         pods.delete_orphans(context.kube, name, may_still_run=name not in context.plan.dead)
-    keep_out(context, hosts)
+    block(context, hosts)
     users = {f"system:node:{name}" for name in names}
     requests = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and csr.spec.username in users]
     context.kube.delete(resources.CSRS, requests)

@@ -64,7 +64,14 @@ def start_pod(context: StepContext, names: Sequence[str], change: str) -> PodTes
         raise StepError(f"no node can run a pod: {'; '.join(why)}", hint="find the cause: scaler status")
     if not nodes:
         _report_unverified(context, change, "no node is Ready")
-    return _run_pod(context, nodes[0].name, change) if nodes else PodTest()
+        return PodTest()
+    # A master has room when all workers are full.
+    substitutes = [
+        node.name
+        for node in (api.nodes(context.kube, masters) if masters else ())
+        if node.ready and node.name != nodes[0].name
+    ]
+    return _run_pod(context, nodes[0].name, next(iter(substitutes), ""), change)
 
 
 def _move_usable_first(context: StepContext, nodes: list[Node]) -> list[str]:
@@ -97,14 +104,20 @@ def why_unusable(context: StepContext, node: Node) -> str:
     return f"has a kubelet that does not answer: {kubelet_fault(error)}"
 
 
-def _run_pod(context: StepContext, node: str, change: str) -> PodTest:
-    """Read the logs of a pod on ``node``; a policy or a missing image says nothing about the change."""
+def _run_pod(context: StepContext, node: str, substitute: str, change: str) -> PodTest:
+    """Read the logs of a pod on ``node``, or if it cannot start there, on the ``substitute``."""
     where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
     logs = checks.choose_checks(["logs-answer"])
     verification = Verification(where, ClusterFeatures(), logs, image=context.verify_image, quick=True)
     try:
         verification.begin()
         (result,) = verification.verify([node], [], lambda _: None)
+        if result.not_run and substitute:
+            message = f"the pod that verifies {change} runs on {substitute}, since {node}: {result.checks[0].reason}"
+            context.warn(Finding.note("other-test-node", message))
+            node = substitute
+            (result,) = verification.verify([node], [], lambda _: None)
+        # A policy or a missing image says nothing about the change.
         if result.failed and _lacks_image(where):
             _report_unverified(context, change, f"{node} cannot pull {context.verify_image}")
         elif result.failed:

@@ -306,7 +306,9 @@ def _read_features(context: RunContext, names: Sequence[str]) -> ClusterFeatures
     dns_problem = dns.why_unavailable(context.kube)
     # In a new cluster, the DNS pods wait for the first node.
     dns_should_work = not context.plan.creates_cluster
-    if dns_problem and dns_should_work and names:
+    if dns_problem == checks.NO_DNS.reason and dns_should_work and names:
+        context.warn(Finding.note("no-dns", f"DNS is not verified on {shown(host_list(names))}: {dns_problem}"))
+    elif dns_problem and dns_should_work and names:
         _warn_unverified(context, "DNS", names, dns_problem)
     dns_service = "" if dns_problem else "kube-dns"
     return ClusterFeatures(dns=dns_service, addresses=context.verify_addresses)

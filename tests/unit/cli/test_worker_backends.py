@@ -11,6 +11,7 @@ import pytest
 
 from scaler import steps
 from scaler.gateways.kube import resources
+from scaler.gateways.ssh import HostKeyError, JumpHostError, LoginError, SudoError
 from tests.fakes.ingress import FakeIngress
 from tests.fakes.whole_cluster import WholeCluster
 from tests.messages import naming
@@ -20,6 +21,9 @@ from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from scaler.errors import UnreachableError
+    from scaler.model.inventory import Host
 
 Build = Callable[..., FakeIngress]
 ALL = ("w1", "w2", "w3")
@@ -198,6 +202,45 @@ def test_a_load_balancer_that_was_down_catches_up(build: Build) -> None:
     run(problem["next"].removeprefix("scaler "))
     assert site.texts["lb2"] == site.texts["lb1"]
     assert not problems()
+
+
+def refuse_scaler(site: FakeIngress, name: str, error: type[UnreachableError]) -> None:
+    def refuse(host: Host, *_: object) -> None:
+        if host.name == name:
+            raise error(f"{name}: refused")
+
+    site.plane.fakes.ssh.programs.insert(0, refuse)
+
+
+@pytest.mark.parametrize("command", ["remove-node w3", "reboot w3", "scale --workers -1"])
+@pytest.mark.parametrize("error", [LoginError, HostKeyError, SudoError, JumpHostError])
+def test_a_load_balancer_that_refuses_scaler_is_not_down(
+    build: Build, command: str, error: type[UnreachableError]
+) -> None:
+    site = build(*ALL)
+    refuse_scaler(site, "lb2", error)
+    assert run(command, 4)["message"] == naming("lb2", "refused")
+    assert not site.history
+
+
+def test_no_node_is_drained_if_a_load_balancer_refuses_the_login_after_the_plan(build: Build) -> None:
+    site = build(*ALL)
+    with before_step("traffic_stopped", lambda: refuse_scaler(site, "lb2", LoginError)):
+        assert run("remove-node w3", 9)["message"] == naming("lb2", "refused")
+    assert "w3" in site.served()
+    assert "w3" in site.plane.kube.of("Node")
+
+
+@pytest.mark.parametrize(
+    ("command", "served"), [("add-node w4", {*ALL, "w4"}), ("remove-node w3 --dead", {"w1", "w2"})]
+)
+def test_a_refused_login_stops_no_growth_or_repair_but_is_unmet(build: Build, command: str, served: set[str]) -> None:
+    site = build(*ALL)
+    if "--dead" in command:
+        site.plane.power_off("w3")
+    refuse_scaler(site, "lb2", LoginError)
+    assert run(command, 2)["message"] == naming("lb2", "not updated")
+    assert site.served() == served
 
 
 def test_without_its_only_load_balancer_a_cluster_grows_but_does_not_shrink(build: Build) -> None:

@@ -58,7 +58,7 @@ def test_another_node_is_found_where_the_first_three_do_not_answer(fakes: Fakes)
 def test_where_no_other_node_answers_the_new_one_is_not_blamed(fakes: Fakes) -> None:
     fakes.kube.kubelet_fails = lambda node: "" if node == "n9" else TLS
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    assert fakes.context.untested == {"n9": naming("reaches-old-node", "scaler verify n9")}
+    assert fakes.context.untested == {"n9": naming("reaches-old-node")}
 
 
 def test_a_kubeconfig_without_access_to_kubelets_excludes_no_peer(fakes: Fakes) -> None:

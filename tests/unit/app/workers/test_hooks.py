@@ -21,7 +21,7 @@ from scaler.gateways.inventory import digest
 from scaler.gateways.local.process import alive
 from scaler.model.journal_facts import HookRan, facts_of_type
 from tests.fakes import context
-from tests.messages import naming
+from tests.messages import causes, naming
 from tests.unit.app.workers.hooks import N1, N2, S1, W1, cluster_with, hook, removal
 
 if TYPE_CHECKING:
@@ -90,10 +90,11 @@ def test_a_hook_before_refuses_one_host_which_is_rolled_back(tmp_path: Path) -> 
     assert history.unfinished(history.runs("prod")) == []
 
 
-def test_a_hook_after_only_warns_and_the_next_one_runs(tmp_path: Path) -> None:
+def test_a_failed_hook_after_is_unmet_and_the_next_one_runs(tmp_path: Path) -> None:
     live = cluster_with(tmp_path, hook("echo locked; exit 1", "after-remove"), LOG)
     outcome = live.run(removal(live, "n1"), [])
-    assert (outcome.succeeded, outcome.warnings) == (("n1",), (naming("n1", "cmdb", "after-remove", "locked"),))
+    assert (outcome.succeeded, causes(outcome.findings)) == (("n1",), ["unmet: hook-failed"])
+    assert outcome.later == {"n1": naming("cmdb", "after-remove", "locked")}
     assert calls(tmp_path)[-1] == "after-remove n1"
 
 

@@ -106,13 +106,13 @@ def test_a_host_stays_on_if_its_bmc_could_not_power_it_on_again(site: Site, faul
     else:
         site.change("n1", power_password="wrong")
     code, data = scaler("remove-node n1 --yes")
-    assert (code, data["removed"], data["later"], site.shut_down) == (0, ["n1"], {"n1": naming("BMC")}, [])
+    assert (code, data["removed"], data["later"], site.shut_down) == (2, ["n1"], {"n1": naming("BMC")}, [])
 
 
 def test_a_bmc_that_reports_on_after_the_shutdown_is_named_and_never_forced(site: Site) -> None:
     site.servers["n1"].ignores = True
     code, data = scaler("remove-node n1 --yes")
-    assert (code, data["later"], site.servers["n1"].requests) == (0, {"n1": naming("BMC", "120 s")}, [])
+    assert (code, data["later"], site.servers["n1"].requests) == (2, {"n1": naming("BMC", "120 s")}, [])
 
 
 def test_a_run_that_ended_before_the_shutdown_is_resumed(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -121,7 +121,7 @@ def test_a_run_that_ended_before_the_shutdown_is_resumed(site: Site, monkeypatch
         assert scaler("remove-node n1 --yes")[0] == AbortedError.exit_code
     code, data = scaler("runs resume --yes")
     assert (code, steps(data), site.on) == (0, ["hosts_powered_off"], {"w1"})
-    assert history.unfinished_warning("prod") == ""
+    assert history.unfinished_findings("prod") == []
 
 
 @pytest.mark.parametrize("bmc_reports", ["off", "on", "nothing"])

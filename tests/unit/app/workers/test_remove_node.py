@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 import json
-from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -73,9 +72,9 @@ def test_the_plan_records_the_ids_of_each_node_and_machine(live: FakeSession) ->
     assert prepared(live, "n1").identities == {"n1": RecordedIdentity(uid=uid, machine_id="machine-n1")}
 
 
-def test_an_unknown_name_counts_as_removed(live: FakeSession) -> None:
-    plan = prepared(live, "n9", "s1")
-    assert (plan.empty, plan.present) == (True, ("n9", "s1"))
+def test_a_host_on_standby_counts_as_removed(live: FakeSession) -> None:
+    plan = prepared(live, "s1")
+    assert (plan.empty, plan.present) == (True, ("s1",))
 
 
 def test_the_removal_of_a_worker_without_a_node_is_finished(live: FakeSession) -> None:
@@ -198,7 +197,7 @@ def test_the_last_node_that_takes_pods_is_warned_of(live: FakeSession) -> None:
     live.fakes.kube.of("Node")["m1"]["spec"]["taints"] = [{"key": "x", "effect": "NoSchedule"}]
     assert prepared(live, "n1", "n2").warnings == ()
     (warning,) = prepared(live, "n1", "n2", "w1").warnings
-    assert "no node is left that takes pods" in warning
+    assert "no node is left that takes pods" in str(warning)
 
 
 def test_a_host_is_lost_if_it_is_unreachable_and_its_node_is_not_ready(live: FakeSession) -> None:
@@ -207,7 +206,7 @@ def test_a_host_is_lost_if_it_is_unreachable_and_its_node_is_not_ready(live: Fak
     plan = prepared(live, "n1", dead=True)
     assert (plan.dead, plan.reachable(plan.hosts)) == (("n1",), [])
     assert [pod.name for pod in plan.pods] == ["bare"]
-    assert any("run twice" in warning for warning in plan.warnings)
+    assert any("run twice" in str(warning) for warning in plan.warnings)
 
 
 def test_the_removal_of_a_lost_host_without_a_node_is_finished(live: FakeSession) -> None:
@@ -259,11 +258,3 @@ def test_only_a_running_host_without_another_role_goes_on_standby(live: FakeSess
 
 def _raise(error: Exception) -> None:
     raise error
-
-
-def test_the_plan_warns_of_a_ca_key_that_stays_on_the_host(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
-    key = SimpleNamespace(path="/etc/kubernetes/ssl/ca-key.pem")
-    on_host = SimpleNamespace(credentials=SimpleNamespace(own=(), ca_keys=[key]))
-    del live.fakes.ssh.machines["n1"].files["/var/lib/scaler/worker.json"]
-    monkeypatch.setattr("scaler.steps.workers.detach_host._inspect", lambda *_: on_host)
-    assert naming("n1", "CA key", key.path) in prepared(live, "n1").warnings

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import json
 import re
+from functools import partial
+from hashlib import sha256
+from pathlib import PurePosixPath
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
 
@@ -21,14 +24,15 @@ from scaler.plan.plan import NodeEntries
 from scaler.steps.workers import reset_hosts, stop_kubelets
 from tests.fakes.context import hosts
 from tests.fakes.leaving import leaving
-from tests.fakes.ssh import request_of, returned
-from tests.messages import naming
+from tests.fakes.ssh import FakeMachine, request_of, returned
+from tests.messages import causes
 from tests.unit.install.reference.workers import model_of, worker
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
     from pathlib import Path
 
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Host
     from tests.fakes.context import Fakes
 
@@ -70,8 +74,21 @@ def foreign(directory: Path, *, uid: str = "known", listeners: str = "", etcd: t
     def scripts(_host: Host, argv: list[str], _stdin: str) -> SshResult | None:
         return SshResult(0, json.dumps(results[argv[-1]]), "") if argv[-1] in results else None
 
-    fakes.ssh.programs.append(scripts)
+    fakes.ssh.programs += [scripts, partial(_files, fakes)]
     return fakes
+
+
+def _files(fakes: Fakes, host: Host, argv: list[str], stdin: str) -> SshResult | None:
+    """Hash and delete the files of a fake machine."""
+    files = fakes.ssh.machines[host.name].files
+    if argv[0] == "sha256sum":
+        lines = [f"{sha256(files[path].encode()).hexdigest()}  {path}\n" for path in argv if path in files]
+        return SshResult(0, "".join(lines), "")
+    if argv[-1] == "files.remove_directory":
+        for path in [each for each in files if PurePosixPath(each).is_relative_to(request_of(stdin)["path"])]:
+            del files[path]
+        return returned()
+    return None
 
 
 def played(fakes: Fakes, monkeypatch: pytest.MonkeyPatch, *leftovers: str) -> list[dict[str, Any]]:
@@ -104,7 +121,7 @@ def test_what_is_left_is_reported_with_the_next_step(tmp_path: Path, monkeypatch
     assert given[0]["scaler_detach"]["credentials"] == [KUBECONFIG]
     assert fakes.context.measures["credentials_left"] == {"n1": [{"path": LEFT, "gives": "a private key"}]}
     text = later_of(fakes.context.findings)["n1"]
-    assert f"delete {LEFT} (a private key)" in text
+    assert f"{LEFT} (a private key); delete it" in text
     assert "before you add n1 again, remove: /etc/kubernetes, route 10.244.3.0/24" in text
 
 
@@ -171,30 +188,69 @@ def test_the_other_services_of_the_node_are_listed(tmp_path: Path, monkeypatch: 
     fakes.ssh.machines["n1"].running = {"containerd.service", "flanneld.service", "ssh.service"}
     played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
-    assert "needs them: containerd.service, flanneld.service;" in later_of(fakes.context.findings)["n1"]
+    assert "--now containerd.service flanneld.service;" in later_of(fakes.context.findings)["n1"]
 
 
-@pytest.mark.parametrize("ran_etcd", [True, False])
-def test_a_removed_master_reports_its_ca_key_first_and_each_task_on_a_line(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, ran_etcd: bool
+def with_ca_key(fakes: Fakes, copy_on_m1: str | None, *more: str) -> dict[str, str]:
+    """Put a CA key, and ``more`` keys, on n1; return the files of n1."""
+    ca = new_ca("kubernetes", fakes.clock.now())
+    files = fakes.ssh.machines["n1"].files
+    files |= dict.fromkeys((LEFT, *more), ca.key.decode()) | {"/etc/kubernetes/ssl/ca.pem": ca.certificate.decode()}
+    copies = {} if copy_on_m1 is None else dict.fromkeys((LEFT, *more), copy_on_m1 or ca.key.decode())
+    fakes.ssh.machines.setdefault("m1", FakeMachine()).files |= copies
+    fakes.ssh.programs.insert(0, lambda _host, argv, _: returned(files=files) if "credentials.read" in argv else None)
+    return files
+
+
+def planned(fakes: Fakes, group: str, warn: Callable[[Finding], None] = lambda _: None) -> str:
+    """Return the description of the reset in a new plan."""
+    context = fakes.context
+    session = cast("Any", SimpleNamespace(ssh=fakes.ssh, cluster=context.cluster, installer=context.installer))
+    seen = leaving_hosts.must_be_same(session, kube.inspect(fakes.kube), fakes.hosts, group=group, warn=warn)
+    plan = context.plan.model_copy(update={"identities": seen})
+    return "\n".join(reset_hosts.RESET_HOSTS.describe(plan, context.cluster.settings))
+
+
+@pytest.mark.parametrize(
+    ("copy", "is_deleted"),
+    [("on m1", True), ("in pki_dir", True), ("differs", False), ("unreachable", False), ("", False)],
+)
+def test_a_ca_key_is_deleted_only_if_another_copy_is_verified(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, copy: str, *, is_deleted: bool
 ) -> None:
-    fakes, admin = foreign(tmp_path), "/etc/kubernetes/ssl/admin-key.pem"
-    adopted(fakes, tmp_path, removes_from="masters", entries=NodeEntries())
-    cluster, ca = fakes.context.cluster, new_ca("kubernetes", fakes.clock.now())
-    fakes.context.installer = choose(cluster.settings.model_copy(update={"masters_from_reference": True}))
-    fakes.context.cluster = cluster.model_copy(update={"etcd": cluster.masters if ran_etcd else hosts("e1")})
-    files = {admin: ca.key.decode(), LEFT: ca.key.decode(), "/etc/kubernetes/ssl/ca.pem": ca.certificate.decode()}
-    found = SshResult(0, json.dumps({"files": files}), "")
-    fakes.ssh.programs.insert(0, lambda _host, argv, _: found if argv[-1] == "credentials.read" else None)
+    fakes = foreign(tmp_path)
+    files = with_ca_key(fakes, {"on m1": "", "unreachable": "", "differs": "another key"}.get(copy))
+    fakes.ssh.machines["m1"].unreachable = copy == "unreachable"
+    if copy == "in pki_dir":
+        fakes.context.cluster.settings.pki_dir.mkdir(exist_ok=True)
+        (fakes.context.cluster.settings.pki_dir / "ca.key").write_text(files[LEFT])
+    in_plan: list[Finding] = []
+    assert (LEFT in planned(fakes, "workers", in_plan.append), not in_plan) == (is_deleted, is_deleted)
     played(fakes, monkeypatch, "/etc/kubernetes")
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
-    assert later_of(fakes.context.findings)["n1"].splitlines() == [
-        naming("CA key", LEFT),
-        naming("another installer"),
-        *([naming("etcd", "Secrets")] if ran_etcd else []),
-        naming(admin),
-        naming("before you add n1 again", "/etc/kubernetes"),
-    ]
+    assert (LEFT not in files) is is_deleted
+    assert causes(fakes.context.findings) == [*["action: ca-key-left"] * (not is_deleted), "action: files-left"]
+
+
+@pytest.mark.parametrize("etcd", [(), ("etcd",)], ids=["stopped", "running"])
+@pytest.mark.parametrize("is_stacked", [True, False])
+def test_a_removed_master_loses_its_copied_keys_and_the_data_of_its_member(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, etcd: tuple[str, ...], *, is_stacked: bool
+) -> None:
+    fakes, accounts, original = foreign(tmp_path, etcd=etcd), "/etc/kubernetes/sa.key", "/etc/kubeasz/ca-key.pem"
+    adopted(fakes, tmp_path, removes_from="masters", entries=NodeEntries())
+    cluster = fakes.context.cluster
+    masters = (*cluster.masters, *fakes.hosts)
+    groups = {"masters": masters, "workers": (), "etcd": masters if is_stacked else hosts("e1")}
+    fakes.context.cluster = cluster.model_copy(update=groups)
+    files = with_ca_key(fakes, "", accounts, original)
+    files |= {"/data/member/snap/db": "", "/data/other": ""}
+    played(fakes, monkeypatch)
+    assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
+    assert {original, "/data/other"} <= files.keys()
+    assert (LEFT in files, accounts in files) == (bool(etcd), bool(etcd))
+    assert ("/data/member/snap/db" not in files) is (is_stacked and not etcd)
+    assert ("action: etcd-data-left" in causes(fakes.context.findings)) is (is_stacked and bool(etcd))
 
 
 def test_all_paths_that_keep_a_master_from_joining_again_are_searched(
@@ -217,12 +273,8 @@ def test_the_plan_names_the_credentials_that_are_deleted(
 ) -> None:
     fakes = foreign(tmp_path, etcd=etcd)
     adopted(fakes, tmp_path, removes_from=group, entries=NodeEntries())
-    cluster = fakes.context.cluster.model_copy(update={"etcd": fakes.context.cluster.masters})
-    session = cast("Any", SimpleNamespace(ssh=fakes.ssh, cluster=cluster, installer=fakes.context.installer))
-    seen = leaving_hosts.must_be_same(session, kube.inspect(fakes.kube), fakes.hosts, group=group)
-    lines = "\n".join(
-        reset_hosts.RESET_HOSTS.describe(fakes.context.plan.model_copy(update={"identities": seen}), cluster.settings)
-    )
+    fakes.context.cluster = fakes.context.cluster.model_copy(update={"etcd": fakes.context.cluster.masters})
+    lines = planned(fakes, group)
     assert (KUBECONFIG in lines, LEFT in lines) == (named, False)
 
 

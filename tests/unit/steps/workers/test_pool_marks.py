@@ -160,7 +160,7 @@ def test_pods_that_select_a_removed_label_are_named(machines: Controllers) -> No
     machines.kube.cordon(["n1"])
     set_pools(machines, web={})
     (warning,) = forecast(machines)
-    assert (warning, "default/other" in warning) == (naming("n1", "default/shop"), False)
+    assert (warning, "default/other" in str(warning)) == (naming("n1", "default/shop"), False)
 
 
 def test_a_taint_of_the_whole_pool_is_refused_if_pods_have_no_other_node(machines: Controllers) -> None:

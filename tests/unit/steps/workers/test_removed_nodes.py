@@ -140,7 +140,7 @@ def test_a_node_that_stays_is_not_denied(tmp_path: Path) -> None:
     assert denials(fakes) == set()
 
 
-def test_a_refused_policy_is_a_warning_and_the_removal_continues(tmp_path: Path) -> None:
+def test_a_refused_policy_does_not_stop_the_removal_of_a_host_that_is_reset(tmp_path: Path) -> None:
     fakes = cluster(tmp_path, "1.37.0", own=True)
     fakes.kube.refuse = lambda each: "not for you" if each.kind == POLICY else None
     assert DELETE_NODES.apply(fakes.context, fakes.hosts) == {}
