@@ -180,7 +180,7 @@ def test_a_removed_old_worker_has_no_access_and_joins_again_after_the_advised_st
     later = cluster.does("remove-node", "n2", "--yes")["later"]["n2"]
     assert "before you add n2 again, remove" in later
     assert "kubeconfig" not in cluster.shell("n2", "ls /etc/kubernetes")
-    assert "ca-key.pem" in later
+    assert "ca-key.pem" not in cluster.shell("n2", "ls -R /etc/kubernetes")
     assert "leftovers of an earlier installation" in failure(cluster, 4, "add-node", "n2", "--plan")
     items = later.partition("again, remove: ")[2].partition(";")[0].split(", ")
     steps = [f"ip route del {item.split()[1]}" if item.startswith("route ") else f"rm -r {item}" for item in items]

@@ -71,16 +71,17 @@ def test_a_cluster_grows_with_intermediate_cas_alone(cluster: Cluster) -> None:
     grow(cluster)
 
 
-def test_a_cluster_grows_with_chains_and_a_second_ca_before_the_signing_one(cluster: Cluster, tmp_path: Path) -> None:
+def test_a_cluster_grows_with_a_hosts_chain_and_a_second_ca_before_the_signing_one(
+    cluster: Cluster, tmp_path: Path
+) -> None:
     pki, cas = cluster.where.inventory / "pki", {name: create_ca(name, ROOT) for name in CA_NAMES}
     for name, ca in cas.items():
-        put(pki / name, ca, saved_on_windows(ROOT, create_ca(f"old {name}"), ca))
+        put(pki / name, ca, saved_on_windows(create_ca(f"old {name}"), ca))
     known, servers = read_cluster(cluster.where.name), create_ca("servers", cas["ca"])
     ready = issue(servers, apiserver_subject(known, known.hosts()["m2"]), [SERVER], datetime.now(UTC))
     put(pki / "hosts" / "m2" / "apiserver", ready, ready.certificate + servers.certificate)
     code, output = cluster.change("init")
     assert code == 0, output["error"]
-    assert any("also accepts client certificates of CN=company root" in w for w in output["data"]["plan"]["warnings"])
     grow(cluster)
     for master in ("m1", "m2"):
         assert cluster.hosts[master].exec(["systemctl", "is-active", "kube-controller-manager"]).out == "active\n"

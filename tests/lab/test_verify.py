@@ -28,7 +28,6 @@ ABSENT = {
     "dns-outside",
     "reaches-addresses",
     *(check.name for check in verify_checks.choose_checks(["dual-stack"])),
-    "load-balancer",
     "network-policy",
     "volume-claim",
 }
@@ -176,7 +175,8 @@ def healthy(workers: Workers) -> Report:
 def test_every_check_of_a_healthy_node_passes_or_does_not_apply(healthy: Report) -> None:
     assert healthy.outcomes("n1", "failed") == set(), healthy.envelope["error"]
     assert healthy.outcomes("n1", "not there") == ABSENT
-    assert healthy.outcomes("n1", "passed") == {check.name for check in verify_checks.checks(full=True)} - ABSENT
+    by_default = {check.name for check in verify_checks.checks(full=True)} - {"load-balancer"}
+    assert healthy.outcomes("n1", "passed") == by_default - ABSENT
     assert healthy.code == 0
 
 

@@ -43,11 +43,9 @@ def must_be_deniable(kube: Kube, machine_ids: Mapping[str, str]) -> None:
         objects = node_access.denial(node_access.read_means(kube), RemovedNode(name, machine=machine_ids[name]))
         kube.create(objects, dry_run=True)
 
-    reasons = []
     for name in machine_ids:
         if why := dry_run_denial(partial(try_denial, name)):
-            reasons.append(Finding.loss("denial-refused", f"{_KEEPS_ACCESS}: {why}", fix=_GRANT, subject=name))
-    refuse(reasons)
+            refuse([Finding.loss("denial-refused", f"{_KEEPS_ACCESS}: {why}", fix=_GRANT, subject=name)])
 
 
 def keep_out(context: StepContext, hosts: Sequence[Host]) -> None:

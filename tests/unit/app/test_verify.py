@@ -315,3 +315,22 @@ def test_a_refused_exec_fails_the_node_and_not_the_command(live: FakeSession) ->
 def test_an_invalid_domain_name_is_not_put_into_a_script(live: FakeSession) -> None:
     with pytest.raises(InputError, match="it's"):
         use_case.verify(live, Wanted(outside=["it's"]), lambda _: None)
+
+
+@pytest.mark.parametrize(
+    ("options", "is_created"),
+    [
+        ("", False),
+        ("--checks services", False),
+        ("--checks load-balancer", True),
+        ("--checks join --with-load-balancer", True),
+    ],
+)
+def test_a_load_balancer_is_created_only_on_request(live: FakeSession, options: str, *, is_created: bool) -> None:
+    status = {"loadBalancer": {"ingress": [{"ip": "192.0.2.9"}]}}
+    live.fakes.kube.add("Service", "front", "default", spec={"type": "LoadBalancer", "ports": []}, status=status)
+    invoke_cli("w1", *options.split())
+    services = [each for each in live.fakes.kube.ever if each["kind"] == "Service"]
+    created = [each["spec"].get("type") for each in services if each["metadata"]["name"] != "front"]
+    assert created
+    assert ("LoadBalancer" in created) is is_created

@@ -64,17 +64,21 @@ def break_network(kube: FakeKube, *nodes: str) -> None:
 
 
 @pytest.mark.parametrize("reason", ["OutOfcpu", "OutOfmemory", "OutOfpods", "Evicted"])
-def test_a_node_stays_if_no_old_node_takes_a_pod(site: Site, reason: str) -> None:
+def test_a_node_stays_cordoned_if_no_old_node_takes_a_pod(site: Site, reason: str) -> None:
     reject_pods(site.kube, *site.kube.of("Node"), reason=reason)
-    data = site.must_pass(*ADD)["data"]
-    assert (data["added"], data["later"]) == (["n3"], {"n3": LATER})
+    code, envelope = site.run(*ADD)
+    data = envelope["data"]
+    assert (code, data["added"], site.kube.of("Node")["n3"]["spec"]["unschedulable"]) == (9, [], True)
+    assert f"scaler runs resume {data['run']} {OPTION}" in envelope["error"]["message"]
     assert naming("n1", reason) in data["warnings"]
     assert data["seconds"]["join_verified"] < 60, "on the fake clock: a rejected pod is not waited for"
+    assert site.must_pass("runs", "resume", data["run"], OPTION, "--yes")["data"]["later"] == {"n3": LATER}
+    assert not site.kube.of("Node")["n3"]["spec"].get("unschedulable")
 
 
 def test_the_text_names_the_checks_that_are_left(site: Site) -> None:
     site.kube.pod_starts = lambda node: node == "n3"
-    text = CliRunner().invoke(app, [*ADD, "--cluster", "prod"]).stdout
+    text = CliRunner().invoke(app, [*ADD, OPTION, "--cluster", "prod"]).stdout
     assert text == naming("later: n3", "reached-from-old-node, reaches-old-node", "scaler verify n3 --cluster prod")
 
 
@@ -105,7 +109,7 @@ def test_only_its_own_network_rolls_a_node_back(
 ) -> None:
     break_network(site.kube, *broken.split())
     reject_pods(site.kube, *full.split())
-    data = site.run(*ADD)[1]["data"]
+    data = site.run(*ADD, OPTION)[1]["data"]
     assert (data["added"], data["later"], "n3" in site.kube.of("Node")) == (added, later, bool(added)), data["failed"]
 
 
@@ -113,13 +117,13 @@ def test_only_its_own_network_rolls_a_node_back(
 def test_a_new_node_without_room_stays_only_if_workloads_took_it(site: Site, owner: str, code: int) -> None:
     site.kube.on_approved.append(lambda _: site.kube.add_pod("large", "n3", owner).update())
     reject_pods(site.kube, "n3")
-    assert site.run(*ADD)[0] == code
+    assert site.run(*ADD, OPTION)[0] == code
 
 
-def test_a_reboot_succeeds_though_the_other_nodes_are_full(fleet: FakeReboots) -> None:
+def test_a_reboot_is_not_verified_if_the_other_nodes_are_full(fleet: FakeReboots) -> None:
     reject_pods(fleet.kube, "m1", "w2", "w3")
     code, data = change("reboot", "w1")
-    assert (code, data["later"], fleet.cordoned()) == (0, {"w1": naming("scaler verify w1")}, set())
+    assert (code, data["later"], fleet.cordoned()) == (2, {"w1": naming("scaler verify w1")}, set())
 
 
 @pytest.mark.parametrize("kind", ["Namespace", "Pod"])
@@ -224,4 +228,4 @@ def test_a_silent_old_node_is_not_blamed_on_the_api_server(site: Site, monkeypat
             raise NoAnswerError("no answer from 10.0.0.1:6443")
 
     monkeypatch.setattr(Kube, "probe_kubelet", probe)
-    assert naming("n1", "the host may be down") in site.must_pass(*ADD)["data"]["warnings"]
+    assert site.must_pass(*ADD)["data"]["later"] == {"n1": naming("the host may be down")}

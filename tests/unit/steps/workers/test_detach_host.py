@@ -197,7 +197,7 @@ def with_ca_key(fakes: Fakes, copy_on_m1: str | None, *more: str) -> dict[str, s
     files = fakes.ssh.machines["n1"].files
     files |= dict.fromkeys((LEFT, *more), ca.key.decode()) | {"/etc/kubernetes/ssl/ca.pem": ca.certificate.decode()}
     copies = {} if copy_on_m1 is None else dict.fromkeys((LEFT, *more), copy_on_m1 or ca.key.decode())
-    fakes.ssh.machines.setdefault("m1", FakeMachine()).files |= copies
+    fakes.ssh.machines.setdefault("m1", FakeMachine(facts={})).files |= copies
     fakes.ssh.programs.insert(0, lambda _host, argv, _: returned(files=files) if "credentials.read" in argv else None)
     return files
 
