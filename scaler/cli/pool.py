@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from itertools import chain
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -21,6 +23,7 @@ from scaler.cli.options import (
 from scaler.cli.output.report import reporting
 from scaler.cli.run_change import changing, require_managed
 from scaler.errors import InputError, ScalerError
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -60,7 +63,7 @@ def list_pools(flags: ClusterFlags) -> None:
 
         known = read_managed(flags.cluster)
         if known is None:
-            own = _own_pools(flags.cluster)
+            own = _own_pools(report, flags.cluster)
             report.result({"pools": list(map(machine_pools_view.row, own))}, lambda: machine_pools_view.show_pools(own))
             return
         session = CloudSession(known)
@@ -83,7 +86,7 @@ def show(*, pool: Pool, flags: ClusterFlags) -> None:
 
         known = read_managed(flags.cluster)
         if known is None:
-            (own,) = _own_pools(flags.cluster, pool)
+            (own,) = _own_pools(report, flags.cluster, pool)
             report.result(machine_pools_view.details(own), lambda: machine_pools_view.show_pool(own))
             return
         session = CloudSession(known)
@@ -92,7 +95,8 @@ def show(*, pool: Pool, flags: ClusterFlags) -> None:
         try:
             machines = use_case.with_node_names(session, found, machines)
         except ScalerError as e:
-            report.warn(f"cannot read the names of the Nodes: {e.message}")
+            message = f"cannot read the names of the Nodes: {e.message}"
+            report.warn(Finding.action("nodes-unread", message, fix="scaler pool check"))
         (found,) = _with_cluster_autoscaler(report, session, [found])
         data = {**pool_outcome.row(found), "instances": [each.model_dump(mode="json") for each in machines]}
         report.result(data, lambda: pool_outcome.show_pool(found, machines))
@@ -108,13 +112,17 @@ def _with_cluster_autoscaler(report: Report, session: CloudSession, pools: Seque
     return [pool.model_copy(update={"autoscaled": True}) if pool.id in managed else pool for pool in pools]
 
 
-def _own_pools(cluster: str, name: str | None = None) -> tuple[PoolStatus, ...]:
+def _own_pools(report: Report, cluster: str, name: str | None = None) -> tuple[PoolStatus, ...]:
     """Return the pools of a self-managed cluster: all, or the one called ``name``."""
     from scaler.app.session import opened_with_failover, read_cluster
     from scaler.app.status import pools
 
     with opened_with_failover(read_cluster(cluster)) as session:
-        return pools.inspect(session) if name is None else (pools.find(session, name),)
+        found = pools.inspect(session) if name is None else (pools.find(session, name),)
+    for machine in chain.from_iterable(pool.machines for pool in found):
+        if (power := machine.power) and power.why:
+            report.warn(Finding.action("power-unknown", power.why, fix=power.next, subject=machine.name))
+    return found
 
 
 @commands.command(epilog="Example: scaler pool create batch --like web --size 3 --cluster prod-tke")
@@ -205,19 +213,21 @@ def _pools_of_jobs(cluster: CloudCluster, *, only_enabled: bool) -> dict[str, st
 
 
 def _with_job_warnings(cluster: CloudCluster, plan: PoolPlan) -> PoolPlan:
-    """Return ``plan`` with a warning for each job that scales the pool which the plan deletes."""
+    """Return ``plan`` with an action for each job that scales the pool which the plan deletes."""
     from scaler.jobs import config_file
 
     names = {name for host in plan.hosts if host.id == plan.wants.pool for name in (host.name, host.id)}
+    fix = f"edit {config_file.find(cluster.directory)}"
     try:
-        warnings = [
-            f"job {job} scales pool {pool}, and fails once that is deleted: edit {config_file.find(cluster.directory)}"
-            for job, pool in _pools_of_jobs(cluster, only_enabled=False).items()
-            if pool in names
-        ]
+        pools_of_jobs = _pools_of_jobs(cluster, only_enabled=False)
     except InputError as e:
-        warnings = [f"cannot check whether a job scales the pool: {e.message}"]
-    return plan.model_copy(update={"warnings": (*plan.warnings, *warnings)})
+        message = f"cannot check whether a job scales the pool: {e.message}"
+        return plan.with_warnings(Finding.action("jobs-unread", message, fix=fix))
+    for job, pool in pools_of_jobs.items():
+        if pool in names:
+            message = f"job {job} scales pool {pool}, and fails once that is deleted"
+            plan = plan.with_warnings(Finding.action("job-needs-pool", message, fix=fix))
+    return plan
 
 
 @commands.command(epilog="Example: scaler pool check --cluster prod-eks")
@@ -235,10 +245,9 @@ def check(flags: ClusterFlags) -> None:
         from scaler.cloud.session import CloudSession
 
         known, pools_of_jobs = require_managed(flags.cluster), {}
-        try:
+        # The check of the jobs reports a broken file.
+        with suppress(InputError):
             pools_of_jobs = _pools_of_jobs(known, only_enabled=True)
-        except InputError as e:
-            report.warn(f"cannot check the pools of the jobs: {e.message}")
         session = CloudSession(known)
         found = collect(session, pools_of_jobs, lambda: _check_jobs(session))
         report.result(pool_check_view.data(found), lambda: pool_check_view.show(found), found.error)

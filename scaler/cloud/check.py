@@ -12,6 +12,7 @@ from scaler.gateways import kube
 from scaler.gateways.kube import resources
 from scaler.gateways.parallel import catch_error, run_each
 from scaler.model.base import Value
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.pools import PoolSpec
 from scaler.model.summaries import host_list
 
@@ -25,18 +26,26 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
 
 
-class AccessCheck(Value):
-    """The result of one check. A command depends on it if ``needed_for`` has one of its needs in ``_COMMANDS``.
+class AccessCheck(NamedTuple):
+    """One check, with its ``problem`` or else a ``summary``.
 
-    With the state ``warning`` these commands work, but not for every pool, or not without an option.
+    A command depends on it if ``needed_for`` has one of its needs in ``_COMMANDS``. A problem that is not ``unmet``
+    lets these commands work, but not for every pool, or not without an option.
     """
 
     group: Literal["credentials", "permission", "kubeconfig", "rbac", "pool", "job"]
     subject: str
-    state: Literal["ok", "warning", "untested", "failed"]
-    message: str = ""
-    hint: str = ""
     needed_for: tuple[str, ...] = ()
+    problem: Finding | None = None
+    summary: str = ""
+    is_tested: bool = True
+
+    @property
+    def state(self) -> Literal["ok", "warning", "untested", "failed"]:
+        """Return the result in one word."""
+        if self.problem is None:
+            return "ok" if self.is_tested else "untested"
+        return "failed" if self.problem.kind is FindingKind.unmet else "warning"
 
 
 class CommandAccess(Value):
@@ -171,8 +180,12 @@ def _error(checks: Sequence[AccessCheck], access_errors: Sequence[ScalerError]) 
     """Return the error to exit with; without access to the cloud or the cluster, that is the cause itself."""
     if access_errors and not isinstance(access_errors[0], kube.ForbiddenError):
         return access_errors[0]
-    failed = [each for each in checks if each.state == "failed"]
-    return PreflightError(f"{len(failed)} of {len(checks)} checks failed", hint=failed[0].hint) if failed else None
+    failed = [each.problem.about(each.subject) for each in checks if each.problem and each.state == "failed"]
+    if not failed:
+        return None
+    error = PreflightError(f"{len(failed)} of {len(checks)} checks failed", hint=failed[0].fix)
+    error.findings = tuple(failed)
+    return error
 
 
 def rights(session: CloudSession) -> list[AccessCheck]:
@@ -184,19 +197,18 @@ def _lacking_pools(checks: Sequence[AccessCheck], pools: Sequence[Pool]) -> Iter
     """Yield a failed check if no pool can be copied, and if none can be deleted; these only limit the commands."""
     for need, subject in (("create", "a pool that can be copied"), ("delete", "a pool that can be deleted")):
         if len(_subjects(checks, "warning", [need])) == len(pools):
-            yield AccessCheck(group="pool", subject=subject, state="failed", needed_for=(need,))
+            yield AccessCheck("pool", subject, (need,), Finding.unmet("no-usable-pool", "there is none"))
 
 
 def _jobs(pools: Sequence[Pool], pools_of_jobs: Mapping[str, str]) -> Iterator[AccessCheck]:
     names = ", ".join(pool.name for pool in pools) or "none"
     for job, wanted in pools_of_jobs.items():
-        check = partial(AccessCheck, group="job", subject=f"the pool of job {job}")
+        check = partial(AccessCheck, "job", f"the pool of job {job}")
         if any(wanted in {pool.name, pool.id} for pool in pools):
-            yield check(state="ok", message=wanted)
+            yield check(summary=wanted)
         else:
-            yield check(
-                state="failed", message=f"there is no pool {wanted}", hint=f"edit jobs.yaml; the pools: {names}"
-            )
+            fix = f"edit jobs.yaml; the pools: {names}"
+            yield check(problem=Finding.unmet("unknown-pool", f"there is no pool {wanted}", fix=fix))
 
 
 def _subjects(checks: Iterable[AccessCheck], state: str, needs: Iterable[str]) -> tuple[str, ...]:
@@ -206,22 +218,21 @@ def _subjects(checks: Iterable[AccessCheck], state: str, needs: Iterable[str]) -
 def _access_check(
     group: Literal["credentials", "kubeconfig", "pool"], subject: str, read: Sequence[object] | ScalerError, need: str
 ) -> AccessCheck:
-    found = AccessCheck(group=group, subject=f"access to {subject}", state="ok", needed_for=(need,))
+    check = partial(AccessCheck, group, f"access to {subject}", (need,))
     if isinstance(read, ScalerError):
-        return found.model_copy(update={"state": "failed", "message": read.message, "hint": read.hint})
-    return found.model_copy(update={"message": f"{len(read)} found"})
+        return check(problem=Finding.unmet("no-access", read.message, fix=read.hint))
+    return check(summary=f"{len(read)} found")
 
 
 def _permission(permission: Permission) -> AccessCheck:
-    granted = permission.granted
-    return AccessCheck(
-        group="permission",
-        subject=permission.name,
-        state="untested" if granted is None else "ok" if granted else "failed",
-        message=permission.reason,
-        hint="grant the missing permissions in the cloud" if granted is False else "",
-        needed_for=permission.needed_for,
-    )
+    check = partial(AccessCheck, "permission", permission.name, permission.needed_for)
+    if permission.is_unreadable:
+        fix = "check the address of that service and the way to it, or try again later"
+        return check(problem=Finding.unmet("request-failed", permission.reason, fix=fix))
+    if permission.granted is False:
+        fix = "grant the missing permissions in the cloud"
+        return check(problem=Finding.unmet("permission-denied", permission.reason, fix=fix))
+    return check(summary=permission.reason, is_tested=bool(permission.granted))
 
 
 def _rbac(session: CloudSession) -> Iterator[AccessCheck]:
@@ -234,19 +245,20 @@ def _rbac(session: CloudSession) -> Iterator[AccessCheck]:
             requests[subject] = right.attributes(verb)
             needs.setdefault(subject, []).append(right.need)
     for subject, allowed in run_each(requests, lambda subject: session.kube.can_i(**requests[subject])).items():
-        check = partial(AccessCheck, group="rbac", subject=subject, needed_for=tuple(needs[subject]))
+        check = partial(AccessCheck, "rbac", subject, tuple(needs[subject]))
         if isinstance(allowed, ScalerError):
-            yield check(state="untested", message=allowed.message)
+            yield check(summary=allowed.message, is_tested=False)
         elif allowed:
-            yield check(state="ok")
+            yield check()
         else:
-            yield check(state="failed", hint="bind a role with the missing rights to the user of the kubeconfig")
+            fix = "bind a role with the missing rights to the user of the kubeconfig"
+            yield check(problem=Finding.unmet("permission-denied", "", fix=fix))
 
 
 def _pools(session: CloudSession, pools: Sequence[Pool], nodes: Sequence[Node] | None) -> Iterator[AccessCheck]:
     managed, unknown = cluster_autoscaler.managed_pools(session, pools)
     if unknown and nodes is not None:
-        yield AccessCheck(group="pool", subject="Cluster Autoscaler", state="untested", message=unknown)
+        yield AccessCheck("pool", "Cluster Autoscaler", summary=unknown.message, is_tested=False)
     for pool in pools:
         instances = catch_error(partial(session.cloud.instances, pool))
         if isinstance(instances, ScalerError) or nodes is None:
@@ -270,27 +282,30 @@ def _match(pool: Pool, instances: Sequence[Instance], nodes: Sequence[Node]) -> 
     }
     found = "; ".join(f"{what}: {host_list(names)}" for what, names in problems.items() if names)
     subject = f"a Node for each machine of pool {pool.name}"
-    check = partial(AccessCheck, group="pool", subject=subject, needed_for=("match",))
+    check = partial(AccessCheck, "pool", subject, ("match",))
     if not found:
-        return check(state="ok", message=f"{len(pairs)} match")
+        return check(summary=f"{len(pairs)} match")
     if pool.state == "changing":
-        return check(state="untested", message=f"the cloud is changing the pool; {found}")
-    hint = "" if pairs else "check that admin_kubeconfig is for this cluster; "
-    return check(state="failed", message=found, hint=f"{hint}see the machines: scaler pool show {pool.name}")
+        return check(summary=f"the cloud is changing the pool; {found}", is_tested=False)
+    fix = f"see the machines: scaler pool show {pool.name}"
+    if not pairs:
+        fix = f"check that admin_kubeconfig is for this cluster; {fix}"
+    return check(problem=Finding.unmet("nodes-unmatched", found, fix=fix))
 
 
 def _restrictions(session: CloudSession, pool: Pool, *, has_cluster_autoscaler: bool) -> Iterator[AccessCheck]:
     """Yield what limits commands for this pool only."""
-    warning = partial(AccessCheck, group="pool", subject=f"pool {pool.name}", state="warning")
+    check = partial(AccessCheck, "pool", f"pool {pool.name}")
     if pool.autoscaled or has_cluster_autoscaler:
         autoscaler = "a Cluster Autoscaler" if has_cluster_autoscaler else "an autoscaler"
         message = f"{autoscaler} resizes it: use scale with --min and --max, or the option --autoscaler"
-        yield warning(message=message, needed_for=("set-size", "remove-instances"))
+        yield check(("set-size", "remove-instances"), Finding.note("pool-autoscaled", message))
     if pool.protected:
-        yield warning(message="it is protected from deletion: no pool delete or pool replace", needed_for=("delete",))
+        message = "it is protected from deletion: no pool delete or pool replace"
+        yield check(("delete",), Finding.note("pool-protected", message))
     if "create" in session.cloud.offers:
         # A name that every cloud accepts.
         refusal = catch_error(partial(session.cloud.check_copy, pool, PoolSpec(name="copy", size=pool.target)))
         if refusal:
             message = f"no pool create --like or pool replace: {refusal.message}"
-            yield warning(message=message, hint=refusal.hint, needed_for=("create",))
+            yield check(("create",), Finding.action("pool-not-copyable", message, fix=refusal.hint))

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.cloud.pool_rules import AutoscaledError
 from scaler.errors import InputError, NotOfferedError, ScalerError
 from scaler.gateways.kube import KubeError, resources
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -60,13 +61,19 @@ def read_status(session: CloudSession) -> ClusterAutoscalerStatus | None:
     return ClusterAutoscalerStatus(frozenset(_GROUP.findall(text)), updated, recent)
 
 
-def managed_pools(session: CloudSession, pools: Collection[Pool]) -> tuple[frozenset[str], str]:
-    """Return the IDs of the ``pools`` that a Cluster Autoscaler resizes, and a warning if that cannot be read."""
+def managed_pools(session: CloudSession, pools: Collection[Pool]) -> tuple[frozenset[str], Finding | None]:
+    """Return the IDs of the ``pools`` that a Cluster Autoscaler resizes, and an action if that cannot be read."""
     try:
         status = read_status(session)
     except ScalerError as e:
-        return frozenset(), f"cannot read whether a Cluster Autoscaler is running: {e.message}"
-    return frozenset(pool.id for pool in pools if status and status.manages(pool)), ""
+        return frozenset(), _unreadable(e)
+    return frozenset(pool.id for pool in pools if status and status.manages(pool)), None
+
+
+def _unreadable(error: ScalerError) -> Finding:
+    message = f"cannot read whether a Cluster Autoscaler is running: {error.message}"
+    fix = f"let the kubeconfig get the ConfigMap kube-system/{STATUS}"
+    return Finding.action("cluster-autoscaler-unread", message, fix=fix)
 
 
 def must_be_switchable(session: CloudSession, pool: Pool, autoscaler: Autoscaler) -> None:
@@ -91,7 +98,7 @@ def must_be_switchable(session: CloudSession, pool: Pool, autoscaler: Autoscaler
 
 
 def with_warning(session: CloudSession, pools: Collection[Pool], plan: PoolPlan) -> PoolPlan:
-    """Return ``plan`` with a warning if the Cluster Autoscaler may change the size of one of ``pools`` again.
+    """Return ``plan`` with a note if the Cluster Autoscaler may change the size of one of ``pools`` again.
 
     This checks only clouds without an autoscaler of their own; the others report theirs. The Cluster Autoscaler manages
     a pool if its status names the pool's group, and may manage it if the status is recent. Raises GuardError if both
@@ -103,7 +110,7 @@ def with_warning(session: CloudSession, pools: Collection[Pool], plan: PoolPlan)
     try:
         status = read_status(session)
     except KubeError as e:
-        return plan.with_warnings(f"cannot read whether a Cluster Autoscaler is running: {e.message}")
+        return plan.with_warnings(_unreadable(e))
     if status:
         for pool in pools:
             plan = _check_status(pool, plan, status)
@@ -119,11 +126,11 @@ def _check_status(pool: Pool, plan: PoolPlan, status: ClusterAutoscalerStatus) -
             hint=_KEEP.format(pool=pool.name),
         )
     if group:
-        return plan.with_warnings(f"a Cluster Autoscaler has {group} in its {since}: it may change the size again")
+        message = f"a Cluster Autoscaler has {group} in its {since}: it may change the size again"
+        return plan.with_warnings(Finding.impact("autoscaler-stays-on", message))
     if status.recent:
-        return plan.with_warnings(
-            f"a Cluster Autoscaler is running ({since}): it may change the size again if it manages the pool"
-        )
+        message = f"a Cluster Autoscaler is running ({since}): it may change the size again if it manages the pool"
+        return plan.with_warnings(Finding.note("cluster-autoscaler-runs", message))
     return plan
 
 

@@ -5,15 +5,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, InputError
+from scaler.model.findings import Finding
 from scaler.plan import zones
 from scaler.plan.pool_plan import NodeMachine
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
     from scaler.cloud.providers import Cloud
     from scaler.model.pools import Instance, Pool
     from scaler.model.state import Node
+
+_PREPAID = "it is prepaid, so the cloud does not terminate it"
 
 
 class Machines:
@@ -84,14 +87,12 @@ class Machines:
             ordered += [names[each.id] for each in zones.fullest_first(to_remove, present, len(to_remove))]
         return {name: leaving[name] for name in ordered}
 
-    def warnings(self, leaving: Mapping[str, NodeMachine]) -> list[str]:
-        """Return a warning for each pool whose zones are uneven without ``leaving``, and for its prepaid machines."""
-        to_remove = {machine.instance for machine in leaving.values()}
-        warnings = []
+    def crowded(self, leaving: Mapping[str, NodeMachine]) -> Iterator[tuple[Pool, list[str]]]:
+        """Yield each pool whose zones are uneven without ``leaving``, with the nodes of its fuller zones."""
         for pool, present, removed in self._pools_of(leaving):
-            warnings.append(zones.unevenness(pool, present, [each for each in present if each.id not in to_remove]))
-            warnings += prepaid_warnings(removed)
-        return [warning for warning in warnings if warning]
+            staying = [each for each in present if each not in removed]
+            if machines := zones.crowded(pool, present, staying):
+                yield pool, [node.name for node in nodes_of(machines, self._nodes).values()]
 
     def _pools_of(self, leaving: Mapping[str, NodeMachine]) -> list[tuple[Pool, list[Instance], list[Instance]]]:
         """Return each pool that loses machines, with its machines that are not leaving yet and those to remove.
@@ -146,12 +147,16 @@ def without_stopped(pool: Pool, instances: Sequence[Instance], nodes: Iterable[N
     return [each for each in instances if each.id in ready] if are_identified else instances
 
 
-def prepaid_warnings(instances: Iterable[Instance]) -> list[str]:
-    """Return a warning for each of the machines that the cloud does not terminate."""
+def prepaid_impact(instances: Iterable[Instance]) -> list[Finding]:
+    """Return for a plan which of ``instances`` the cloud does not terminate."""
+    return [Finding.impact("prepaid-instance", _PREPAID, subject=each.id) for each in instances if each.prepaid]
+
+
+def subscriptions_to_cancel(instances: Iterable[Instance]) -> list[Finding]:
+    """Return an action for each of the removed ``instances`` that the cloud has not terminated."""
+    fix = "cancel its subscription in the console"
     return [
-        f"instance {each.id} is prepaid: the cloud does not terminate it; cancel its subscription in the console"
-        for each in instances
-        if each.prepaid
+        Finding.action("prepaid-instance", _PREPAID, fix=fix, subject=each.id) for each in instances if each.prepaid
     ]
 
 

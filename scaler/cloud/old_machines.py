@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud.machines import nodes_of
 from scaler.engine import history
+from scaler.model.findings import Finding
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
@@ -74,10 +75,13 @@ def _before_unfinished_growth(cluster: str, pool: Pool) -> OldMachines | None:
     return None
 
 
-def warnings(pool: str, broken: Mapping[str, Node | None]) -> list[str]:
-    """Return a warning for each of the pool's ``broken`` machines."""
-    lines = []
+def to_replace(pool: str, broken: Mapping[str, Node | None]) -> list[Finding]:
+    """Return an action for each of the pool's ``broken`` machines."""
+    found = []
     for machine, node in broken.items():
-        problem = f"its old node {node.name} is not Ready" if node else f"its old machine {machine} has no node"
-        lines.append(f"pool {pool}: {problem}: scaler replace-node {node.name if node else machine}")
-    return lines
+        name = node.name if node else machine
+        problem = (
+            f"this old node of pool {pool} is not Ready" if node else f"this old machine of pool {pool} has no node"
+        )
+        found.append(Finding.action("old-node-broken", problem, fix=f"scaler replace-node {name}", subject=name))
+    return found

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pydantic import ValidationError
 
 from scaler.cloud import pool_rules, recipes
-from scaler.cloud.machines import members, nodes_of, prepaid_warnings
+from scaler.cloud.machines import members, nodes_of, prepaid_impact
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.providers import copy_warnings
 from scaler.cloud.remove_nodes import node_uids, read_state
@@ -16,6 +16,7 @@ from scaler.engine.pod_evictions import check_drain
 from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import nodes_with_label
 from scaler.model.base import input_error
+from scaler.model.findings import Finding
 from scaler.model.pools import Autoscaling, PoolSpec
 
 if TYPE_CHECKING:
@@ -55,6 +56,8 @@ def create(
         pool_rules.must_keep_a_node(original, spec.size)
         session.cloud.check_copy(original, spec)
     plan = recipes.create(session.name, original, spec, existing=existing, verify=verify)
+    if spec.differences:
+        plan = plan.with_warnings(Finding.note("pool-settings", f"the new pool gets {spec.differences}"))
     return plan.with_warnings(*copy_warnings(session.cloud, original, spec))
 
 
@@ -82,7 +85,7 @@ def delete(session: CloudSession, ref: str, drain: Drain) -> PoolPlan:
     plan = recipes.delete(session.name, pool, identities=node_uids(state, names), pods=drained.pods, drain=drain)
     plan = recipes.with_hooks(plan, session.cluster.settings.hooks)
     plan = with_kept_servers(session.cloud, session.kube, plan, [pool])
-    return plan.with_warnings(*prepaid_warnings(instances), *drained.warnings)
+    return plan.with_warnings(*prepaid_impact(instances), *drained.warnings)
 
 
 def autoscale(session: CloudSession, ref: str, *, low: int | None, high: int | None, off: bool) -> PoolPlan:
@@ -105,6 +108,6 @@ def autoscale(session: CloudSession, ref: str, *, low: int | None, high: int | N
     plan = recipes.autoscale(session.name, pool, limits, off=off)
     if on and pool.limits and not pool.autoscaled:
         only_limits = f"scaler scale --pool {pool.name} --min {least} --max {most}"
-        warning = f"this turns the autoscaler of pool {pool.name} on; to change only the limits: {only_limits}"
-        return plan.with_warnings(warning)
+        message = f"this turns the autoscaler of pool {pool.name} on; to change only the limits: {only_limits}"
+        return plan.with_warnings(Finding.impact("autoscaler-turned-on", message))
     return plan

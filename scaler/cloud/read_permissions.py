@@ -21,16 +21,13 @@ def try_read(name: str, read: Callable[[], object] | None, *changes: Change) -> 
     try:
         read()
     except ScalerError as e:
-        granted = False if isinstance(e, CredentialsError) else None
-        return Permission(name=name, needed_for=needed_for, granted=granted, reason=e.message)
+        is_denied = isinstance(e, CredentialsError)
+        return Permission(
+            name=name, needed_for=needed_for, granted=False, is_unreadable=not is_denied, reason=e.message
+        )
     return Permission(name=name, needed_for=needed_for, granted=True)
 
 
 def untested(name: str, *needed_for: Change) -> Permission:
     """Return a permission that only a change would test."""
     return Permission(name=name, needed_for=needed_for, reason="only a change would test it")
-
-
-def optional(name: str, purpose: str, *needed_for: Change) -> Permission:
-    """Return a read without which a plan only warns."""
-    return Permission(name=name, needed_for=needed_for, reason=f"optional: {purpose}")

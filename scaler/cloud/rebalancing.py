@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Protocol
 
-from scaler.cloud import recipes
+from scaler.cloud import losses, recipes
 from scaler.cloud.providers import Rebalancing
 from scaler.engine import history
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import RebalancingChanged, facts_of_type
+from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from scaler.cloud.providers import Cloud
+    from scaler.gateways.kube import Kube
+    from scaler.model.drain import Drain
     from scaler.model.pools import Pool
     from scaler.plan.pool_plan import PoolPlan
 
@@ -23,6 +27,19 @@ class _Session(Protocol):
 
     @property
     def cloud(self) -> Cloud: ...
+
+    @property
+    def kube(self) -> Kube: ...
+
+
+def of_uneven_zones(session: _Session, pool: Pool, crowded: Sequence[str], drain: Drain) -> list[Finding]:
+    """Return what follows if the zones of ``pool`` stay uneven; ``crowded`` are the nodes of its fuller zones."""
+    uneven = f"the zones of pool {pool.name} will be uneven"
+    if not (isinstance(session.cloud, Rebalancing) and session.cloud.rebalancing_groups(pool.id)):
+        return [Finding.note("zones-uneven", uneven)]
+    message = f"{uneven}: the cloud may terminate any of {host_list(crowded)} to balance them"
+    risk = Finding.loss("zones-uneven", message, fix="remove nodes from the fuller zones first, or use replace-node")
+    return losses.if_cloud_chooses(session.kube, crowded, drain, risk) or [Finding.impact("zones-uneven", message)]
 
 
 def with_steps(session: _Session, plan: PoolPlan, pools: Iterable[Pool]) -> PoolPlan:
@@ -47,8 +64,7 @@ def left_suspended(session: _Session) -> list[str]:
 
 
 def with_warning(session: _Session, plan: PoolPlan) -> PoolPlan:
-    """Return ``plan`` with a warning for each group whose rebalancing an earlier run has left suspended."""
-    groups = left_suspended(session)
-    return plan.with_warnings(
-        *(f"zone rebalancing of {name} is still suspended: this run resumes it" for name in groups)
-    )
+    """Return ``plan`` with a note on each group whose rebalancing an earlier run has left suspended."""
+    message = "its zone rebalancing is still suspended: this run resumes it"
+    notes = [Finding.note("rebalancing-resumed", message, subject=group) for group in left_suspended(session)]
+    return plan.with_warnings(*notes)

@@ -6,7 +6,7 @@ import shlex
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, pool_rules, rebalancing, recipes
-from scaler.cloud.machines import Machines, failed_beyond_size, holding_a_place
+from scaler.cloud.machines import Machines, failed_beyond_size, holding_a_place, prepaid_impact
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.recipes import MachineRemoval
 from scaler.cloud.servers.kept import with_kept_servers
@@ -68,14 +68,14 @@ def prepare(
     found = _find_machines(names, state, machines, known or {})
     absent = tuple(name for name in names if name not in found)
     if known is None:
+        unknown_names.must_be_known(session, absent, "nodes", [node.name for node in state.nodes])
         for pool_id in {machine.pool for machine in found.values()}:
             pool = machines.pools[pool_id]
             session.must_be_free(pool)
             pool_rules.must_be_idle(pool)
             must_have_own_nodes(session, machines.in_pool(pool), state.nodes, machines)
     plan = _plan(session, found, machines, state, None, options)
-    unknown = unknown_names.warnings(session.name, absent, "nodes", [node.name for node in state.nodes])
-    return plan.model_copy(update={"present": absent, "warnings": (*unknown, *plan.warnings)})
+    return plan.model_copy(update={"present": absent})
 
 
 def _find_machines(
@@ -135,9 +135,11 @@ def _plan(
     drain, max_unavailable, autoscaler, limits, give_up_missing, keep = options
     pools = {machine.pool: machines.pools[machine.pool] for machine in found.values()}
     drained = check_drain(session, state, found, drain, workload=workload)
-    warnings = [*machines.warnings(found), *drained.warnings]
-    if found and not any(node.takes_pods and node.name not in found for node in state.nodes):
-        warnings.append("no schedulable node remains: evicted pods stay Pending")
+    ids = {machine.instance for machine in found.values()}
+    instances = [each for pool in pools.values() for each in machines.in_pool(pool) if each.id in ids]
+    warnings = [*prepaid_impact(instances), *drained.warnings]
+    for pool, crowded in machines.crowded(found):
+        warnings += rebalancing.of_uneven_zones(session, pool, crowded, drain)
     missing = 0
     if give_up_missing:
         # Only ``scale`` and its resumption do that, so there is one pool.

@@ -11,6 +11,7 @@ from scaler.cloud.replace import runs as replacements
 from scaler.engine import history
 from scaler.engine.earlier_runs import earlier_runs
 from scaler.errors import ConflictError, InputError
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import NodesReported, OperationStarted, facts_of_type
 from scaler.model.sizes import SizeRange
 from scaler.plan.catalog.steps import has_tag
@@ -18,7 +19,7 @@ from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
     from scaler.cloud.session import CloudSession
     from scaler.engine.run_summary import Run
@@ -101,7 +102,7 @@ def replan_removal(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -
         # The limits are set last. They are outdated if the pool was resized or switched since.
         if pool and pool.autoscaled == limits.on and limits.min <= pool.target <= limits.max and not pool.has(limits):
             return recipes.autoscale(session.name, pool, limits)
-    return rest.with_warnings(*_high_target_warnings(session, plan.wants, rest.wants))
+    return rest.with_warnings(*_high_targets(session, plan.wants, rest.wants, others))
 
 
 def _known_machines(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> dict[str, NodeMachine]:
@@ -149,24 +150,25 @@ def replan_deletion(session: CloudSession, plan: PoolPlan, _resumed: ResumedRun)
         return pools.delete(session, pool.id, plan.drain or Drain())
     steps = recipes.await_deletion(plan) if pool else ()
     units = tuple(host for host in plan.hosts if host.what == "pool")
-    return plan.model_copy(update={"hosts": units, "steps": steps, "identities": {}, "pods": (), "without_api": False})
+    rest = {"hosts": units, "steps": steps, "identities": {}, "pods": (), "warnings": (), "without_api": False}
+    return plan.model_copy(update=rest)
 
 
-def _high_target_warnings(session: CloudSession, first: Wants, rest: Wants) -> list[str]:
-    """Return a message for each pool whose target is above the size that was to remain.
-
-    A run that was killed may not have lowered the target.
-    """
-    warnings = []
+def _high_targets(
+    session: CloudSession, first: Wants, rest: Wants, changed_later: Collection[str]
+) -> Iterator[Finding]:
+    """Yield each pool whose target is above the size that was to remain; a killed run may not have lowered it."""
     for pool in session.cloud.pools():
         leaving = sum(machine.pool == pool.id and machine.lowers_size for machine in rest.machines.values())
         remaining = first.sizes.get(pool.id, pool.target) + leaving
-        if pool.target > remaining:
-            warnings.append(
-                f"pool {pool.name} has a target of {pool.target} nodes, {remaining} were to remain: the cloud replaces "
-                f"the removed nodes; remove the newest: scaler scale --pool {pool.name} --to {remaining}"
-            )
-    return warnings
+        if pool.target <= remaining:
+            continue
+        message = f"pool {pool.name} has a target of {pool.target} nodes, {remaining} were to remain"
+        if first.autoscaler == "keep" or pool.name in changed_later:
+            yield Finding.note("pool-resized-since", message)
+        else:
+            fix = f"remove the newest: scaler scale --pool {pool.name} --to {remaining - leaving}"
+            yield Finding.unmet("size-not-lowered", f"{message}: the cloud replaces the removed nodes", fix=fix)
 
 
 def _known_nodes(run: Run, first: Wants) -> dict[str, str] | None:

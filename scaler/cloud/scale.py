@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud import cluster_autoscaler, old_machines, pool_rules, recipes, remove_nodes, sizes
+from scaler.cloud import cluster_autoscaler, losses, old_machines, pool_rules, recipes, remove_nodes, sizes
 from scaler.cloud.machines import alive, counted, holding_a_place, must_match_nodes, nodes_of, without_stopped
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.servers import kept
 from scaler.cloud.steps import count_nodes
 from scaler.engine.last_endpoints import EndpointReader
-from scaler.engine.pod_evictions import read_workload
+from scaler.engine.pod_evictions import check_drain, read_workload
 from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import nodes_with_label
+from scaler.model.findings import Finding, refuse
 from scaler.model.sizes import SizeRange
 from scaler.plan import zones
 from scaler.plan.drain import cordons
@@ -95,8 +97,6 @@ def prepare(
         pool_rules.must_be_idle(pool)
     else:
         pool_rules.must_allow_size(pool, resize.size, options.autoscaler, limits=resize.limits)
-    if options.provider_picks:
-        kept.must_have_none(session.cloud, session.kube, pool, resize.instances)
     if scaler_picks:
         must_match_nodes(pool, resize.listed, resize.nodes, resize.nodes)
         _must_keep_attached(pool, resize.size, len(alive(resize.instances)))
@@ -104,7 +104,25 @@ def prepare(
     if removes_nodes:
         progress("reading the pods, to choose the nodes that leave")
         return _plan_removal(session, resize, options)
-    return _plan_size_request(session, resize, options, begun)
+    plan = _plan_size_request(session, resize, options, begun)
+    if options.provider_picks:
+        return _with_choice_of_cloud(session, resize, options.drain, plan)
+    return plan
+
+
+def _with_choice_of_cloud(session: CloudSession, resize: _Resize, drain: Drain, plan: PoolPlan) -> PoolPlan:
+    """Refuse a size for which the cloud chooses the nodes if any of them has something to lose, or pods do not fit."""
+    pool = resize.pool
+    kept.must_have_none(session.cloud, session.kube, pool, resize.instances)
+    message = f"the cloud chooses which nodes of pool {pool.name} it terminates, and scaler does not drain them"
+    risk = Finding.loss("provider-picks", message, fix="leave out --provider-picks")
+    names = list(_by_name(_removal_order(resize.instances, resize.nodes), resize.nodes))
+    refuse(losses.if_cloud_chooses(session.kube, names, drain, risk))
+    # These nodes stand for those that the cloud chooses. It ignores budgets.
+    without_budgets = replace(drain, ignore_budgets=True)
+    check_drain(session, remove_nodes.read_state(session), names[: max(resize.surplus, 0)], without_budgets)
+    # A resumed run needs the same options.
+    return plan.with_warnings(Finding.impact("provider-picks", message)).model_copy(update={"drain": drain})
 
 
 def _read(session: CloudSession, ref: str, wanted: str | SizeRange, options: ScaleOptions) -> _Resize:
@@ -159,7 +177,7 @@ def _plan_size_request(
         verify=verify,
     )
     plan = plan.wanting(original_nodes=old.nodes, unjoined=old.unjoined, provider_picks=options.provider_picks)
-    plan = plan.with_warnings(*old_machines.warnings(pool.name, broken))
+    plan = plan.with_warnings(*old_machines.to_replace(pool.name, broken))
     plan = cluster_autoscaler.with_warning(session, [pool], plan)
     plan = cordons.add_to_plan(plan, pool.name, nodes)
     if options.verify and options.rollback:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import has_label_of, pool_of_node
+from scaler.cloud.machines import has_label_of, nodes_of, pool_of_node
+from scaler.cloud.providers import AcceptsServers
+from scaler.cloud.servers import kept
 from scaler.cloud.session import api_version
 from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
@@ -12,6 +14,7 @@ from scaler.gateways.kube import lease, nodes, resources
 from scaler.gateways.parallel import run_each
 from scaler.model import traffic_signal
 from scaler.model.cloud_status import CloudStatus, PoolSnapshot
+from scaler.model.findings import as_error
 from scaler.model.pods import released_on
 from scaler.model.pools import Operation
 from scaler.model.status import Unknown
@@ -33,6 +36,7 @@ def problems(status: CloudStatus) -> tuple[Problem, ...]:
     """Return every problem, the worst first."""
     found: list[Problem] = []
     for pool in status.pools or ():
+        found += _failed_servers(pool)
         found += _pool_problems(pool, nodes_read=status.api)
         found += _cordons(status, pool)
     found += [Problem(message=f"cannot read {each.what}: {each.why}", next="fix that first") for each in status.unknown]
@@ -63,7 +67,7 @@ def _pool_problems(pool: PoolSnapshot, *, nodes_read: bool) -> Iterator[Problem]
     state = f"is {pool.cloud_state or pool.state}" if pool.state in {"failed", "degraded"} else ""
     details = f"see the cloud's console, and the machines: scaler pool show {pool.name}"
     # The clouds go on reporting a shortage, some of them until the next change.
-    has_recovered = nodes_read and pool.joined >= pool.expected and not pool.faulty
+    has_recovered = nodes_read and pool.joined >= pool.expected and not (pool.faulty or pool.failed_servers)
     if pool.troubles and not has_recovered:
         # The errors explain the missing nodes and the state, so all of them are one problem.
         subject = f"pool {pool.name} {state}".rstrip()
@@ -80,6 +84,13 @@ def _pool_problems(pool: PoolSnapshot, *, nodes_read: bool) -> Iterator[Problem]
     elif state:
         is_harmless = has_recovered and pool.state == "degraded"
         yield Problem(message=f"pool {pool.name} {state}", next=details, warning=is_harmless)
+
+
+def _failed_servers(pool: PoolSnapshot) -> Iterator[Problem]:
+    for name in pool.failed_servers:
+        yield Problem(
+            message=f"pool {pool.name}: the added server {name} has failed", next=f"scaler remove-node {name}"
+        )
 
 
 def _reasons(errors: Sequence[PoolError]) -> str:
@@ -128,6 +139,10 @@ def collect(session: CloudSession) -> CloudStatus:
     snapshots = [_with_nodes(pool, all_nodes) for pool in pools or ()]
     if nodes_read:
         snapshots = _with_shortage_reasons(session, snapshots)
+        failed = _read_failed_servers(session, snapshots, all_nodes)
+        results |= {f"the machines of pool {name}": result for name, result in failed.items()}
+        known = {name: result for name, result in failed.items() if not isinstance(result, ScalerError)}
+        snapshots = [pool.model_copy(update={"failed_servers": known.get(pool.id, ())}) for pool in snapshots]
     return CloudStatus(
         cluster=session.name,
         kind=settings.kind,
@@ -162,6 +177,29 @@ def _with_shortage_reasons(session: CloudSession, pools: Sequence[PoolSnapshot])
     results = run_each(unexplained, read_errors, seconds=SECONDS)
     errors = {pool_id: result for pool_id, result in results.items() if not isinstance(result, ScalerError)}
     return [pool.model_copy(update={"troubles": errors.get(pool.id, pool.troubles)}) for pool in pools]
+
+
+def _read_failed_servers(
+    session: CloudSession, pools: Sequence[Pool], all_nodes: Sequence[Node]
+) -> dict[str, tuple[str, ...] | ScalerError]:
+    """Return, by the ID of each idle pool with errors, the added servers that have failed before they joined.
+
+    The pool's size may not count such a server, so that no node is missing.
+    """
+    with_errors = {pool.id: pool for pool in pools if pool.troubles and pool.state not in {"changing", "deleting"}}
+    if not (with_errors and isinstance(session.cloud, AcceptsServers)):
+        return {}
+
+    def read(pool_id: str) -> tuple[str, ...]:
+        instances = session.cloud.instances(with_errors[pool_id])
+        joined = nodes_of(instances, all_nodes)
+        failed = [each for each in instances if each.state == "failed" and each.id not in joined]
+        added, doubts = kept.find_origins(session.cloud, session.kube, failed)
+        if doubts:
+            raise as_error(doubts, PreflightError)
+        return tuple(sorted(added))
+
+    return run_each(with_errors, read, seconds=SECONDS)
 
 
 def error(status: CloudStatus, found: Sequence[Problem]) -> ScalerError | None:

@@ -22,6 +22,8 @@ class PoolSnapshot(Pool):
     cordoned: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     # The nodes that a run or an autoscaler is removing.
     leaving: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # The IDs of the existing servers that were added to it, and have failed.
+    failed_servers: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
 
     @model_validator(mode="before")
     @classmethod

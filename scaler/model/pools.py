@@ -172,7 +172,8 @@ class Instance(Value):
     never became a Node, or has stopped or broken since; ``reason`` says why.
 
     An ``attached`` machine was added to the pool by hand and is not part of its target. A ``prepaid`` one has a
-    subscription, so the cloud does not terminate it.
+    subscription, so the cloud does not terminate it. A ``foreign`` one counts like the others, but the pool did not
+    create it, and the driver cannot keep it.
     """
 
     id: str
@@ -184,6 +185,7 @@ class Instance(Value):
     reason: PoolError | None = None
     attached: bool = False
     prepaid: bool = False
+    foreign: bool = Field(default=False, exclude=True)
     # Set by the core, for a removal that leaves the machine running.
     kept: bool = Field(default=False, exclude=True)
 
@@ -263,9 +265,11 @@ class Permission(Value):
     """A permission in the cloud's own spelling, and the changes that need it; ``read`` is needed by every command.
 
     ``granted`` is None if the cloud cannot test it without a change. ``reason`` says why it is denied or not tested.
+    A read that fails for another reason than a denial ``is_unreadable``, and not granted.
     """
 
     name: str
     needed_for: tuple[Change | Literal["read"], ...]
     granted: bool | None = None
+    is_unreadable: bool = False
     reason: str = ""

@@ -195,7 +195,7 @@ class PoolPlan(AnyPlan):
         """Return the command for the plan's title: ``scale`` shrinks a pool by the change ``remove-node``."""
         return "scale" if self.sizing else self.change
 
-    def with_warnings(self, *warnings: Finding | str) -> PoolPlan:
+    def with_warnings(self, *warnings: Finding) -> PoolPlan:
         """Return this plan with further ``warnings``; each appears once."""
         return self.model_copy(update={"warnings": tuple(dict.fromkeys((*self.warnings, *warnings)))})
 

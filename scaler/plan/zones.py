@@ -81,15 +81,9 @@ def fullest_first(leaving: Iterable[Instance], existing: Iterable[Instance], cou
     return chosen
 
 
-def unevenness(pool: Pool, existing: Sequence[Instance], staying: Iterable[Instance]) -> str:
-    """Return a warning if the zones' numbers of remaining machines differ by two or more; else an empty string."""
-    left = dict.fromkeys(sorted({*pool.zones, *(each.zone for each in existing)} - {""}), 0)
-    for each in staying:
-        if each.zone:
-            left[each.zone] += 1
-    if max(left.values(), default=0) - min(left.values(), default=0) < _UNEVEN:
-        return ""
-    counts = ", ".join(f"{count} in {zone}" for zone, count in left.items())
-    return (
-        f"the zones of pool {pool.name} will be uneven ({counts}): the cloud may terminate other nodes to balance them"
-    )
+def crowded(pool: Pool, existing: Sequence[Instance], staying: Sequence[Instance]) -> list[Instance]:
+    """Return the ``staying`` machines in zones that have two or more of them beyond the emptiest zone."""
+    counts = Counter(each.zone for each in staying)
+    all_zones = {*pool.zones, *(each.zone for each in existing)} - {""}
+    fewest = min((counts[zone] for zone in all_zones), default=0)
+    return [each for each in staying if each.zone and counts[each.zone] - fewest >= _UNEVEN]

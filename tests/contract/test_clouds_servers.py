@@ -14,6 +14,7 @@ import pytest
 
 from scaler.gateways.kube import ForbiddenError, Kube, resources
 from scaler.gateways.kube import lease as leases
+from scaler.model.pools import Instance
 from scaler.steps.workers import smoke_tests
 from tests.servers.rig import run_here
 from tests.servers.tke import NATIVE
@@ -362,25 +363,47 @@ def test_the_rollback_of_a_replacement_keeps_a_server_that_joined_meanwhile(rig:
 
 
 @ACK
-def test_nothing_is_removed_if_no_source_reports_the_added_servers(rig: Rig) -> None:
+def test_a_server_from_the_console_is_kept_without_access_to_the_record(rig: Rig) -> None:
     removal = ("remove-node", f"node-{add_in_console(rig)}")
     with patch("scaler.cloud.servers.record.read", side_effect=ForbiddenError("configmaps is forbidden")):
         assert rig.run(*removal, "--plan")["data"]["plan"]["wants"]["kept"]
-        cloud(rig).denied.add("DescribeScalingInstances")
-        rig.run(*removal, "--yes", exit_code=5)
-    assert rig.terminated() == []
 
 
 @ACK
-def test_another_checkout_keeps_a_server_without_the_optional_permissions(rig: Rig) -> None:
+def test_another_checkout_keeps_a_server_by_the_record_alone(rig: Rig) -> None:
     (name,) = ids(rig, 1)
-    cloud(rig).denied |= {"DescribeInstances", "DescribeScalingInstances"}
-    assert "not checked" in add(rig, name)["data"]["plan"]["warnings"][0]
+    add(rig, name)
+    cloud(rig).denied.add("DescribeScalingInstances")
     use_another_checkout(rig)
     rig.api.nodes.clear_journals()
-    rig.run("scale", "--pool", "web", "--to", "1", "--provider-picks", "--yes", exit_code=5)
-    data = rig.run("remove-node", f"node-{name}", "--yes")["data"]
-    assert (cloud(rig).retained, "console" in str(data["plan"]["warnings"])) == ([name], True)
+    envelope = rig.run("remove-node", f"node-{name}", "--yes")
+    assert (cloud(rig).retained, list(envelope["data"]["later"])) == ([name], [name])
+
+
+@BOTH
+def test_a_server_that_cannot_be_read_is_not_erased(rig: Rig) -> None:
+    cloud(rig).denied |= {"DescribeInstances", "DescribeExistedInstances"}
+    add(rig, *ids(rig, 1), exit_code=14)
+    assert rig.provider.requests(*ADDITIONS) == []
+
+
+@ACK
+def test_status_fails_for_a_failed_server_after_its_run_is_abandoned(rig: Rig) -> None:
+    (name,) = ids(rig, 1)
+    cloud(rig).account.servers[name].fails = "the disk is too small"
+    run = add(rig, name, exit_code=13)["data"]["run"]
+    rig.run("runs", "abandon", run, "--yes")
+    hint = rig.run("status", exit_code=4)["error"]["hint"]
+    follow(rig, f": {hint}")
+    assert (cloud(rig).retained, rig.run("status")["data"]["problems"]) == ([name], [])
+
+
+@TKE
+def test_a_master_that_has_failed_does_not_count_as_added(rig: Rig) -> None:
+    with_own_masters(rig)
+    failed = Instance(id="ins-00000a00", state="failed")
+    with patch("scaler.cloud.providers.tke.TkeCloud.masters", return_value=(failed,)):
+        rig.run("add-master", failed.id, "--yes", exit_code=2)
 
 
 @BOTH

@@ -6,7 +6,6 @@ from collections import Counter
 from typing import TYPE_CHECKING, Any
 
 from scaler.cli.output.console import lines, out
-from scaler.model.summaries import by_host, shown
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -69,8 +68,6 @@ def show_pools(pools: Sequence[PoolStatus]) -> None:
     console = out()
     for line in lines(rows):
         console.print(line)
-    if unknown := [(name, f"warning: {name}: {each.why} ({each.next})") for name, each in powered.items() if each.why]:
-        console.print(shown(by_host(unknown)), style="yellow")
 
 
 def show_pool(pool: PoolStatus) -> None:

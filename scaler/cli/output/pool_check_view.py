@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.cli.output.console import out, paragraph
 from scaler.cloud.check import AccessCheck
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -14,23 +15,36 @@ if TYPE_CHECKING:
     from scaler.jobs.readiness.result import JobCheck
 
 _MARKS = {"ok": ("✓", ""), "warning": ("!", "yellow"), "untested": ("?", "yellow"), "failed": ("✗", "red")}
-# The groups with many checks, and what their states mean.
+# The groups with many checks, and the words for their states and causes.
 _LISTS = {"permission": "permissions in the cloud", "rbac": "RBAC"}
-_WORDS = {"ok": "granted", "untested": "not tested", "failed": "denied"}
+_WORDS = {"untested": "not tested", "permission-denied": "denied", "request-failed": "the request failed"}
 
 
 def of_job(check: JobCheck) -> AccessCheck:
     """Return the check of a job as a line of this report."""
-    state = "failed" if check.result == "refused" else check.result
-    message = check.with_hint if state == "warning" else check.message
-    return AccessCheck(group="job", subject="jobs", state=state, message=message, hint=check.hint)
+    if check.result == "ok":
+        return AccessCheck("job", "jobs", summary=check.message)
+    if check.result == "refused":
+        return AccessCheck("job", "jobs", problem=Finding.unmet("job-refused", check.message, fix=check.hint))
+    return AccessCheck("job", "jobs", problem=Finding.action("job-at-risk", check.message, fix=check.hint))
 
 
 def data(report: AccessReport) -> dict[str, Any]:
     """Return the result for programs."""
     return {
-        "checks": [each.model_dump(mode="json") for each in report.checks],
+        "checks": [_row(each) for each in report.checks],
         "commands": [each.model_dump(mode="json") for each in report.commands],
+    }
+
+
+def _row(check: AccessCheck) -> dict[str, Any]:
+    return {
+        "group": check.group,
+        "subject": check.subject,
+        "state": check.state,
+        "message": check.problem.message if check.problem else check.summary,
+        "hint": check.problem.fix if check.problem else "",
+        "needed_for": list(check.needed_for),
     }
 
 
@@ -47,17 +61,27 @@ def show(report: AccessReport) -> None:
 
 def _lines(checks: Sequence[AccessCheck]) -> Iterator[tuple[str, str]]:
     """Yield a line for each check, with its state; permissions with the same result share one."""
-    alike: dict[tuple[str, str, str, str], list[str]] = {}
+    alike: dict[AccessCheck, list[str]] = {}
     for each in checks:
-        own = "" if each.group in _LISTS else each.subject
-        alike.setdefault((each.group, own, each.state, each.message), []).append(each.subject)
-    for (group, subject, state, message), subjects in alike.items():
-        if group not in _LISTS:
-            yield state, f"{subject}: {message}"
-        elif state == "ok":
-            yield state, f"{_LISTS[group]}: {len(subjects)} granted"
+        subject = _LISTS.get(each.group, each.subject)
+        alike.setdefault(each._replace(subject=subject, needed_for=()), []).append(each.subject)
+    for check, subjects in alike.items():
+        message = _message(check)
+        if check.group not in _LISTS:
+            yield check.state, f"{check.subject}: {message}"
+        elif check.state == "ok":
+            yield check.state, f"{check.subject}: {len(subjects)} granted"
         else:
-            yield state, f"{_LISTS[group]}, {_WORDS[state]}{f' ({message})' if message else ''}: {', '.join(subjects)}"
+            result = _WORDS[check.problem.cause if check.problem else check.state]
+            reason = f" ({message})" if message else ""
+            yield check.state, f"{check.subject}, {result}{reason}: {', '.join(subjects)}"
+
+
+def _message(check: AccessCheck) -> str:
+    """Return what ``check`` has found; the command's error has the fix of a failure."""
+    if check.problem is None:
+        return check.summary
+    return check.problem.advice if check.state == "warning" else check.problem.message
 
 
 def _needs(command: CommandAccess) -> tuple[str, str]:

@@ -8,15 +8,10 @@ from scaler.errors import StepError
 from scaler.plan.catalog.steps import STEPS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from scaler.engine.run import Outcome
     from scaler.errors import ScalerError
     from scaler.plan.plan import AnyPlan
     from scaler.plan.pool_plan import PoolPlan, Replacement
-
-# How many sizes of the growing pool are listed.
-_SIZES = 6
 
 
 def result(plan: PoolPlan, replacement: Replacement, arrow: str) -> str:
@@ -29,20 +24,6 @@ def result(plan: PoolPlan, replacement: Replacement, arrow: str) -> str:
         return f"{pool} has {_nodes(replacement.size)} again, pool {new.name} is deleted"
     own = ", ".join(filter(None, (_nodes(new.size), new.differences)))
     return f"{pool} ({_nodes(replacement.size)}) {arrow} pool {new.name} ({own})"
-
-
-def notes(plan: PoolPlan, replacement: Replacement) -> Iterator[str]:
-    """Yield the sizes that are requested, and what happens to autoscaling."""
-    growth, trims = plan.wants.growth, plan.batches("trims-pool")
-    if growth and (sizes := [str(size) for size in growth.sizes.values()]):
-        listed = ", then ".join(sizes if len(sizes) <= _SIZES else [*sizes[:2], f"step by step {sizes[-1]}"])
-        why = ", to get one in the old node's zone; the other new ones are removed" if trims else ""
-        yield f"note: nodes are added first: pool {growth.pool.name} gets a size of {listed}{why}"
-    if len(rounds := [*map(len, plan.batches("checks-capacity"))]) > 1:
-        yield f"note: adding, draining and removing repeat in {len(rounds)} rounds of at most {_nodes(max(rounds))}"
-    if growth and (limits := replacement.limits) and plan.has_step("restores-limits"):
-        paused = "autoscaling is off meanwhile; " if limits.on else ""
-        yield f"note: {paused}at the end pool {growth.pool.name} has {limits.display_name}"
 
 
 def rollback(plan: AnyPlan, replacement: Replacement) -> str:

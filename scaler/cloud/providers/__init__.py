@@ -70,6 +70,7 @@ if TYPE_CHECKING:
     from scaler.cloud.retry import Calls, Translate
     from scaler.gateways.clock import Clock
     from scaler.model.clouds import ManagedCluster
+    from scaler.model.findings import Finding
     from scaler.model.pools import Autoscaling, Instance, Operation, Permission, Pool, PoolSpec, Progress
     from scaler.model.servers import ExistingServer, ServerSetup
 
@@ -175,7 +176,8 @@ class Cloud(Protocol):
         """Return every permission that this driver needs for ``pools``, which were read just now; only read.
 
         Test them if the cloud has a request that does nothing else; a write with a dry-run flag is not such a request.
-        If the test itself is refused or fails, return them as not tested, with the reason.
+        If the test itself is refused or fails, return them as not tested, with the reason. A read that fails is not
+        granted.
         """
 
     def poll(self, operation: Operation) -> Progress:
@@ -214,10 +216,10 @@ class ClusterOperations(Protocol):
 class ServerApi(Protocol):
     """The existing servers of a cloud, by their IDs."""
 
-    def check_request(self, pool: Pool | None, servers: Sequence[str], setup: ServerSetup) -> list[str]:
+    def check_request(self, pool: Pool | None, servers: Sequence[str], setup: ServerSetup) -> list[Finding]:
         """Refuse a pool, an ID or a setting that the cloud does not accept; masters have no ``pool``.
 
-        Return the plan's warnings: what happens to data disks, and to settings that are not given.
+        Return what happens to data disks, and to settings that are not given.
         """
 
     def describe(self, servers: Sequence[str], *, as_masters: bool) -> list[ExistingServer]:
@@ -233,7 +235,10 @@ class ServerApi(Protocol):
         """
 
     def added_by_hand(self, instances: Sequence[Instance]) -> set[str]:
-        """Return the IDs of the ``instances`` that their pool did not create."""
+        """Return the IDs of the ``instances``, except those that the cloud reports as created by their pool."""
+
+    def may_be_destroyed(self, pool: Pool, instances: Sequence[Instance]) -> set[str]:
+        """Return the IDs of the ``instances`` that may not survive a removal that is to keep them."""
 
     def must_be_kept(self, pool: Pool, instances: Sequence[Instance]) -> set[str]:
         """Return the IDs of the prepaid ``instances`` for which the cloud would refuse a removal that terminates."""
@@ -251,11 +256,11 @@ class AcceptsServers(Protocol):
 class SharedResources(Protocol):
     """What a driver also has if a pool's copy depends on resources of the original."""
 
-    def copy_warnings(self, like: Pool, spec: PoolSpec) -> tuple[str, ...]:
+    def copy_warnings(self, like: Pool, spec: PoolSpec) -> tuple[Finding, ...]:
         """Return the warnings for the plan of a copy; only read."""
 
 
-def copy_warnings(cloud: Cloud, like: Pool, spec: PoolSpec) -> tuple[str, ...]:
+def copy_warnings(cloud: Cloud, like: Pool, spec: PoolSpec) -> tuple[Finding, ...]:
     """Return the warnings of ``cloud`` about a copy of ``like``."""
     return cloud.copy_warnings(like, spec) if isinstance(cloud, SharedResources) else ()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model.findings import Finding
 from scaler.model.pools import Autoscaling
 from scaler.plan.plan import StepSpec
 
@@ -41,8 +42,10 @@ def limits_for_option(pool: Pool, size: int, autoscaler: Autoscaler) -> Autoscal
     return None if pool.has(pinned) else pinned
 
 
-def nothing_to_disable(pools: Iterable[Pool], autoscaler: Autoscaler) -> list[str]:
-    """Return a message for each pool whose autoscaler is off already: ``disable`` changes nothing there."""
-    if autoscaler != "disable":
-        return []
-    return [f"pool {pool.name} has no autoscaler on: there is none to disable" for pool in pools if not pool.autoscaled]
+def nothing_to_disable(pools: Iterable[Pool], autoscaler: Autoscaler) -> list[Finding]:
+    """Return a note on each pool whose autoscaler is off already: ``disable`` changes nothing there."""
+    return [
+        Finding.note("autoscaler-off", f"pool {pool.name} has no autoscaler on: there is none to disable")
+        for pool in pools
+        if autoscaler == "disable" and not pool.autoscaled
+    ]

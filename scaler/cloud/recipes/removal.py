@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.cloud import pool_rules
 from scaler.cloud.recipes.common import limits_for_option, names_by_id, nothing_to_disable, step_for
 from scaler.errors import GuardError
+from scaler.model.findings import Finding
 from scaler.plan.catalog.changes import ROLLBACK
 from scaler.plan.pool_plan import PoolPlan, PoolUnit, Wants
 from scaler.plan.recipes import service
@@ -41,7 +42,7 @@ class MachineRemoval(NamedTuple):
     pools: Mapping[str, Pool]
     identities: Mapping[str, RecordedIdentity]
     pods: Sequence[Leaving]
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Finding, ...] = ()
     not_ready: Collection[str] = ()
     missing: int = 0
 
@@ -151,12 +152,14 @@ def keep_nodes(removal: PoolPlan, run: str, staying: Collection[str], terminatin
     """Return the rollback of the unfinished ``run`` of ``removal``; it fails for the ``terminating`` nodes."""
     hosts = tuple(host for host in removal.hosts if host.name in staying or host.name in terminating)
     machines = {name: machine for name, machine in removal.wants.machines.items() if name in terminating}
+    message = "it is not rolled back: its termination was requested"
+    too_late = Finding.unmet("termination-requested", message, fix=f"finish it: scaler runs resume {run}")
     return PoolPlan(
         change=ROLLBACK,
         cluster=removal.cluster,
         hosts=hosts,
         steps=step_for("pool_nodes_kept", (host.name for host in hosts)),
-        warnings=tuple(f"{name} is not rolled back: its termination was requested" for name in machines),
+        warnings=tuple(too_late.about(name) for name in machines),
         untouched="the sizes and the limits of all pools",
         identities=removal.identities,
         rolls_back=run,

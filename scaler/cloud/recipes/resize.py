@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud.recipes.common import ADDS_ONLY, limits_for_option, nothing_to_disable, step_for
 from scaler.errors import NotOfferedError
+from scaler.model.findings import Finding
 from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
 
 if TYPE_CHECKING:
@@ -44,9 +45,10 @@ def grow(  # noqa: PLR0913 - all but three are keyword-only
         *step_for("pool_nodes_ready", [pool.name], when=not settled),
         *step_for("pool_nodes_verified", [pool.name], when=verify is not None),
     )
-    warnings = [error.sentence for error in pool.troubles]
+    warnings = [Finding.note("pool-error", error.sentence) for error in pool.troubles]
     if autoscaler == "keep" and pool.autoscaled and steps and not limits:
-        warnings.append(f"the autoscaler of pool {pool.name} stays on, and may change the size again")
+        message = f"the autoscaler of pool {pool.name} stays on, and may change the size again"
+        warnings.append(Finding.impact("autoscaler-stays-on", message))
     warnings += nothing_to_disable([pool], autoscaler) if steps else []
     return PoolPlan(
         change="scale",

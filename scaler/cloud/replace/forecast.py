@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 # The size of the new machines is not known: a step checks the room when they are there.
 _UNLIMITED = "1Ei"
 _ACK_ID = "node.alibabacloud.com/nodepool-id"
-_REMEDY = "let the pods select a label that the new nodes have too, not the pool's name, its machine type or a node"
+_FIX = "let the pods select a label that the new nodes have too, not the pool's name, its machine type or a node"
 
 
 def _own_labels(pool: Pool, old: Node) -> dict[str, Sequence[str]]:
@@ -56,7 +56,7 @@ def check_drain(
 
     result = predict(everywhere=False) if names else Forecast()
     result = result if result.fits else predict(everywhere=True)
-    obstacles.refuse([each._replace(remedy=_REMEDY) if each.cause is Cause.room else each for each in result.obstacles])
+    obstacles.refuse([replace(each, fix=_FIX) if each.cause == Cause.room else each for each in result.obstacles])
     return result._replace(pods=tuple(pod.model_copy(update={"room_on": ""}) for pod in result.pods))
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud import pool_rules
-from scaler.cloud.machines import Machines, counted, nodes_of, prepaid_warnings
+from scaler.cloud.machines import Machines, counted, nodes_of, prepaid_impact
 from scaler.cloud.remove_nodes import read_state
 from scaler.cloud.replace import forecast, recipe
 from scaler.cloud.replace.recipe import Work, unit_of
@@ -85,6 +85,6 @@ def plan(session: CloudSession, request: ReplaceRequest) -> PoolPlan:
             machines={name: NodeMachine.from_instance(pool, old)},
             drained=forecast.check_drain(session, state, [node] if node else [], request.options.drain, pool),
             trims=size > replacement.size + 1,
-            warnings=prepaid_warnings([old]),
+            warnings=prepaid_impact([old]),
         )
     return recipe.plan(session, request, work)

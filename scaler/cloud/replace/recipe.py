@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, rebalancing
 from scaler.cloud.recipes import step_for
+from scaler.cloud.replace import effects
 from scaler.cloud.servers.kept import with_kept_servers
 from scaler.errors import GuardError
 from scaler.model.pools import Autoscaling
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.replace.rounds import Round
     from scaler.cloud.session import CloudSession
+    from scaler.model.findings import Finding
     from scaler.model.pools import Pool
     from scaler.model.state import Node
     from scaler.plan.plan import StepSpec
@@ -68,7 +70,7 @@ class Work(NamedTuple):
     drained: Forecast = Forecast()
     # Whether the pool has, or gets, more new machines than it keeps.
     trims: bool = False
-    warnings: Sequence[str] = ()
+    warnings: Sequence[Finding] = ()
 
 
 def unit_of(pool: Pool) -> PoolUnit:
@@ -119,6 +121,7 @@ def plan(session: CloudSession, request: ReplaceRequest, work: Work) -> PoolPlan
             growth=growth,
         ),
     )
+    planned = planned.with_warnings(*effects.describe(planned, replacement, growth))
     planned = with_kept_servers(session.cloud, session.kube, planned, work.pools)
     planned = rebalancing.with_warning(session, rebalancing.with_steps(session, planned, work.pools))
     return cluster_autoscaler.with_warning(session, work.pools, planned)

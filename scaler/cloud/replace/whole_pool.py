@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import pool_rules
-from scaler.cloud.machines import members, must_match_nodes, nodes_of, prepaid_warnings
+from scaler.cloud.machines import members, must_match_nodes, nodes_of, prepaid_impact
 from scaler.cloud.providers import copy_warnings
 from scaler.cloud.remove_nodes import read_state
 from scaler.cloud.replace import forecast, recipe
@@ -96,7 +96,7 @@ def plan(session: CloudSession, request: ReplaceRequest, spec: PoolSpec) -> Pool
         machines=machines,
         nodes=state.nodes,
         drained=forecast.check_drain(session, state, leaving, request.options.drain, growing),
-        warnings=(*prepaid_warnings(instances), *about_the_copy),
+        warnings=(*prepaid_impact(instances), *about_the_copy),
     )
     return recipe.plan(session, request, work)
 

@@ -1,50 +1,72 @@
-"""Decide which machines keep running when they leave the cluster: by default, those that the pool did not create."""
+"""Decide which machines keep running when they leave the cluster: by default, those that the pool did not create.
+
+A machine is terminated only if the cloud reports that its pool created it, or if the operator says so. If its origin
+cannot be read, or the cloud may not keep it, its removal is refused.
+"""
 
 from __future__ import annotations
 
 import shlex
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud.providers import AcceptsServers
 from scaler.cloud.servers import record
-from scaler.errors import CloudError, CredentialsError, GuardError, UnreachableError
+from scaler.errors import CloudError, GuardError, ScalerError, StepError, UnreachableError
 from scaler.gateways.kube import ForbiddenError
+from scaler.model.findings import Finding, as_error, refuse
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from scaler.cloud.providers import Cloud
     from scaler.gateways.kube import Kube
     from scaler.model.pools import Instance, Pool
     from scaler.plan.pool_plan import PoolPlan, Wants
 
-
-class AddedServers(NamedTuple):
-    """The IDs of added servers; with ``warnings``, there may be more."""
-
-    ids: frozenset[str] = frozenset()
-    warnings: tuple[str, ...] = ()
+_TERMINATE = "remove-node --terminate-instances"
 
 
-def find_added(cloud: Cloud, kube: Kube, instances: Sequence[Instance]) -> AddedServers:
+class Origins(NamedTuple):
+    """The IDs of the ``added`` servers among some machines, and the ``doubts`` that forbid to terminate others."""
+
+    added: frozenset[str]
+    doubts: tuple[Finding, ...]
+
+
+def find_origins(cloud: Cloud, kube: Kube, instances: Sequence[Instance]) -> Origins:
     """Return which of ``instances`` were added as existing servers, by the cloud's data and by scaler's record."""
     if not instances or not isinstance(cloud, AcceptsServers):
-        return AddedServers()
-    added: set[str] = set()
-    warnings = []
+        return Origins(frozenset(), tuple(_attached_to_group(each) for each in instances if each.foreign))
+    recorded: set[str] = set()
+    # The cloud knows these servers too.
+    with suppress(ForbiddenError):
+        recorded = record.read(kube).keys() & {each.id for each in instances}
+    others = [each for each in instances if each.id not in recorded]
     try:
-        added |= cloud.servers().added_by_hand(instances)
-    except (CredentialsError, UnreachableError) as e:
-        warnings.append(f"a server that was added in the console cannot be recognized, and is terminated: {e.message}")
-    try:
-        added |= record.read(kube).keys() & {each.id for each in instances}
-    except ForbiddenError as e:
-        if warnings:
-            raise GuardError(
-                f"neither the cloud nor the cluster reports which servers must be kept: {e.message}",
-                hint=f"allow the kubeconfig to get the ConfigMap {record.NAMESPACE}/{record.NAME}",
-            ) from e
-    return AddedServers(frozenset(added), tuple(warnings))
+        return Origins(frozenset(recorded | cloud.servers().added_by_hand(others)), ())
+    except ScalerError as e:
+        return Origins(frozenset(recorded), tuple(_unknown_origin(each, e) for each in others))
+
+
+def _attached_to_group(instance: Instance) -> Finding:
+    return Finding.loss(
+        "server-not-kept",
+        "its pool did not create it, and scaler cannot keep a machine on this cloud",
+        fix="drain its node, and detach it from its scaling group with the cloud's own tools",
+        subject=instance.id,
+        option=_TERMINATE,
+    )
+
+
+def _unknown_origin(instance: Instance, error: ScalerError) -> Finding:
+    return Finding.loss(
+        "origin-unknown",
+        f"it may be a server that was added in the console, and its origin cannot be read: {error.message}",
+        fix="see what is missing: scaler pool check; or keep it with remove-node --keep-instances",
+        subject=instance.id,
+        option=_TERMINATE,
+    )
 
 
 def with_kept_servers(
@@ -54,19 +76,21 @@ def with_kept_servers(
 
     Raises GuardError if the cloud would refuse to terminate one of the others.
     """
-    if not isinstance(cloud, AcceptsServers):
-        return plan
     leaving_by_pool = [(pool, _leaving(cloud, plan, pool)) for pool in pools]
     leaving = [each for _, instances in leaving_by_pool for each in instances]
     if keep is not None:
         plan = plan.wanting(keep=keep, kept={each.id: keep or each.prepaid for each in leaving})
     else:
-        added = find_added(cloud, kube, leaving)
-        plan = plan.with_warnings(*added.warnings)
-        if added.ids:
-            plan = plan.wanting(kept={each.id: each.id in added.ids or each.prepaid for each in leaving})
-    for pool, instances in leaving_by_pool:
-        _must_be_terminable(cloud, plan, pool, instances)
+        added, doubts = find_origins(cloud, kube, leaving)
+        requested = _requested(plan.wants, leaving)
+        plan = plan.with_warnings(*(each for each in doubts if each.subject not in requested))
+        if added:
+            plan = plan.wanting(kept={each.id: each.id in added or each.prepaid for each in leaving})
+    if isinstance(cloud, AcceptsServers):
+        for pool, instances in leaving_by_pool:
+            _must_be_terminable(cloud, plan, pool, instances)
+            kept = [each for each in instances if plan.wants.kept.get(each.id)]
+            plan = plan.with_warnings(*_not_surely_kept(cloud, pool, kept))
     return plan
 
 
@@ -77,6 +101,19 @@ def _leaving(cloud: Cloud, plan: PoolPlan, pool: Pool) -> list[Instance]:
     return [each for each in cloud.instances(pool) if is_deleted or each.id in named]
 
 
+def _requested(wants: Wants, instances: Iterable[Instance]) -> set[str]:
+    """Return the IDs of the machines whose removal has begun, so that nothing is left to decide."""
+    by_earlier_runs = {machine.instance for machine in wants.machines.values() if machine.terminating}
+    return by_earlier_runs | {each.id for each in instances if each.state == "leaving"}
+
+
+def _not_surely_kept(cloud: AcceptsServers, pool: Pool, instances: Sequence[Instance]) -> Iterator[Finding]:
+    for instance in sorted(cloud.servers().may_be_destroyed(pool, instances)):
+        message = f"the cloud may destroy a machine of pool {pool.name}, also if it is asked to keep it"
+        fix = "copy the data that you need from it"
+        yield Finding.loss("server-not-kept", message, fix=fix, subject=instance, option=_TERMINATE)
+
+
 def _must_be_terminable(cloud: AcceptsServers, plan: PoolPlan, pool: Pool, leaving: Sequence[Instance]) -> None:
     """Refuse before the drain what the cloud would refuse after it."""
     wants = plan.wants
@@ -85,7 +122,7 @@ def _must_be_terminable(cloud: AcceptsServers, plan: PoolPlan, pool: Pool, leavi
     try:
         refused = cloud.servers().must_be_kept(pool, to_terminate)
     except (CloudError, UnreachableError):
-        # The permission for this is optional, and the removal itself is checked by the cloud.
+        # Nothing is lost without this: the cloud itself refuses the removal.
         return
     if nodes := sorted(names[instance] for instance in refused & names.keys()):
         raise GuardError(
@@ -95,17 +132,23 @@ def _must_be_terminable(cloud: AcceptsServers, plan: PoolPlan, pool: Pool, leavi
 
 
 def to_keep(cloud: Cloud, kube: Kube, wants: Wants, instances: Sequence[Instance]) -> set[str]:
-    """Return the IDs of the ``instances`` that a run keeps; it may remove machines that its plan could not name."""
-    named = {machine.instance for machine in wants.machines.values()} | wants.kept.keys()
-    unplanned = [each for each in instances if each.id not in named]
-    planned = {each.id for each in instances if wants.kept.get(each.id)}
-    return planned | find_added(cloud, kube, unplanned).ids
+    """Return the IDs of the ``instances`` that a run keeps; raises StepError if in doubt about one of the others.
+
+    A run may remove machines that its plan could not name.
+    """
+    decided = {machine.instance for machine in wants.machines.values()} | wants.kept.keys()
+    decided |= _requested(wants, instances)
+    added, doubts = find_origins(cloud, kube, [each for each in instances if each.id not in decided])
+    if doubts:
+        raise as_error(doubts, StepError)
+    return {each.id for each in instances if wants.kept.get(each.id)} | added
 
 
 def must_have_none(cloud: Cloud, kube: Kube, pool: Pool, instances: Sequence[Instance]) -> None:
-    """Refuse to let the cloud choose among ``instances`` if one of them is an added server."""
-    if added := find_added(cloud, kube, instances).ids:
-        raise GuardError(
-            f"the cloud could terminate the added servers of pool {pool.name}: {', '.join(sorted(added))}",
-            hint="leave out --provider-picks",
-        )
+    """Refuse to let the cloud choose among ``instances`` if one of them is, or may be, an added server."""
+    added, doubts = find_origins(cloud, kube, instances)
+    message = f"it is an added server, which the cloud could terminate with a smaller size of pool {pool.name}"
+    servers = [
+        Finding.loss("server-not-kept", message, fix="leave out --provider-picks", subject=name) for name in added
+    ]
+    refuse([*sorted(servers, key=str), *doubts])

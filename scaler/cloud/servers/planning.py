@@ -12,14 +12,14 @@ from scaler.cloud.providers import AcceptsServers
 from scaler.cloud.servers import recipe, record
 from scaler.errors import (
     ConflictError,
-    CredentialsError,
     InputError,
     NotOfferedError,
     PreflightError,
-    UnreachableError,
 )
 from scaler.gateways import kube
-from scaler.model.servers import ExistingServer, ServerRequest, ServerSetup
+from scaler.model.findings import Finding
+from scaler.model.servers import ServerRequest, ServerSetup
+from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from scaler.cloud.session import CloudSession
     from scaler.model.pools import Pool
     from scaler.model.state import Node
-    from scaler.plan.pool_plan import PoolPlan
 
 
 class AddServerOptions(NamedTuple):
@@ -61,9 +60,10 @@ def add_workers(session: CloudSession, ref: str, servers: Sequence[str], options
     present = [name for name in servers if name in ready and name not in pending]
     # A server is also stopped while the cloud reinstalls it.
     failed = [each.id for each in members if each.id in servers and each.id not in pending and each.state == "failed"]
-    warnings += [
-        f"{name} has failed in pool {pool.name}, and is not reinstalled until you remove it" for name in failed
-    ]
+    message = f"it has failed in pool {pool.name}, and is not reinstalled"
+    for name in failed:
+        fix = f"remove it first: scaler remove-node {name}"
+        warnings.append(Finding.unmet("server-failed", message, fix=fix, subject=name))
     plan = recipe.add_workers(session.name, pool, servers, request, present=present, verify=options.verify)
     return plan.model_copy(update={"warnings": tuple(warnings)})
 
@@ -73,10 +73,13 @@ def add_masters(
 ) -> PoolPlan:
     """Return the plan that adds ``servers`` as masters; raises NotOfferedError if the cloud's API cannot do that."""
     session.must_offer("add-masters", "adding masters")
-    masters = {each.id for each in session.cloud.masters()}
+    states = {each.id: each.state for each in session.cloud.masters()}
+    masters = set(states)
     awaited = _pending(session).intersection(servers)
     plan = recipes.add_masters(session.name, sorted(masters - awaited), servers, allow_even=allow_even)
     request, warnings = _plan_request(session, None, servers, masters, options)
+    broken = Finding.unmet("server-failed", "it is a master already, and has failed", fix="repair it in the console")
+    warnings += [broken.about(name) for name in plan.present if states[name] == "failed"]
     return plan.wanting(servers=request).model_copy(update={"warnings": tuple(warnings)})
 
 
@@ -90,8 +93,25 @@ def replan_workers(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -
     servers = [name for name in incomplete if name in resumable]
     options = AddServerOptions(request.setup, verify=plan.wants.verify is not None)
     rest = add_workers(session, plan.wants.pool, servers, options)
-    warnings = [f"{name} is not in the pool, and is not added again" for name in incomplete if name not in servers]
-    return rest.with_warnings(*warnings)
+    removed = _removed_since(resumed)
+    message = "it is not in the pool, and is not added again"
+    for name in incomplete:
+        if name in removed and name not in servers:
+            rest = rest.with_warnings(Finding.note("server-removed", message, subject=name))
+        elif name not in servers:
+            fix = "to erase and add it, run the original command again"
+            rest = rest.with_warnings(Finding.unmet("server-not-added", message, fix=fix, subject=name))
+    return rest
+
+
+def _removed_since(resumed: ResumedRun) -> set[str]:
+    """Return the IDs of the machines that runs after the resumed one were to remove."""
+    names = [run.name for run in resumed.all_runs]
+    removed: set[str] = set()
+    for run in resumed.all_runs[names.index(resumed.run.name) + 1 :]:
+        if isinstance(run.plan, PoolPlan):
+            removed.update(machine.instance for machine in run.plan.wants.machines.values())
+    return removed
 
 
 def replan_masters(session: CloudSession, plan: PoolPlan, _resumed: ResumedRun) -> PoolPlan:
@@ -124,16 +144,15 @@ def _plan_request(
     servers: Sequence[str],
     members: Collection[str],
     options: AddServerOptions,
-) -> tuple[ServerRequest, list[str]]:
+) -> tuple[ServerRequest, list[Finding]]:
     """Return the request for the ``servers`` that need one, and the plan's warnings; masters have no ``pool``."""
     outside = [name for name in servers if name not in members]
     awaited = set() if options.resend else _pending(session).intersection(outside)
     if awaited:
         # A server that has joined another pool is refused below.
         awaited -= _conflicts(session, sorted(awaited), ServerSetup()).keys()
-    warnings = [
-        f"{name}: an earlier run has requested it; without --resend, this run only waits" for name in sorted(awaited)
-    ]
+    message = "an earlier run has requested it; without --resend, this run only waits"
+    warnings = [Finding.note("server-requested", message, subject=name) for name in sorted(awaited)]
     new = [name for name in outside if name not in awaited]
     if not new or not isinstance(session.cloud, AcceptsServers):
         return ServerRequest(setup=options.setup), warnings
@@ -143,20 +162,21 @@ def _plan_request(
 
 def _plan_reinstallation(
     session: CloudSession, api: ServerApi, pool: Pool | None, servers: Sequence[str], options: AddServerOptions
-) -> tuple[ServerRequest, list[str]]:
+) -> tuple[ServerRequest, list[Finding]]:
     """Check ``servers``, and return the request for those that pass, with the warnings; raises PreflightError."""
     if options.setup.has_lost_password:
         raise InputError(
             f"the request for {', '.join(servers)} needs the password, which scaler does not store",
             hint="run the original command again",
         )
-    notes = api.check_request(pool, servers, options.setup)
+    effects = api.check_request(pool, servers, options.setup)
     if pool:
         pool_rules.must_not_be_deleting(pool)
         pool_rules.must_be_idle(pool)
     record.must_be_writable(session.kube)
 
-    described, warnings = _describe(api, servers, as_masters=pool is None)
+    # A server that cannot be read is not erased: it may be another one than the operator thinks.
+    described = api.describe(servers, as_masters=pool is None)
     refused = {each.id: each.problem for each in described if each.problem}
     refused |= _conflicts(session, servers, options.setup)
     if refused and (not options.keep_going or len(refused) == len(servers)):
@@ -166,19 +186,16 @@ def _plan_reinstallation(
         )
 
     accepted = [each for each in described if each.id not in refused]
-    warnings += [f"{name} is left out: {why}" for name, why in refused.items()]
     erased = ", ".join(each.display_name for each in accepted)
-    warnings += [f"the cloud reinstalls the operating system, and the system disk is erased: {erased}", *notes]
+    message = f"the cloud reinstalls the operating system, and the system disk is erased: {erased}"
+    warnings = [Finding.impact("system-disk-erased", message), *effects]
+    if settings := options.setup.display_name:
+        warnings.append(Finding.note("server-settings", f"the servers get {settings}"))
+    warnings += [
+        Finding.unmet("server-refused", f"it is left out: {why}", subject=name) for name, why in refused.items()
+    ]
     reinstalls = tuple(each.id for each in accepted)
     return ServerRequest(reinstalls=reinstalls, setup=options.setup, refused=refused), warnings
-
-
-def _describe(api: ServerApi, servers: Sequence[str], *, as_masters: bool) -> tuple[list[ExistingServer], list[str]]:
-    """Return ``servers`` as the cloud describes them, and a warning if they cannot be read."""
-    try:
-        return api.describe(servers, as_masters=as_masters), []
-    except (CredentialsError, UnreachableError) as e:
-        return [ExistingServer(id=name) for name in servers], [f"the servers are not checked: {e.message}"]
 
 
 def _conflicts(session: CloudSession, servers: Sequence[str], setup: ServerSetup) -> dict[str, str]:

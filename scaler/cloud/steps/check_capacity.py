@@ -12,6 +12,7 @@ from scaler.gateways import kube
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import pods
 from scaler.gateways.timeouts import Exact
+from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.forecast import forecast
@@ -28,7 +29,6 @@ if TYPE_CHECKING:
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.pools import Pool
     from scaler.model.state import Node
-    from scaler.plan.drain.obstacles import Obstacle
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
 
@@ -69,7 +69,9 @@ def _check(context: CloudContext, hosts: Sequence[PoolUnit]) -> None:
     names = {host.name for host in hosts}
     old = [node for node in nodes if node.name in names]
     if new and (missing := _marks(old) - _marks(new)):
-        context.warn(f"the new nodes lack {', '.join(sorted(missing))}: the pool does not set that")
+        message = f"the new nodes lack {', '.join(sorted(missing))}, which the old ones have"
+        fix = f"if they need that, set it in the settings of pool {pool.name}"
+        context.warn(Finding.action("node-marks-missing", message, fix=fix))
 
     found = _obstacles(context, nodes, {node.name for node in old}, new)
     if not found:
@@ -103,7 +105,7 @@ def _usable_new_nodes(context: CloudContext, pool: Pool, nodes: Sequence[Node], 
     return usable
 
 
-def _hint(plan: PoolPlan, found: Sequence[Obstacle], *, has_other_zones: bool) -> str:
+def _hint(plan: PoolPlan, found: Sequence[Finding], *, has_other_zones: bool) -> str:
     hints = []
     if has_other_zones and not plan.rolls_back:
         surge = f"--max-surge {plan.wants.size}"
@@ -122,7 +124,9 @@ def _wait_for_daemonsets(context: CloudContext, old: Sequence[Node], new: Sequen
     reasons = "\n".join(f"{name}: {why}" for name, why in failures.items())
     if failures and not (drain.allow_pending or context.plan.rolls_back):
         raise StepError(reasons, hint="the old nodes still serve; to accept this, use --allow-pending")
-    context.warn(reasons)
+    for name, why in failures.items():
+        fix = f"see its pods: scaler kubectl -- describe node {name}"
+        context.warn(Finding.action("daemonset-not-ready", why, fix=fix, subject=name))
     context[_SERVING].update(names)
     traffic.note_started(context, names)
 
@@ -133,7 +137,7 @@ class _StillTaintedError(StepError):
 
 def _obstacles(
     context: CloudContext, nodes: Sequence[Node], leaving: set[str], new: Sequence[Node]
-) -> Sequence[Obstacle]:
+) -> Sequence[Finding]:
     """Forecast with the newest nodes first, which are empty; read all pods only if that is not enough."""
     drain = context.plan.drain or Drain()
     newest = sorted(new, key=lambda node: str(node.metadata.created))

@@ -5,8 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from scaler.cloud import losses
+from scaler.cloud.servers import kept
 from scaler.cloud.steps import base, count_nodes, drains
 from scaler.cloud.steps.removal import delete_nodes, raise_failures, remove_machines
+from scaler.errors import StepError
+from scaler.model.findings import as_error
 from scaler.plan.plan import RecordedIdentity
 from scaler.plan.pool_plan import PoolUnit
 from scaler.steps.drain.drain_nodes import drain_in_parallel
@@ -27,6 +31,9 @@ def discard(context: CloudContext, pool: Pool, machines: Mapping[str, Node | Non
         return
     nodes = [node for node in machines.values() if node]
     names = {instance: node.name if node else instance for instance, node in machines.items()}
+    # This fails before the drain if the origin of a machine is in doubt.
+    instances = [each for each in context.cloud.instances(pool) if each.id in machines]
+    kept.to_keep(context.cloud, context.kube, context.plan.wants, instances)
     context.say(f"terminating {', '.join(names.values())} of pool {pool.name}")
     drain_new_nodes(context, nodes)
     failures = remove_machines(context, base.must_find(context, pool.id), names)
@@ -38,13 +45,19 @@ def discard(context: CloudContext, pool: Pool, machines: Mapping[str, Node | Non
 
 
 def drain_new_nodes(context: CloudContext, nodes: Sequence[Node]) -> None:
-    """Take ``nodes`` out of service as a plan would: they had pods and traffic from the start."""
+    """Take ``nodes`` out of service as a plan would: they had pods and traffic from the start.
+
+    Raises StepError if a node has something to lose, which the options of the plan do not accept.
+    """
     if not nodes:
         return
     names = [node.name for node in nodes]
     units = [PoolUnit(name=name, what="node") for name in names]
     planned = as_if_planned(context, nodes)
+    at_risk = losses.on_nodes(context.kube, names, context.plan.drain)
     context.kube.cordon(names)
+    if at_risk:
+        raise as_error(at_risk, StepError)
     traffic.wait_for_started_nodes(context)
     raise_failures(drains.BEFORE_DRAIN.apply(planned, units))
     raise_failures(traffic.STOP_TRAFFIC.apply(planned, units))

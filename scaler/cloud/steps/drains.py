@@ -11,6 +11,7 @@ from scaler.errors import ScalerError
 from scaler.gateways import kube
 from scaler.gateways.kube import pods
 from scaler.model import traffic_signal
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import DrainBegun, DrainedNode, DrainEnded
 from scaler.model.run_state import RunState
 from scaler.plan.pool_plan import PoolUnit
@@ -42,7 +43,8 @@ class PoolHooksBeforeDrain(RunHooks):
         for node in drained:
             context.note(DrainBegun(drain_begun=node))
             context[OPEN_DRAINS][node.name] = node
-        return dict(run_hooks(context, self.action, [node.for_hooks for node in drained]))
+        refusals = run_hooks(context, self.action, [node.for_hooks for node in drained])
+        return {each.subject: each.advice for each in refusals}
 
     def undo(self, context: CloudContext, host: PoolUnit) -> None:
         """Put the node back, which an earlier run may have taken out, and run the undo-drain hooks."""
@@ -50,7 +52,7 @@ class PoolHooksBeforeDrain(RunHooks):
 
 
 class PoolHooksAfter(RunHooks, NoUndo):
-    """Run all hooks, and warn of those that fail."""
+    """Run all hooks, and report those that fail."""
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Run the hooks."""
@@ -62,8 +64,7 @@ def notify(context: CloudContext, action: HookAction, names: Iterable[str]) -> N
     """Run the hooks of ``action`` for the nodes with an open drain; every action except after-drain ends the drain."""
     drains = context[OPEN_DRAINS]
     names = [name for name in names if name in drains]
-    for name, why in run_hooks(context, action, [drains[name].for_hooks for name in names]):
-        context.warn(f"{name}: {why}")
+    context.warn(*run_hooks(context, action, [drains[name].for_hooks for name in names]))
     if action != "after-drain":
         for name in names:
             context.note(DrainEnded(drain_ended=name))
@@ -104,7 +105,8 @@ def _finish(context: CloudContext) -> None:
     try:
         _end_open_drains(context)
     except ScalerError as error:
-        context.warn(f"drained nodes may still be out of service: {error.message}; check them: scaler status")
+        message = f"drained nodes may still be out of service: {error.message}"
+        context.warn(Finding.unmet("drain-not-ended", message, fix="check them: scaler status"))
 
 
 def _end_open_drains(context: CloudContext) -> None:

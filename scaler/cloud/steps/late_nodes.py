@@ -49,7 +49,7 @@ def _with_operated_pods(context: CloudContext, nodes: Sequence[Node]) -> CloudCo
     """Add the pods that an operator keeps by a budget to the plan: it may delete that budget after the cordon."""
     found = [pod for node in nodes for pod in pods.on_node(context.kube, node.name)]
     kinds = operated_kinds(Workload((), {}, budgets=pods.budgets(context.kube)), found)
-    operated = [pod for pod in classify_pods(found, (), operated=kinds) if pod.fate is Fate.operated]
+    operated = [pod for pod in classify_pods(found, {}, operated=kinds) if pod.fate is Fate.operated]
     return replace(context, plan=context.plan.model_copy(update={"pods": (*context.plan.pods, *operated)}))
 
 

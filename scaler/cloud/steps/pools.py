@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import counted, nodes_of, prepaid_warnings
+from scaler.cloud.machines import counted, nodes_of, subscriptions_to_cancel
 from scaler.cloud.servers import kept
-from scaler.cloud.steps import base, sending
-from scaler.cloud.steps.discard import drain_new_nodes
-from scaler.cloud.steps.removal import TERMINATING, delete_nodes, keep_machines
+from scaler.cloud.steps import base, late_nodes, sending
+from scaler.cloud.steps.removal import TERMINATING, delete_nodes, keep_machines, raise_failures, uncordoned_nodes
 from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
 from scaler.errors import AmbiguousError, ConflictError, ScalerError, StepError
 from scaler.gateways import kube
+from scaler.model.findings import Finding
 from scaler.model.pools import Autoscaling, Operation
 from scaler.steps.context import FixedDescription, NoUndo
 from scaler.steps.host_identity import is_same
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.pools import Instance, Pool
+    from scaler.model.state import Node
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
 
@@ -87,29 +88,22 @@ class PoolDeleted:
         pool = context.cloud.pool(context.plan.wants.pool)
         if pool is None:
             return {}
-        what = f"pool {pool.name}"
-        without_id = Operation(change="delete", pool=pool.id, target=0, started=context.clock.now())
-
-        def started() -> Operation | None:
-            now = context.cloud.pool(pool.id)
-            return without_id if now is None or now.state == "deleting" else None
-
         instances = context.cloud.instances(pool)
-        if context.plan.wants.replacement and pool.state != "deleting":
-            _must_be_drained(context, pool, instances)
-        warnings = prepaid_warnings(instances)
+        keep: set[str] = set()
+        late: dict[str, Node] = {}
         if pool.state != "deleting":
-            _take_out_kept(context, pool, instances)
-        base.note_intent(context, f"delete {pool.id}")
+            keep = kept.to_keep(context.cloud, context.kube, context.plan.wants, instances)
+            late = _undrained_nodes(context, pool, instances)
         try:
-            operation = started() or sending.write_once(context, pool, context.cloud.delete, started, resend=True)
-        except AmbiguousError:
-            context[TERMINATING] |= {host.name for host in hosts}
+            if late:
+                late_nodes.drain(context, list(late.values()))
+            _take_out_kept(context, pool, [each for each in instances if each.id in keep])
+            operation = _request_deletion(context, pool, {*late, *(host.name for host in hosts)})
+        except ScalerError:
+            late_nodes.put_back_staying(context, late)
             raise
-        context[TERMINATING] |= {host.name for host in hosts}
-        for warning in warnings:
-            context.warn(warning)
-        base.wait_for_success(context, operation, what)
+        context.warn(*subscriptions_to_cancel(each for each in instances if each.id not in keep))
+        base.wait_for_success(context, operation, f"pool {pool.name}")
         delete_nodes(context, [host.name for host in hosts if host.what == "node"])
         return {}
 
@@ -122,30 +116,48 @@ class PoolDeleted:
             raise StepError("the deletion of its pool was requested and may be in progress")
 
 
-def _take_out_kept(context: CloudContext, pool: Pool, instances: Sequence[Instance]) -> None:
+def _request_deletion(context: CloudContext, pool: Pool, names: set[str]) -> Operation:
+    """Send the request, unless the cloud deletes ``pool`` already; the nodes ``names`` are not uncordoned after it."""
+    without_id = Operation(change="delete", pool=pool.id, target=0, started=context.clock.now())
+
+    def started() -> Operation | None:
+        now = context.cloud.pool(pool.id)
+        return without_id if now is None or now.state == "deleting" else None
+
+    base.note_intent(context, f"delete {pool.id}")
+    try:
+        operation = started() or sending.write_once(context, pool, context.cloud.delete, started, resend=True)
+    except AmbiguousError:
+        context[TERMINATING] |= names
+        raise
+    context[TERMINATING] |= names
+    return operation
+
+
+def _take_out_kept(context: CloudContext, pool: Pool, leaving: Sequence[Instance]) -> None:
     """Remove the machines that must outlive the drained pool; raises StepError if one stays in it."""
-    keep = kept.to_keep(context.cloud, context.kube, context.plan.wants, instances)
-    if not keep:
+    if not leaving:
         return
-    leaving = [each for each in instances if each.id in keep]
     nodes = nodes_of(leaving, kube.nodes(context.kube))
-    names = {instance: nodes[instance].name if instance in nodes else instance for instance in keep}
+    names = {each.id: nodes[each.id].name if each.id in nodes else each.id for each in leaving}
     pool = SET_AUTOSCALING.allow_size(context, pool, max(pool.target - len(counted(leaving)), 0))
     if failures := keep_machines(context, pool, leaving, names):
         reasons = "; ".join(f"{name}: {why}" for name, why in failures.items())
         raise StepError(f"pool {pool.name} still has servers that must be kept: {reasons}")
 
 
-def _must_be_drained(context: CloudContext, pool: Pool, instances: Sequence[Instance]) -> None:
-    """Refuse to delete a pool with Nodes that joined after planning; a rollback drains them, since they are its own."""
+def _undrained_nodes(context: CloudContext, pool: Pool, instances: Sequence[Instance]) -> dict[str, Node]:
+    """Return the pool's Nodes that joined after planning, by name; a replacement has no new nodes for their pods.
+
+    Raises StepError if a drained node was uncordoned.
+    """
     alive = (each for each in instances if each.state != "leaving")
     found = nodes_of(alive, kube.nodes(context.kube)).values()
-    joined = [node for node in found if not is_same(context.plan, node)]
-    if joined and context.plan.rolls_back:
-        drain_new_nodes(context, joined)
-    elif joined:
-        names = ", ".join(node.name for node in joined)
-        raise ConflictError(f"pool {pool.name} has new nodes, which are not drained: {names}")
+    raise_failures(uncordoned_nodes(context, [node.name for node in found]))
+    joined = {node.name: node for node in found if not is_same(context.plan, node)}
+    if joined and context.plan.wants.replacement and not context.plan.rolls_back:
+        raise ConflictError(f"pool {pool.name} has new nodes, which are not drained: {', '.join(joined)}")
+    return joined
 
 
 DELETE_POOL = PoolDeleted()
@@ -180,10 +192,12 @@ class PoolAutoscalingSet(NoUndo):
         # Some machines may have stayed, or joined. The max includes them: a lower one would terminate machines.
         if context.plan.removes_from and wants.limits:
             wanted = wanted.including(pool.target)
-            if wanted != wants.limits:
-                context.warn(f"pool {pool.name} still has {pool.target} nodes, so it gets {wanted.display_name}")
         elif context.plan.removes_from and wanted.on:
             wanted = Autoscaling(on=True, min=pool.target, max=pool.target)
+        if wanted != wants.autoscaling:
+            message = f"pool {pool.name} still has {pool.target} nodes, so it gets {wanted.display_name}"
+            limits = f"--min {wants.autoscaling.min} --max {wants.autoscaling.max}"
+            context.warn(Finding.unmet("limits-not-set", message, fix=f"scaler scale --pool {pool.name} {limits}"))
         self.set_limits(context, pool, wanted)
         return {}
 
@@ -192,7 +206,10 @@ class PoolAutoscalingSet(NoUndo):
         if pool.limits is None or pool.limits.min <= size:
             return pool
         self.set_limits(context, pool, pool.limits.including(size))
-        context.warn(f"pool {pool.name} goes back to {size} nodes, so it now has min {size}")
+        if not context.plan.has_step("deletes-pool"):
+            message = f"pool {pool.name} goes back to {size} nodes, so it now has min {size}"
+            fix = f"to raise it again: scaler scale --pool {pool.name} --min {pool.limits.min}"
+            context.warn(Finding.action("min-lowered", message, fix=fix))
         return base.must_find(context, pool.id)
 
     def set_limits(self, context: CloudContext, pool: Pool, wanted: Autoscaling) -> None:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import counted, failed_beyond_size, prepaid_warnings
+from scaler.cloud.machines import counted, failed_beyond_size, subscriptions_to_cancel
 from scaler.cloud.servers import kept
 from scaler.cloud.steps import base, sending
 from scaler.errors import AmbiguousError, ConflictError, StepError
 from scaler.gateways.kube import nodes, pods, resources
+from scaler.model.findings import Finding
 from scaler.model.pools import Operation
 from scaler.model.run_state import RunState
 from scaler.steps.host_identity import is_same
@@ -45,13 +46,21 @@ def keep_machines(
     for each in instances:
         if machines[each.id] not in failures:
             context.measures.setdefault("kept", []).append(each.id)
-            context.warn(f"instance {each.id} has left the cluster and is kept: you still pay for it")
+            context.warn(_kept(each, is_requested=bool(context.plan.wants.keep)))
     return failures
+
+
+def _kept(instance: Instance, *, is_requested: bool) -> Finding:
+    message = "it has left the cluster and is kept: you still pay for it"
+    if is_requested:
+        return Finding.note("instance-kept", message, subject=instance.id)
+    fix = "release it in the console if you no longer need it"
+    return Finding.action("instance-kept", message, fix=fix, subject=instance.id)
 
 
 def _remove(context: CloudContext, pool: Pool, instances: Sequence[Instance], machines: Mapping[str, str]) -> Failures:
     """Remove ``instances`` by one request, except those whose Nodes were uncordoned; then lower the pool's size."""
-    failures = _uncordoned_nodes(context, [machines[each.id] for each in instances])
+    failures = uncordoned_nodes(context, [machines[each.id] for each in instances])
     leaving = [each for each in instances if machines[each.id] not in failures]
     # Not every cloud reports which machines are leaving.
     requested = _requested_earlier(context)
@@ -61,8 +70,9 @@ def _remove(context: CloudContext, pool: Pool, instances: Sequence[Instance], ma
     if leaving:
         failures |= _terminate(context, pool, to_terminate, {each.id: machines[each.id] for each in leaving})
 
-    for warning in prepaid_warnings(each for each in leaving if machines[each.id] not in failures):
-        context.warn(warning)
+    context.warn(
+        *subscriptions_to_cancel(each for each in leaving if machines[each.id] not in failures and not each.kept)
+    )
     terminated = [each for each in counted(to_terminate) if machines[each.id] not in failures]
     size = pool.target - sum(each.id not in uncounted for each in terminated)
     _lower_size(context, pool, size)
@@ -112,7 +122,7 @@ def _request_removal(
             context,
             pool,
             lambda now: context.cloud.remove_instances(now, instances),
-            after_wait=lambda: raise_failures(_uncordoned_nodes(context, node_names)),
+            after_wait=lambda: raise_failures(uncordoned_nodes(context, node_names)),
         )
     except AmbiguousError as e:
         # Never repeat the request: a machine that is still there may belong to another Node by then.
@@ -165,7 +175,7 @@ def delete_nodes(context: CloudContext, names: Sequence[str]) -> None:
         pods.delete_orphans(context.kube, name, may_still_run=True)
 
 
-def _uncordoned_nodes(context: CloudContext, names: Collection[str]) -> Failures:
+def uncordoned_nodes(context: CloudContext, names: Collection[str]) -> Failures:
     """Return those of the plan's drained nodes among ``names`` that somebody has uncordoned since."""
     drained = set(names).intersection(context.plan.hosts_of("drains"))
     found = nodes(context.kube, sorted(drained)) if drained else []

@@ -9,6 +9,7 @@ from scaler.cloud.steps import base, drains
 from scaler.cloud.steps.pools import SET_AUTOSCALING
 from scaler.errors import CloudError, ScalerError, StillGoingError
 from scaler.gateways import kube
+from scaler.model.findings import Finding
 from scaler.steps.context import FixedDescription, NoUndo
 
 if TYPE_CHECKING:
@@ -115,7 +116,8 @@ class PoolLimitsRestored(NoUndo):
             wanted = limits.including(pool.target)
             SET_AUTOSCALING.set_limits(context, pool, wanted)
             if wanted != limits:
-                context.warn(f"pool {pool.name} has {pool.target} nodes, so it now has {wanted.display_name}")
+                message = f"pool {pool.name} has {pool.target} nodes, so it now has {wanted.display_name}"
+                context.warn(Finding.note("limits-widened", message))
         return {}
 
 

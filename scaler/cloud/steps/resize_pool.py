@@ -12,6 +12,7 @@ from scaler.cloud.steps.replacement import WAIT_FOR_POOLS
 from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
 from scaler.errors import CloudError, ConflictError, ScalerError, StillGoingError
 from scaler.gateways.kube import nodes_with_label
+from scaler.model.findings import Finding
 from scaler.model.pools import Autoscaling
 from scaler.model.sizes import SizeRange
 from scaler.plan import zones
@@ -107,8 +108,9 @@ class PoolSized:
             if not pool.accepts_size and pool.min == wants.size:
                 SET_AUTOSCALING.set_limits(context, pool, wants.limits)
         except ScalerError as e:
-            command = f"scaler scale --pool {name} --min {wants.limits.min}"
-            context.warn(f"pool {name} may still have min {wants.size} ({e.message}); lower it: {command}")
+            message = f"pool {name} may still have min {wants.size}: {e.message}"
+            fix = f"lower it: scaler scale --pool {name} --min {wants.limits.min}"
+            context.warn(Finding.action("min-not-restored", message, fix=fix))
 
     def _has_given_up(self, context: CloudContext, pool: Pool) -> bool:
         """Return whether machines have failed to start, and the cloud may need another request for them."""

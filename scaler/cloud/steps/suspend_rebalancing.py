@@ -4,8 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.cloud import losses
+from scaler.cloud.machines import nodes_of
 from scaler.cloud.providers import Rebalancing
-from scaler.errors import CredentialsError, ScalerError
+from scaler.cloud.steps import base
+from scaler.errors import CredentialsError, ScalerError, StepError
+from scaler.gateways import kube
+from scaler.model.findings import Finding, as_error
 from scaler.model.journal_facts import RebalancingChanged
 from scaler.model.run_state import RunState
 from scaler.steps.context import NoUndo
@@ -33,7 +38,7 @@ class PoolRebalancingSuspended(NoUndo):
         return [f"Suspend zone rebalancing of pool {pool} until the run ends, if it is on." for pool in _pools(plan)]
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
-        """Suspend rebalancing where it is on; without the permissions for that, warn and continue."""
+        """Suspend rebalancing where it is on; without the permissions, continue if no data is at risk."""
         del hosts
         if isinstance(cloud := context.cloud, Rebalancing):
             for pool in _pools(context.plan):
@@ -41,11 +46,24 @@ class PoolRebalancingSuspended(NoUndo):
                     for group in cloud.rebalancing_groups(pool):
                         _suspend(context, cloud, group)
                 except CredentialsError as e:
-                    context.warn(
-                        f"cannot suspend zone rebalancing of pool {pool}, so the cloud may terminate other nodes "
-                        f"meanwhile: {e.message}"
-                    )
+                    _continue_unsuspended(context, pool, e)
         return {}
+
+
+def _continue_unsuspended(context: CloudContext, pool_id: str, denial: CredentialsError) -> None:
+    """Raise StepError if one of the nodes that stay in the pool has something to lose."""
+    pool = base.must_find(context, pool_id)
+    nodes = nodes_of(context.cloud.instances(pool), kube.nodes(context.kube))
+    staying = {node.name for node in nodes.values()} - context.plan.wants.machines.keys()
+    message = (
+        f"cannot suspend zone rebalancing of pool {pool.name}, so the cloud may terminate other nodes "
+        f"meanwhile: {denial.message}"
+    )
+    fix = "grant the permissions that this lists: scaler pool check"
+    risk = Finding.loss("rebalancing-not-suspended", message, fix=fix)
+    if at_risk := losses.if_cloud_chooses(context.kube, staying, context.plan.drain, risk):
+        raise as_error(at_risk, StepError)
+    context.warn(Finding.action("rebalancing-not-suspended", message, fix=fix))
 
 
 def _pools(plan: PoolPlan) -> list[str]:
@@ -73,7 +91,7 @@ def _record(context: CloudContext, groups: Sequence[str]) -> None:
 
 
 def _resume(context: CloudContext) -> None:
-    """Resume zone rebalancing; if that fails, warn and leave it to the next run."""
+    """Resume zone rebalancing; if that fails, report it and leave it to the next run."""
     if not (context[SUSPENDED_GROUPS] and isinstance(context.cloud, Rebalancing)):
         return
     left = []
@@ -82,8 +100,9 @@ def _resume(context: CloudContext) -> None:
             context.cloud.set_rebalancing(group, on=True)
         except ScalerError as e:
             left.append(group)
-            command = context.cloud.resume_command(group)
-            context.warn(f"zone rebalancing of {group} stays suspended: {e.message}; resume it: {command}")
+            message = f"its zone rebalancing stays suspended: {e.message}"
+            fix = f"resume it: {context.cloud.resume_command(group)}"
+            context.warn(Finding.action("rebalancing-suspended", message, fix=fix, subject=group))
     _record(context, left)
 
 

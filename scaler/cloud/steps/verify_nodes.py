@@ -10,6 +10,7 @@ from scaler.cloud.steps.discard import discard
 from scaler.cloud.steps.pools import SET_AUTOSCALING
 from scaler.errors import PartialError, ScalerError
 from scaler.gateways import kube
+from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.steps.workers import daemon_pods, smoke_tests
 
@@ -47,6 +48,9 @@ class PoolNodesVerified:
             earlier = set((context.plan.wants.original_nodes or {}).values())
             chosen = {key: node for key, node in chosen.items() if node.ready or node.metadata.uid not in earlier}
         if not chosen:
+            if _tests_all(context.plan) and context.plan.wants.size:
+                message = f"pool {name} has no node that works, so none was tested"
+                context.warn(Finding.unmet("nothing-tested", message, fix=f"scaler pool show {name}"))
             return {}
         failed = run_tests(context, name, list(chosen))
         if not failed:

@@ -62,8 +62,11 @@ class PoolNodesReady(NoUndo):
             poller.report_nodes()
         if len(poller.ready) > (context.plan.wants.before or 0) and not context.plan.wants.replacement:
             one_node.note_growth(context)
-        for warning in old_machines.warnings(name, poller.broken):
-            context.warn(warning)
+        context.warn(*old_machines.to_replace(name, poller.broken))
+        if operation and context.plan.wants.provider_picks and len(poller.ready) > size:
+            base.must_succeed(
+                context[SIZE_PROGRESS], operation, f"{what}: requested {size}, it has {len(poller.ready)}"
+            )
         if len(poller.ready) + len(poller.broken) >= size:
             return {}
         message = f"pool {name}: requested {size}, got {len(poller.ready)}{poller.why_missing()}"

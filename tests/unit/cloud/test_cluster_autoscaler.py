@@ -14,6 +14,7 @@ from scaler.model.pools import Pool
 from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.clock import BEGIN, FakeClock
+from tests.messages import naming, texts
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -78,7 +79,7 @@ def status(text: str, *, minutes: int | None = 0) -> dict[str, Any]:
 
 
 def warnings_of(session: Session, plan: PoolPlan) -> tuple[str, ...]:
-    return cluster_autoscaler.with_warning(cast("CloudSession", session), [WEB], plan).warnings
+    return tuple(texts(cluster_autoscaler.with_warning(cast("CloudSession", session), [WEB], plan).findings))
 
 
 def warnings(session: Session, *, size: int = 5, autoscaler: Autoscaler = "") -> tuple[str, ...]:
@@ -169,7 +170,7 @@ def test_warns_if_the_status_cannot_be_read(monkeypatch: pytest.MonkeyPatch) -> 
 
     monkeypatch.setattr(session, "get", refuse)
     (warning,) = warnings(session)
-    assert warning == "cannot read whether a Cluster Autoscaler is running: configmaps is forbidden"
+    assert warning == naming("configmaps is forbidden", "kube-system/cluster-autoscaler-status")
 
 
 def test_a_group_with_a_similar_name_is_not_the_pools() -> None:

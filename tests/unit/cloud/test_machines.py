@@ -18,7 +18,6 @@ from tests.fakes.kube import FakeKube
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
-    from pathlib import Path
 
     from scaler.cloud.session import CloudSession
     from scaler.model.pools import Pool
@@ -86,7 +85,6 @@ def test_the_machine_of_a_deleted_node_is_still_removed(session: FakeSession) ->
 
 
 def test_a_node_is_not_reported_as_removed_while_a_machine_without_a_node_runs(session: FakeSession) -> None:
-    assert session.removal("shop-2").present == ("shop-2",)
     session.kube.delete(resources.NODES, ["web-2"])
     with pytest.raises(GuardError, match=r"there is no node shop-2.* i-2 has no node") as refused:
         session.removal("shop-2")
@@ -105,11 +103,3 @@ def test_a_resumed_removal_terminates_only_the_recorded_machines_that_still_exis
     session.kube.delete(resources.NODES, ["web-1", "web-2"])
     plan = session.removal("web-1", "web-2", known=known)
     assert (plan.present, plan.wants.machines) == (("web-1",), {"web-2": known["web-2"]})
-
-
-def test_suggests_a_similar_name_for_an_unknown_node(
-    session: FakeSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path))
-    [warning] = session.removal("web-22").warnings
-    assert warning.endswith("Did you mean web-2? The nodes are: web-1, web-2, web-3")

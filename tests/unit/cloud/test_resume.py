@@ -12,6 +12,7 @@ from scaler.errors import NotOfferedError
 from scaler.model.journal_facts import Intent, NodesReported
 from scaler.model.pools import Autoscaling, Pool
 from scaler.plan.pool_plan import NodeMachine, Wants
+from tests.messages import causes, naming
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -59,11 +60,13 @@ def test_resumes_setting_limits_without_an_autoscaler(offers: Any) -> None:
     assert again(plan, *offers).wants.autoscaling == bounds
 
 
-def test_warns_if_a_killed_run_did_not_lower_the_size() -> None:
+def test_a_size_that_a_killed_run_did_not_lower_is_not_done() -> None:
+    session = cast("CloudSession", Session(()))
     first, again = Wants(sizes={"web": 1}), Wants(machines={"web-3": NodeMachine(pool="web", instance="i-3")})
-    (warning,) = resume._high_target_warnings(cast("CloudSession", Session(())), first, again)
-    assert "3 nodes, 2 were to remain" in warning
-    assert resume._high_target_warnings(cast("CloudSession", Session(())), Wants(sizes={"web": 2}), again) == []
+    (finding,) = resume._high_targets(session, first, again, ())
+    assert (finding.kind, finding) == ("unmet", naming("3 nodes, 2 were to remain", "--to 1"))
+    assert causes(resume._high_targets(session, first, again, ["web"])) == ["note: pool-resized-since"]
+    assert list(resume._high_targets(session, Wants(sizes={"web": 2}), again, ())) == []
 
 
 @pytest.mark.parametrize(

@@ -64,14 +64,13 @@ def test_given_machines_leave_in_turns_of_their_zones() -> None:
 
 @pytest.mark.parametrize(
     ("spread", "staying", "expected"),
-    [("aabbcc", "aabb", "2 in a, 2 in b, 0 in c"), ("aabbcc", "aabbc", ""), ("", "", ""), ("aaabb", "aaa", "3 in a")],
+    [("aabbcc", "aabb", "aabb"), ("aabbcc", "aabbc", ""), ("", "", ""), ("aaabbc", "aaabbc", "aaa")],
 )
-def test_zones_that_differ_by_two_are_warned_of(spread: str, staying: str, expected: str) -> None:
-    warning = zones.unevenness(pool(6), machines(spread), machines(staying))
-    assert expected in warning
-    assert bool(expected) == bool(warning)
+def test_zones_with_two_machines_more_than_another_are_crowded(spread: str, staying: str, expected: str) -> None:
+    crowded = zones.crowded(pool(6), machines(spread), machines(staying))
+    assert "".join(each.zone for each in crowded) == expected
 
 
-def test_machines_of_unknown_zones_are_not_warned_of() -> None:
+def test_machines_of_unknown_zones_are_not_crowded() -> None:
     there = [Instance(id="i-1", state="running"), Instance(id="i-2", state="running")]
-    assert zones.unevenness(pool(2, zones=()), there, there[:1]) == ""
+    assert zones.crowded(pool(2, zones=()), there, there) == []

@@ -20,7 +20,7 @@ from darabonba.runtime import RuntimeOptions
 
 from scaler.cloud.providers.ack import errors, responses
 from scaler.cloud.providers.ack.servers import AckServerApi
-from scaler.cloud.read_permissions import optional, try_read, untested
+from scaler.cloud.read_permissions import try_read, untested
 from scaler.errors import AmbiguousError, CloudError, ConflictError, NotOfferedError, QuotaError
 from scaler.gateways.timeouts import scaled_int
 from scaler.model.pools import Operation, PoolError, Progress
@@ -180,7 +180,7 @@ class AckCloud:
         raise NotOfferedError(f"ACK's API cannot add {', '.join(machines)} as masters", hint="use ACK's console")
 
     def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
-        """Return the RAM actions; only those that read a pool are tested."""
+        """Return the RAM actions; only those that read a pool or its machines are tested."""
         changes: tuple[Change, ...] = (
             "set-size",
             "set-autoscaling",
@@ -189,6 +189,7 @@ class AckCloud:
             "add-instances",
             "remove-instances",
         )
+        origins = self.servers().try_scaling_groups
         return (
             try_read("cs:DescribeClusterNodePools", self.pools),
             try_read("cs:DescribeClusterNodePoolDetail", partial(self.pool, pools[0].id) if pools else None),
@@ -197,9 +198,9 @@ class AckCloud:
             untested("cs:ModifyClusterNodePool", "set-size", "set-autoscaling"),
             untested("cs:ScaleClusterNodePool", "set-size"),
             untested("cs:RemoveNodePoolNodes", "remove-instances"),
-            optional("ess:DescribeScalingInstances", "it finds servers to keep", "add-instances", "remove-instances"),
-            optional("ecs:DescribeInstances", "it checks servers", "add-instances"),
-            optional("cs:DescribeClusterDetail", "it checks servers", "add-instances"),
+            try_read("ess:DescribeScalingInstances", origins, "add-instances", "remove-instances", "delete"),
+            untested("ecs:DescribeInstances", "add-instances"),
+            untested("cs:DescribeClusterDetail", "add-instances"),
             untested("cs:AttachInstancesToNodePool", "add-instances"),
             untested("cs:CreateClusterNodePool", "create"),
             untested("cs:DeleteClusterNodepool", "delete"),

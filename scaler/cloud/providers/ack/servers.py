@@ -18,6 +18,7 @@ from alibabacloud_tea_openapi.client import Client
 from alibabacloud_tea_openapi.utils_models import Config, OpenApiRequest, Params
 
 from scaler.errors import GuardError, InputError, NotOfferedError, UnreachableError
+from scaler.model.findings import Finding
 from scaler.model.pools import Operation
 from scaler.model.servers import ExistingServer
 
@@ -60,7 +61,7 @@ class AckServerApi:
         self._write = write
         self._read_cluster = read_cluster
 
-    def check_request(self, pool: Pool | None, servers: Sequence[str], setup: ServerSetup) -> list[str]:
+    def check_request(self, pool: Pool | None, servers: Sequence[str], setup: ServerSetup) -> list[Finding]:
         """Refuse an autoscaled pool, and settings that ACK's request does not have."""
         for name in servers:
             if not re.fullmatch(r"i-[a-z0-9]+", name):
@@ -75,7 +76,8 @@ class AckServerApi:
                 f"an autoscaler resizes pool {pool.name}, and its limits would not count the added servers",
                 hint=f"choose another pool, or turn it off: scaler pool autoscale {shlex.quote(pool.name)} --off",
             )
-        return ["data disks are not formatted; containers and images are stored on the system disk"]
+        message = "data disks are not formatted; containers and images are stored on the system disk"
+        return [Finding.note("data-disks-unused", message)]
 
     def describe(self, servers: Sequence[str], *, as_masters: bool) -> list[ExistingServer]:
         """Return the servers; each must run in the cluster's VPC, and outside of scaling groups."""
@@ -111,15 +113,26 @@ class AckServerApi:
         )
 
     def added_by_hand(self, instances: Sequence[Instance]) -> set[str]:
-        """Return the machines that Auto Scaling did not create, unless it was entrusted with their release."""
-        ids = [each.id for each in instances if each.id.startswith("i-")]
-        attached = [each for each in self._in_scaling_groups(ids) if each.get("CreationType") == "Attached"]
-        return {each["InstanceId"] for each in attached if not each.get("Entrusted")}
+        """Return the machines that Auto Scaling does not report as its own; a policy may hide some from it."""
+        listed = self._in_scaling_groups([each.id for each in instances if each.id.startswith("i-")])
+        origins = {each["InstanceId"]: each.get("CreationType") for each in listed}
+        # It no longer lists a machine that is being terminated.
+        remaining = [each.id for each in instances if each.id in origins or each.state != "leaving"]
+        return {name for name in remaining if origins.get(name) != "AutoCreated"}
+
+    def may_be_destroyed(self, pool: Pool, instances: Sequence[Instance]) -> set[str]:
+        """Return none: ACK releases a machine only on request."""
+        del pool, instances
+        return set()
 
     def must_be_kept(self, pool: Pool, instances: Sequence[Instance]) -> set[str]:
         """Return none: ACK removes a prepaid machine, and keeps it by itself."""
         del pool, instances
         return set()
+
+    def try_scaling_groups(self) -> None:
+        """Make the request that reads the origins of machines."""
+        self._read("ess", "DescribeScalingInstances", {})
 
     def _in_scaling_groups(self, servers: Sequence[str]) -> list[dict[str, Any]]:
         found = []

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from mypy_boto3_eks.type_defs import NodegroupScalingConfigTypeDef
 
     from scaler.cloud.providers import DriverContext, Offer
+    from scaler.model.findings import Finding
     from scaler.model.pools import Autoscaling, Change, Instance, Permission, Pool, PoolError, PoolSpec
     from scaler.model.servers import ServerSetup
 
@@ -85,7 +86,7 @@ class EksCloud:
         """Refuse a name, version or image that EKS does not accept, and what a launch template determines."""
         copies.must_not_label_as_other_pool(self._api, like, copies.request_for(self._api, like, spec))
 
-    def copy_warnings(self, like: Pool, spec: PoolSpec) -> tuple[str, ...]:
+    def copy_warnings(self, like: Pool, spec: PoolSpec) -> tuple[Finding, ...]:
         """Warn if another tool owns the role and the launch template, which the copy uses too."""
         return tuple(copies.warnings(self._api, like, spec))
 

@@ -9,6 +9,7 @@ from scaler.cloud import pool_tags
 from scaler.cloud.driver_checks import must_match_name
 from scaler.cloud.providers.eks import user_data
 from scaler.errors import CloudError, InputError, NotOfferedError, ScalerError
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -81,7 +82,7 @@ def must_not_label_as_other_pool(api: EksApi, like: Pool, request: Mapping[str, 
             )
 
 
-def warnings(api: EksApi, like: Pool, spec: PoolSpec) -> Iterator[str]:
+def warnings(api: EksApi, like: Pool, spec: PoolSpec) -> Iterator[Finding]:
     """Yield what a copy shares with ``like``, and could lose with it."""
     found = api.describe(like.id) or {}
     template = found.get("launchTemplate")
@@ -89,14 +90,19 @@ def warnings(api: EksApi, like: Pool, spec: PoolSpec) -> Iterator[str]:
         shared = f"role {found['nodeRole'].rpartition('/')[2]}"
         if template:
             shared += f" and launch template {template['id']}"
-        yield (
-            f"pool {like.name} belongs to {owner}, which will not manage pool {spec.name}. Both pools use {shared}: "
-            f"deleting pool {like.name} there can delete what the nodes of pool {spec.name} need"
+        yield Finding.action(
+            "pool-has-owner",
+            f"pool {like.name} belongs to {owner}, which will not manage pool {spec.name}. Both pools use {shared}",
+            fix=f"keep what they share when you delete pool {like.name} there",
         )
     try:
         _template_labels(api, like, found)
     except ScalerError as e:
-        yield f"cannot check that the launch template does not label new nodes as pool {like.name}: {e.message}"
+        yield Finding.action(
+            "launch-template-unread",
+            f"cannot check that the launch template does not label new nodes as pool {like.name}: {e.message}",
+            fix="check its user data, or allow ec2:DescribeLaunchTemplateVersions",
+        )
 
 
 def _template_labels(api: EksApi, like: Pool, nodegroup: Mapping[str, Any]) -> dict[str, str]:

@@ -212,9 +212,14 @@ def _issue(data: Mapping[str, Any]) -> PoolError:
 
 def _instance(data: Mapping[str, Any]) -> Instance:
     zone, instance = data["AvailabilityZone"], data["InstanceId"]
-    # The AWS cloud provider writes this format into the Node.
     return Instance(
-        id=instance, provider_id=f"aws:///{zone}/{instance}", state=_state_of(data["LifecycleState"]), zone=zone
+        id=instance,
+        # The AWS cloud provider writes this format into the Node.
+        provider_id=f"aws:///{zone}/{instance}",
+        state=_state_of(data["LifecycleState"]),
+        zone=zone,
+        # An instance that was attached to the group was launched from neither.
+        foreign=not (data.get("LaunchTemplate") or data.get("LaunchConfigurationName")),
     )
 
 

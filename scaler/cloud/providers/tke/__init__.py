@@ -26,7 +26,8 @@ from scaler.cloud.providers.tke import api, progress, responses
 from scaler.cloud.providers.tke.removal import terminate
 from scaler.cloud.providers.tke.responses import NATIVE, REGULAR, is_native
 from scaler.cloud.providers.tke.servers import TkeServerApi, master_params
-from scaler.cloud.read_permissions import optional, try_read, untested
+from scaler.cloud.read_permissions import try_read, untested
+from scaler.cloud.retry import is_temporary
 from scaler.errors import CloudError, CredentialsError, NotOfferedError
 from scaler.gateways.timeouts import scaled_int
 from scaler.model.pools import Operation, Progress
@@ -91,7 +92,9 @@ class TkeCloud:
             return list(self._machines(_filters({"nodepool-id": pool.id, "nodepool-instance-type": origin})))
 
         found = added_by("ALL")
-        attached = {each.instance_id for each in added_by("MANUALLY_ADDED")} if pool.attached else set()
+        # The pool's counts may be older than this list.
+        may_have_attached = pool.attached or len(found) > pool.actual
+        attached = {each.instance_id for each in added_by("MANUALLY_ADDED")} if may_have_attached else set()
         return tuple(responses.instance_of(each, attached=each.instance_id in attached) for each in found)
 
     def set_size(self, pool: Pool, size: int) -> Operation:
@@ -225,13 +228,7 @@ class TkeCloud:
             try_read("tke:DescribeNodePools", self.pools),
             try_read("tke:DescribeClusterInstances", partial(self.instances, pools[0]) if pools else None),
             try_read("tke:DescribeClusters", self._cluster_type, "add-masters", "add-instances"),
-            optional(
-                "tke:DescribeExistedInstances",
-                "it checks servers, and finds prepaid ones",
-                "add-masters",
-                "add-instances",
-                "remove-instances",
-            ),
+            untested("tke:DescribeExistedInstances", "add-masters", "add-instances"),
             *(untested(f"tke:{action}", change) for each in sorted(types) for change, action in _WRITES[each].items()),
             untested("tke:ScaleOutClusterMaster", "add-masters"),
         )
@@ -258,11 +255,14 @@ class TkeCloud:
 
     def _has_leaving_machines(self, pool_id: str) -> bool:
         """Return whether TKE still terminates machines of a deleted pool, as it does with native ones."""
-        # TKE may refuse the ID of a pool that no longer exists.
-        with suppress(CloudError):
-            machines = self._machines(_filters({"NodePoolIds": pool_id}), TkeClient2022)
-            return any(responses.instance_of(each).state == "leaving" for each in machines)
-        return False
+        try:
+            machines = list(self._machines(_filters({"NodePoolIds": pool_id}), TkeClient2022))
+        except CloudError as e:
+            if is_temporary(e):
+                raise
+            # TKE may refuse the ID of a pool that no longer exists.
+            return False
+        return any(responses.instance_of(each).state == "leaving" for each in machines)
 
     def _activities(self, group: str) -> tuple[api.Activity, ...]:
         """Return the last activities of a scaling group; none if they cannot be read, since they only add reasons."""

@@ -12,11 +12,12 @@ from scaler.cloud.providers.tke import api
 from scaler.cloud.providers.tke.removal import AT_ONCE
 from scaler.cloud.providers.tke.responses import is_native, is_prepaid
 from scaler.errors import InputError, NotOfferedError
+from scaler.model.findings import Finding
 from scaler.model.pools import Operation, PoolError
 from scaler.model.servers import ExistingServer
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from scaler.cloud.providers import DriverContext
     from scaler.cloud.retry import Calls
@@ -35,6 +36,7 @@ class _Cvm(api.Response):
     usable: bool = True
     unusable_reason: str = ""
     already_in_cluster: str = ""
+    autoscaling_group_id: str = ""
     instance_charge_type: str = ""
     cpus: int = Field(default=_MASTER_CPUS, validation_alias="CPU")
     memory: int = _MASTER_GIGABYTES
@@ -67,7 +69,7 @@ class TkeServerApi:
         self._calls = calls
         self._send = send
 
-    def check_request(self, pool: Pool | None, servers: Sequence[str], setup: ServerSetup) -> list[str]:
+    def check_request(self, pool: Pool | None, servers: Sequence[str], setup: ServerSetup) -> list[Finding]:
         """Refuse a native pool and settings that TKE does not accept."""
         if pool and is_native(pool):
             raise NotOfferedError(
@@ -81,14 +83,7 @@ class TkeServerApi:
             raise InputError("TKE accepts only one security group for a worker", hint="give --security-group once")
         setup.check_password(kinds=2)
         self._check_hostnames(setup)
-        notes = ["data disks are not formatted or mounted"]
-        if pool:
-            notes = [f"data disks are erased too if the settings of pool {pool.name} format or mount data disks"]
-        if setup.login == "default":
-            notes.append("without --key-pair or --password-file, TKE sends a random password to the account's inbox")
-        if not setup.security_groups:
-            notes.append("without --security-group, TKE binds the default security group")
-        return notes
+        return list(_effects(pool, setup))
 
     def describe(self, servers: Sequence[str], *, as_masters: bool) -> list[ExistingServer]:
         """Return the servers with TKE's own verdict."""
@@ -133,6 +128,10 @@ class TkeServerApi:
         """Return the machines that are not part of their pool's scaling group."""
         return {each.id for each in instances if each.attached}
 
+    def may_be_destroyed(self, pool: Pool, instances: Sequence[Instance]) -> set[str]:
+        """Return the native machines that are paid by the hour: the API can retain them, but its manual denies that."""
+        return {each.id for each in instances if is_native(pool) and not each.prepaid}
+
     def must_be_kept(self, pool: Pool, instances: Sequence[Instance]) -> set[str]:
         """Return the prepaid CVMs of a regular pool; TKE's list of its instances lacks their charge type."""
         if is_native(pool):
@@ -164,6 +163,20 @@ class TkeServerApi:
             return _ClusterProperties.model_validate_json(cluster.get("Property") or "").node_name_type == "hostname"
         except ValidationError:
             return False
+
+
+def _effects(pool: Pool | None, setup: ServerSetup) -> Iterator[Finding]:
+    if pool:
+        message = f"data disks are erased too if the settings of pool {pool.name} format or mount data disks"
+        yield Finding.impact("data-disks-erased", message)
+    else:
+        yield Finding.note("data-disks-unused", "data disks are not formatted or mounted")
+    if setup.login == "default":
+        message = "without --key-pair or --password-file, TKE sends a random password to the account's inbox"
+        yield Finding.note("random-password", message)
+    if not setup.security_groups:
+        message = "without --security-group, TKE binds the default security group"
+        yield Finding.impact("default-security-group", message)
 
 
 def master_params(servers: Sequence[str], setup: ServerSetup) -> dict[str, Any]:
@@ -200,6 +213,8 @@ def _check_ids(what: str, prefix: str, ids: Sequence[str]) -> None:
 def _problem(cvm: _Cvm, *, as_master: bool) -> str:
     if cvm.already_in_cluster:
         return f"it is in cluster {cvm.already_in_cluster}"
+    if cvm.autoscaling_group_id:
+        return f"it is in the scaling group {cvm.autoscaling_group_id}"
     if not cvm.usable:
         return cvm.unusable_reason or "TKE reports it as not usable"
     if cvm.instance_charge_type == "SPOTPAID":

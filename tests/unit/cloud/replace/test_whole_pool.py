@@ -180,8 +180,8 @@ def test_warns_of_jobs_that_name_the_old_pool(managed: Managed, tmp_path: Path, 
     with_pods(managed).cloud.add("batch", 1)
     job = "  {0}-up: {{schedule: '0 8 * * *', action: {{do: scale, pool: {0}, to: 5}}}}\n"
     (tmp_path / "jobs.yaml").write_text("jobs:\n" + job.format("web") + job.format("batch"))
-    (warning,) = managed.scaler(*argv, "--plan")["data"]["plan"]["warnings"]
-    assert "job web-up" in warning
+    (action,) = [each for each in managed.scaler(*argv, "--plan")["findings"] if each["kind"] == "action"]
+    assert "job web-up" in action["message"]
 
 
 def test_a_copy_gets_another_machine_type_that_is_checked_in_the_plan(managed: Managed) -> None:

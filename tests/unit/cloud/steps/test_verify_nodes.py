@@ -13,6 +13,7 @@ from scaler.cloud.steps.verify_nodes import VERIFY_NODES as STEP
 from scaler.engine.run import Engine
 from scaler.errors import PartialError
 from scaler.model.clouds import MANAGED, CloudCluster
+from scaler.model.findings import later_of
 from scaler.model.pools import PoolSpec
 from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import NodesToVerify
@@ -123,7 +124,7 @@ def test_a_failing_daemonset_is_a_warning_unless_it_is_required() -> None:
         own.cluster = CloudCluster(directory=Path(), settings=SETTINGS.model_copy(update={"verify_daemonsets": mode}))
         return Engine(own, []).run()
 
-    assert "agent-x: OutOfmemory" in grow("warn").warnings[-1]
+    assert "agent-x: OutOfmemory" in str(grow("warn").findings)
     assert "agent-x: OutOfmemory" in error(grow("require")).message
 
 
@@ -204,8 +205,10 @@ def test_nodes_that_may_stay_untested_are_named_for_later() -> None:
     rig = Rig()
     rig.kube.refuse = lambda request: "denied by policy" if request[:2] == ("create", "Pod") else None
     plan = rig.plan(3, rollback=True).model_copy(update={"allow_untested": True})
-    data = pool_outcome.data(plan, rig.run(plan))
-    assert (data["failed"], list(data["later"])) == ({}, ["web-3"])
+    outcome = rig.run(plan)
+    assert outcome.failed == {}
+    assert list(later_of(outcome.findings)) == ["web-3"]
+    assert {each.kind for each in outcome.findings} == {"action"}
 
 
 def test_a_pool_without_nodes_is_not_tested() -> None:

@@ -1,0 +1,35 @@
+"""Describe what a replacement does to the size and the autoscaling of its pool while it runs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.model.findings import Finding
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.plan.pool_plan import Growth, PoolPlan, Replacement
+
+# How many sizes of the growing pool are listed.
+_SIZES = 6
+
+
+def describe(plan: PoolPlan, replacement: Replacement, growth: Growth) -> Iterator[Finding]:
+    """Yield the sizes that are requested, and what happens to autoscaling."""
+    if sizes := [str(size) for size in growth.sizes.values()]:
+        listed = ", then ".join(sizes if len(sizes) <= _SIZES else [*sizes[:2], f"step by step {sizes[-1]}"])
+        message = f"nodes are added first: pool {growth.pool.name} gets a size of {listed}"
+        if plan.has_step("trims-pool"):
+            message += ", to get one in the old node's zone; the other new ones are removed"
+        yield Finding.impact("pool-surge", message)
+    rounds = [len(batch) for batch in plan.batches("checks-capacity")]
+    if len(rounds) > 1:
+        message = f"adding, draining and removing repeat in {len(rounds)} rounds; the largest has {max(rounds)} nodes"
+        yield Finding.note("replacement-rounds", message)
+    if replacement.limits and plan.has_step("restores-limits"):
+        message = f"at the end pool {growth.pool.name} has {replacement.limits.display_name}"
+        if replacement.limits.on:
+            yield Finding.impact("autoscaling-paused", f"autoscaling is off meanwhile; {message}")
+        else:
+            yield Finding.note("limits-restored", message)
