@@ -197,7 +197,7 @@ class Tracker:
         notes = list(self._installer.notes(changes, self._path))
         changes_masters = any("masters" in change.roles for change in changes)
         if changes_masters and self._last_edit and (unknown := unknown_balancers(self._last_edit.file, self._cluster)):
-            notes.append(f"{unknown.message}; {unknown.next}")
+            notes.append(str(unknown))
         return Update(
             name=self._installer.name,
             state=state,

@@ -14,6 +14,7 @@ import typer
 from scaler.cli.options import ClusterFlags, duration_parser
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
+from scaler.model.findings import Finding, FindingKind, of_kind
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
     from scaler.gateways.clock import Clock
     from scaler.model.base import Value
     from scaler.model.clouds import CloudCluster
-    from scaler.plan.health import Problem
 
 _EPILOG = """Examples:
 
@@ -40,10 +40,10 @@ scaler status --cluster prod --wait 10m --output json"""
 class StatusView(NamedTuple):
     """The status of a cluster at one moment: a screen for people, data for programs, and the command's error."""
 
-    screen: Callable[[], RenderableType]
+    screen: Callable[[Sequence[Finding]], RenderableType]
     data: dict[str, Any]
     error: ScalerError | None = None
-    problems: Sequence[Problem] = ()
+    problems: Sequence[Finding] = ()
 
 
 class _Source(NamedTuple):
@@ -88,6 +88,7 @@ def status(
                 _watch(report, _snapshots(source, every))
                 return
             last = _wait(report, source, seconds, every) if seconds else source.read()
+            report.warn(*of_kind(last.problems, FindingKind.action))
             report.result(last.data, lambda: _show(last), last.error)
 
 
@@ -103,7 +104,7 @@ def _pools(known: CloudCluster) -> Iterator[_Source]:
     def read() -> StatusView:
         seen = collect(session)
         found = problems(seen)
-        return StatusView(partial(view, seen, found), _data(seen, found), error(seen, found), found)
+        return StatusView(partial(view, seen), _data(seen, found), error(seen, found), found)
 
     yield _Source(read, session.clock)
 
@@ -113,19 +114,18 @@ def _hosts(report: Report, cluster: str) -> Iterator[_Source]:
     """Connect to a self-managed cluster; its inventory is read again when it has changed."""
     from scaler.app.session import opened, read_cluster
     from scaler.app.status import collect, error, has_changed
-    from scaler.cli.output.status_view import view
+    from scaler.cli.output.status_view import mismatches, view
     from scaler.plan.health import problems
 
     with opened(read_cluster(cluster)) as session:
-        for warning in session.warnings:
-            report.warn(warning)
+        report.warn(*session.warnings)
 
         def read() -> StatusView:
             if has_changed(session.cluster):
                 session.load(read_cluster(cluster))
             seen = collect(session)
             found = problems(seen)
-            return StatusView(partial(view, seen, found), _data(seen, found), error(seen, found), found)
+            return StatusView(partial(view, seen), _data(seen, found) | mismatches(seen), error(seen, found), found)
 
         yield _Source(read, session.clock)
 
@@ -167,7 +167,7 @@ def _awaited(snapshot: StatusView) -> str:
     """Return the first problem of an unhealthy cluster, with the number of others; empty for a healthy cluster."""
     if snapshot.error is None:
         return ""
-    messages = [problem.message for problem in snapshot.problems if not problem.warning]
+    messages = [problem.message for problem in of_kind(snapshot.problems, FindingKind.unmet)]
     first, *others = messages or [snapshot.error.message]
     summary = first.partition("\n")[0]
     if others:
@@ -175,8 +175,11 @@ def _awaited(snapshot: StatusView) -> str:
     return summary
 
 
-def _data(seen: Value, found: Sequence[Problem]) -> dict[str, Any]:
-    return {**seen.model_dump(mode="json"), "problems": [problem.model_dump(mode="json") for problem in found]}
+def _data(seen: Value, found: Sequence[Finding]) -> dict[str, Any]:
+    problems = [
+        {"message": each.message, "next": each.fix, "warning": each.kind is not FindingKind.unmet} for each in found
+    ]
+    return {**seen.model_dump(mode="json"), "problems": problems}
 
 
 def _watch(report: Report, snapshots: Iterator[StatusView]) -> None:
@@ -202,20 +205,21 @@ def _redraw(snapshots: Iterator[StatusView]) -> None:
 
     with Live(console=out(soft_wrap=False), auto_refresh=False, vertical_overflow="visible") as live:
         for snapshot in snapshots:
-            live.update(snapshot.screen(), refresh=True)
+            live.update(snapshot.screen(snapshot.problems), refresh=True)
 
 
 def _show(snapshot: StatusView) -> None:
     from scaler.cli.output.console import out
 
-    out().print(snapshot.screen())
+    # The report prints the actions, last.
+    out().print(snapshot.screen([each for each in snapshot.problems if each.kind is not FindingKind.action]))
 
 
 def _print(report: Report, snapshot: StatusView) -> None:
     from scaler.cli.output.console import text
 
     if report.output is Output.text:
-        sys.stdout.write(text(snapshot.screen()))
+        sys.stdout.write(text(snapshot.screen(snapshot.problems)))
         sys.stdout.flush()
     else:
         report.line(report.envelope(snapshot.data, snapshot.error))

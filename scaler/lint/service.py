@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -22,6 +23,7 @@ from scaler.install.reference.master import CONTROL_PLANE
 from scaler.lint import rules
 from scaler.lint.rules import LintFinding, LintSubject
 from scaler.model import versions
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.versions import facts
 from scaler.pki.approval import waiting
 from scaler.plan import skew
@@ -54,7 +56,7 @@ class LintReport(NamedTuple):
 
     def now(self, finding: LintFinding) -> bool:
         """Return whether ``finding`` is about the present version, and not a later one."""
-        return any(finding.at == c.version for c in self.judged[finding.host] if c.name == finding.component)
+        return any(finding.at == c.version for c in self.judged[finding.subject] if c.name == finding.component)
 
 
 def choose(cluster: Cluster, names: Sequence[str]) -> tuple[Host, ...]:
@@ -88,8 +90,6 @@ def inspect(
     for approval; if the API does not answer, the files are checked without them.
     """
     progress(f"reading {', '.join(host.name for host in hosts)}")
-    if expired := kubeconfig.expiry_message(cluster.settings.admin_kubeconfig):
-        progress(f"warning: {expired}")
     requests = _pending_requests(kube, cluster) if kube else {}
     setups_by_host = on_each(hosts, lambda host: collect.inspect(ssh, host))
     unreadable = {name: setup.message for name, setup in setups_by_host.items() if isinstance(setup, ScalerError)}
@@ -120,6 +120,12 @@ def inspect(
         setup.hint for setup in setups_by_host.values() if isinstance(setup, ScalerError) and setup.hint
     )
     return LintReport(target, components, tuple(findings), unreadable, tuple(hints))
+
+
+def own_findings(cluster: Cluster) -> list[Finding]:
+    """Return the findings about this machine's access to the cluster."""
+    expired = kubeconfig.expiry_message(cluster.settings.admin_kubeconfig)
+    return [Finding.action("kubeconfig-expired", expired, fix="scaler certs renew")] if expired else []
 
 
 def _pending_requests(kube: Callable[[], Kube], cluster: Cluster) -> dict[str, str]:
@@ -263,18 +269,8 @@ def _comparison_finding(
     host: str, component: Component, check: str, message: str, *, instead: str = "", error: bool = True
 ) -> LintFinding:
     """Return a finding that results from a comparison with other components, at the present version."""
-    place = component.place
-    return LintFinding(
-        host=host,
-        component=component.name,
-        check=check,
-        file=place.file,
-        line=place.line,
-        message=message,
-        instead=instead,
-        error=error,
-        at=component.version,
-    )
+    found = rules.defect(message, component.place, instead=instead, warning=not error)
+    return replace(found, cause=check, subject=host, component=component.name, at=component.version)
 
 
 def error(lint_report: LintReport) -> ScalerError | None:
@@ -308,13 +304,12 @@ def _check_expiry(host: str, unit: collect.Unit, now: datetime, *, always: bool)
             continue
         if always or ends - now < WARN:
             yield LintFinding(
-                host=host,
+                FindingKind.unmet if ends < now else FindingKind.action,
+                "expiry",
+                f"certificate {'expired' if ends < now else 'expires'} on {ends:%Y-%m-%d}",
+                fix="a new certificate: scaler certs renew",
+                subject=host,
                 component=unit.component,
-                check="expiry",
                 file=path,
-                line=0,
-                message=f"certificate {'expired' if ends < now else 'expires'} on {ends:%Y-%m-%d}",
-                instead="a new certificate: scaler certs renew",
-                error=ends < now,
                 at=unit.version,
             )

@@ -5,10 +5,11 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from enum import StrEnum
 
-from pydantic import Field
+from pydantic import ConfigDict, Field
 
 from scaler.model.base import AliasedValue, Value
 from scaler.model.etcd import NOSPACE
+from scaler.model.findings import Finding
 from scaler.model.holder import Holder
 from scaler.model.pod_addresses import SharedAddress
 from scaler.model.power import PowerReading
@@ -26,13 +27,8 @@ class Unknown(Value):
     host: str = Field(default="", exclude=True)
     down_host: str = Field(default="", exclude=True)
     has_jump_fault: bool = Field(default=False, exclude=True)
-
-
-class JumpFault(Value):
-    """The error of a jump host or ProxyCommand, and the next step."""
-
-    message: str
-    next: str
+    # The kind of the error, if a running host has refused the login or sudo, or has another host key.
+    refusal: str = Field(default="", exclude=True)
 
 
 class NodeSnapshot(Value):
@@ -150,13 +146,6 @@ class BackendSnapshot(AliasedValue):
     no_answer: bool = Field(default=False, exclude=True)
 
 
-class KeepalivedFault(Value):
-    """A check of Keepalived that does not pass although its load balancer serves, and the operator's next step."""
-
-    message: str
-    advice: str
-
-
 class BalancerSnapshot(Value):
     """A load balancer; ``backends`` is None if it could not be queried.
 
@@ -167,7 +156,7 @@ class BalancerSnapshot(Value):
     backends: tuple[BackendSnapshot, ...] | None = None
     why: str = ""
     vip: bool | None = None
-    keepalived_fault: KeepalivedFault | None = Field(default=None, exclude=True)
+    keepalived_fault: Finding | None = Field(default=None, exclude=True)
     # The unit whose last reload has failed.
     failed_reload: str = Field(default="", exclude=True)
 
@@ -218,23 +207,8 @@ class DnsOnOneNode(Value):
         return f"DNS runs only on {self.node}: if that node fails, pods resolve no names for minutes"
 
 
-class BackendProblem(Value):
-    """A section of a load balancer that does not follow the workers, and the next step."""
-
-    message: str
-    next: str
-    warning: bool = False
-
-
-class MissingMasquerade(Value):
-    """Why pods may reach nothing outside the cluster, and what to do next."""
-
-    message: str
-    next: str
-
-
 class CertificateSnapshot(Value):
-    """A certificate: its host, what it is for, and when it expires; ``read_at`` is set if it was not read now."""
+    """A certificate: its host, what it is for, and when it expires; ``read_at`` is set for a worker."""
 
     host: str
     what: str
@@ -268,21 +242,6 @@ class RunSnapshot(Value):
     began: datetime | None = None
     running: bool = False
     next: str = ""
-
-
-class InstallerMismatch(Value):
-    """How the inventory of the installer that built the cluster differs from the cluster, and what to do next."""
-
-    message: str
-    next: str
-
-
-class EtcdListMismatch(AliasedValue):
-    """How the pod network's list of etcd members differs from the members, and the next step."""
-
-    message: str
-    next: str
-    has_healthy_member: bool = Field(validation_alias="works", serialization_alias="works")
 
 
 class Behind(Value):
@@ -349,6 +308,9 @@ class Status(AliasedValue):
     ``differences`` that a command repairs, the advice.
     """
 
+    # Jobs read it from the command's result, which has further keys.
+    model_config = ConfigDict(extra="ignore")
+
     cluster: str
     at: datetime
     endpoint: str
@@ -368,7 +330,7 @@ class Status(AliasedValue):
     uses_node_cidrs: bool = Field(default=True, exclude=True)
     proxy: dict[str, str] = Field(default={})
     hosts: dict[str, str] = Field(default={})
-    jump_faults: tuple[JumpFault, ...] = Field(default=(), exclude=True)
+    jump_faults: tuple[Finding, ...] = Field(default=(), exclude=True)
     nodes: tuple[NodeSnapshot, ...] | None = None
     shared_addresses: tuple[SharedAddress, ...] = ()
     # In a large cluster, only the addresses of the first pods are compared.
@@ -381,15 +343,17 @@ class Status(AliasedValue):
     vip: str = ""
     dns: DnsSnapshot | None = None
     dns_on_one_node: DnsOnOneNode | None = Field(default=None, exclude_if=lambda value: value is None)
-    worker_backends: tuple[BackendProblem, ...] = Field(default=(), exclude=True)
-    missing_masquerade: MissingMasquerade | None = Field(default=None, exclude=True)
+    # Problems that the sources have judged themselves.
+    findings: tuple[Finding, ...] = Field(default=(), exclude=True)
     workloads: tuple[WorkloadSnapshot, ...] = ()
     certificates: tuple[CertificateSnapshot, ...] = ()
+    # The workers that were neither queried now, nor read earlier.
+    unchecked_workers: tuple[str, ...] = Field(default=(), exclude=True)
     differences: tuple[str, ...] = ()
     repairs: dict[str, str] = Field(default={}, exclude=True)
     api_clients: tuple[ApiClient, ...] = ()
-    installer: InstallerMismatch | None = None
-    cni_etcd_list: EtcdListMismatch | None = Field(default=None, exclude_if=lambda value: value is None)
+    installer_mismatch: Finding | None = Field(default=None, exclude=True)
+    cni_etcd_mismatch: Finding | None = Field(default=None, exclude=True)
     returned: tuple[ReturnedHost, ...] = Field(default=(), exclude_if=lambda hosts: not hosts)
     behind: Behind | None = None
     settings: NodeSettings | None = None

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from pydantic import Field
-
 from scaler.errors import UNREACHABLE_HINT
 from scaler.model import versions
-from scaler.model.base import Value
 from scaler.model.etcd import NOSPACE
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.pods import RELEASED_PODS
 from scaler.model.state import MASTER_ROLES, Meta, Node
 from scaler.model.status import APPLY_ADVICE, MemberState
+from scaler.model.summaries import FEW, host_list, shown
 from scaler.plan.drain import cordons
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.quorum import quorum, tolerance
@@ -39,47 +39,50 @@ FULL = 0.8
 _AGAIN = "fix the cause, then check again: scaler status"
 
 
-class Problem(Value):
-    """A problem and its next step. A cluster that has only warnings is healthy."""
-
-    message: str
-    next: str
-    warning: bool = False
-    # The text output shows a problem once if many nodes have the same kind and reason.
-    node: str = Field(default="", exclude=True)
-    kind: str = Field(default="", exclude=True)
-    reason: str = Field(default="", exclude=True)
-    # The unreachable host or NotReady node that explains the problem.
-    down_host: str = Field(default="", exclude=True)
+# The causes of findings that say that a host is down, and of those that this explains.
+_OF_HOST_DOWN = ("host-down", "node-not-ready")
+_EFFECTS_OF_HOST_DOWN = ("api-server-down", "backend-down", "pods-not-ready", "part-unknown")
 
 
-def problems(status: Status) -> tuple[Problem, ...]:
-    """Return every problem, with warnings last. Unfinished runs, certificates and hosts come first, as causes."""
+# TRANSITION: for cloud/status.py.
+class Problem(Finding):
+    """A finding with the former names."""
+
+    def __init__(self, message: str, next: str, warning: bool = False) -> None:  # noqa: FBT001, FBT002, A002
+        super().__init__(FindingKind.action if warning else FindingKind.unmet, "unclassified", message, next)
+
+    next = property(lambda self: self.fix)
+    warning = property(lambda self: self.kind is not FindingKind.unmet)
+
+
+def problems(status: Status) -> tuple[Finding, ...]:
+    """Return every problem. Those that are unmet make the cluster unhealthy, and come first.
+
+    Among them, unfinished runs, certificates and hosts come first, as causes.
+    """
     is_cut_off = status.jump_faults and not status.answered
     of_cluster = _cut_off(status) if is_cut_off else _cluster(status)
     found = [*_runs(status), *_certificates(status), *of_cluster]
-    return tuple(sorted(found, key=lambda problem: problem.warning))
+    return tuple(sorted(found, key=lambda problem: problem.kind is not FindingKind.unmet))
 
 
-def _cut_off(status: Status) -> Iterator[Problem]:
+def _cut_off(status: Status) -> Iterator[Finding]:
     """Yield the faults of the jump hosts, and nothing about the parts behind them, whose state is unknown."""
     for fault in status.jump_faults:
-        yield Problem(message=f"cannot reach the cluster: {fault.message}", next=fault.next or _AGAIN)
-    yield from (
-        _unread_host(status, unknown) for unknown in status.unknown if unknown.host and not unknown.has_jump_fault
-    )
+        yield replace(fault, message=f"cannot reach the cluster: {fault.message}", fix=fault.fix or _AGAIN)
+    yield from _unread_hosts(status, [each for each in status.unknown if not each.has_jump_fault])
     yield from _returned(status)
     yield from _power(status)
 
 
-def _cluster(status: Status) -> list[Problem]:
-    down = {each.down_host for each in status.unknown}
+def _cluster(status: Status) -> list[Finding]:
     return [
-        *(_unread_host(status, each) for each in status.unknown if each.host),
+        *_unread_hosts(status, status.unknown),
+        *_unchecked_workers(status),
         *_returned(status),
         *_etcd(status),
-        *_masters(status, down),
-        *_balancers(status, down),
+        *_masters(status),
+        *_balancers(status),
         *_nodes(status),
         *_all_cordoned(status),
         *_shared_addresses(status),
@@ -89,17 +92,20 @@ def _cluster(status: Status) -> list[Problem]:
         *_services(status),
         *_membership(status),
         *_clients(status),
-        *_installer(status),
+        *status.findings,
+        *filter(None, [status.installer_mismatch]),
         *_power(status),
-        *(_unread_part(each) for each in status.unknown if not each.host),
+        *(_unread_part(each) for each in status.unknown if not each.host and not each.refusal),
     ]
 
 
-def group_by_cause(found: Iterable[Problem]) -> list[list[Problem]]:
+def group_by_cause(found: Collection[Finding]) -> list[list[Finding]]:
     """Group the problems of each host that is down, with the cause first. Every other problem is its own group."""
-    groups: dict[str | int, list[Problem]] = {}
+    down = {each.subject for each in found if each.cause in _OF_HOST_DOWN}
+    groups: dict[str | int, list[Finding]] = {}
     for number, problem in enumerate(found):
-        groups.setdefault(problem.down_host or number, []).append(problem)
+        is_related = problem.subject in down and problem.cause in {*_OF_HOST_DOWN, *_EFFECTS_OF_HOST_DOWN}
+        groups.setdefault(problem.subject if is_related else number, []).append(problem)
     return list(groups.values())
 
 
@@ -111,110 +117,137 @@ def lost_quorum(etcd: EtcdSnapshot) -> bool:
     return MemberState.NO_LEADER in states or states.count(MemberState.STOPPED) > tolerance(len(states))
 
 
-def _returned(status: Status) -> Iterator[Problem]:
+def _returned(status: Status) -> Iterator[Finding]:
     for host in status.returned:
-        yield Problem(message=host.message, next=host.advice)
+        yield Finding.unmet("fenced-host-runs", host.message, fix=host.advice, subject=host.name)
 
 
-def _etcd(status: Status) -> Iterator[Problem]:
+def _etcd(status: Status) -> Iterator[Finding]:
     etcd = status.etcd
+    # A host that refuses scaler says nothing about etcd, and is reported with its own fix.
+    refusing = {each.host for each in status.unknown if each.refusal}
+    unexplained = [m for m in etcd.voting_members if m.healthy is None and m.name not in refusing]
     healthy, unknown = (sum(m.healthy is value for m in etcd.voting_members) for value in (True, None))
     count, needed = len(etcd.voting_members), quorum(len(etcd.voting_members))
     if lost_quorum(etcd):
-        yield Problem(
-            message=f"etcd: {healthy} of {count} voting members are known to be healthy; quorum is {needed}",
-            next="start the members that are down before anything else: without quorum nothing can be written; "
+        yield Finding.unmet(
+            "etcd-quorum-lost",
+            f"etcd: {healthy} of {count} voting members are known to be healthy; quorum is {needed}",
+            fix="start the members that are down before anything else: without quorum nothing can be written; "
             "if they are lost, restore the control plane: scaler restore --plan",
         )
-    elif unknown and not any(m.state is MemberState.HAS_LEADER for m in etcd.voting_members):
-        yield Problem(
-            message=f"etcd: quorum is unknown: {unknown} of {count} voting members could not be queried",
-            next="fix the errors of these members and their hosts, then check again: scaler status",
+    elif unexplained and not any(m.state is MemberState.HAS_LEADER for m in etcd.voting_members):
+        yield Finding.unmet(
+            "etcd-quorum-unknown",
+            f"etcd: quorum is unknown: {unknown} of {count} voting members could not be queried",
+            fix="fix the errors of these members and their hosts, then check again: scaler status",
         )
     elif etcd.members and not etcd.leader and unknown < count:
-        yield Problem(
-            message="etcd: the members do not agree on a leader", next="journalctl -u etcd on each member's host"
+        yield Finding.unmet(
+            "etcd-without-leader",
+            "etcd: the members do not agree on a leader",
+            fix="journalctl -u etcd on each member's host",
         )
     for member in etcd.members:
         yield from _member(member, etcd)
 
 
-def _member(member: MemberSnapshot, etcd: EtcdSnapshot) -> Iterator[Problem]:
+def _member(member: MemberSnapshot, etcd: EtcdSnapshot) -> Iterator[Finding]:
     if member.outsider:
-        yield Problem(
-            message=f"etcd: {member.name} serves the data of another cluster: {member.why}",
-            next=f"run on {member.name} at once: systemctl disable --now kube-apiserver etcd; if the other members "
+        yield Finding.unmet(
+            "etcd-other-cluster",
+            f"etcd: {member.name} serves the data of another cluster: {member.why}",
+            fix=f"run on {member.name} at once: systemctl disable --now kube-apiserver etcd; if the other members "
             "have quorum, remove it and add it again; otherwise: scaler restore --plan",
+            subject=member.name,
         )
         return
     # While etcd is full, every member reports itself as unhealthy.
     if member.healthy is False and not (etcd.is_full and member.state is MemberState.HAS_LEADER):
-        yield Problem(
-            message=f"etcd: {member.name} is not healthy: {member.why}",
-            next=f"systemctl status etcd and journalctl -u etcd on {member.name}",
+        yield Finding.unmet(
+            "etcd-member-unhealthy",
+            f"etcd: {member.name} is not healthy: {member.why}",
+            fix=f"systemctl status etcd and journalctl -u etcd on {member.name}",
+            subject=member.name,
         )
     for alarm in member.alarms:
         raised = f"{member.name} has raised the alarm {alarm}"
         if alarm == NOSPACE:
-            yield Problem(message=f"etcd is full and takes no writes: {raised}", next="scaler defrag")
+            yield Finding.unmet(
+                "etcd-full", f"etcd is full and takes no writes: {raised}", fix="scaler defrag", subject=member.name
+            )
         else:
             advice = f"replace the member's data; then, as root on {member.name}:\n    {member.etcdctl} alarm disarm"
-            yield Problem(message=f"etcd: {raised}", next=advice)
+            yield Finding.unmet("etcd-alarm", f"etcd: {raised}", fix=advice, subject=member.name)
     if member.full > FULL and not etcd.is_full:
-        yield Problem(
-            message=f"etcd: the database of {member.name} takes {member.full:.0%} of its quota", next="scaler defrag"
+        yield Finding.unmet(
+            "etcd-nearly-full",
+            f"etcd: the database of {member.name} takes {member.full:.0%} of its quota",
+            fix="scaler defrag",
+            subject=member.name,
         )
     if member.lag > LAG:
-        yield Problem(
-            message=f"etcd: {member.name} is {member.lag} raft entries behind",
-            next=f"check the disk and the network of {member.name}",
+        yield Finding.unmet(
+            "etcd-member-behind",
+            f"etcd: {member.name} is {member.lag} raft entries behind",
+            fix=f"check the disk and the network of {member.name}",
+            subject=member.name,
         )
 
 
-def _masters(status: Status, down: Collection[str]) -> Iterator[Problem]:
+def _masters(status: Status) -> Iterator[Finding]:
     if status.unauthorized:
-        yield Problem(
-            message=f"the API servers do not accept the credentials in {status.unauthorized} (Unauthorized)",
-            next="replace the file with an administrator's kubeconfig from a master; or, if its client certificate has "
+        yield Finding.unmet(
+            "credentials-rejected",
+            f"the API servers do not accept the credentials in {status.unauthorized} (Unauthorized)",
+            fix="replace the file with an administrator's kubeconfig from a master; or, if its client certificate has "
             "expired: scaler certs renew",
         )
     if not status.api:
         advice = status.api_remedy or _if_endpoint_down(status)
-        yield Problem(message=f"the API does not answer through {status.endpoint}: {status.api_why}", next=advice)
+        yield Finding.unmet(
+            "endpoint-down", f"the API does not answer through {status.endpoint}: {status.api_why}", fix=advice
+        )
     for master in status.masters:
-        down_host = master.name if master.name in down else ""
         if master.ready is False:
             advice = f"systemctl status kube-apiserver and journalctl -u kube-apiserver on {master.name}"
-            yield Problem(
-                message=f"master {master.name}: its API server is not ready: {master.why}",
-                next=master.remedy or advice,
-                down_host=down_host,
+            yield Finding.unmet(
+                "api-server-down",
+                f"master {master.name}: its API server is not ready: {master.why}",
+                fix=master.remedy or advice,
+                subject=master.name,
             )
         elif master.no_answer:
             advice = f"check the network to {master.name}, and the load there and on this machine; then: scaler status"
-            yield Problem(
-                message=f"master {master.name}: no answer from its API server: {master.why}",
-                next=master.remedy or advice,
-                down_host=down_host,
+            yield Finding.unmet(
+                "api-server-down",
+                f"master {master.name}: no answer from its API server: {master.why}",
+                fix=master.remedy or advice,
+                subject=master.name,
             )
         elif master.ready is None and not status.unauthorized:
-            yield Problem(
-                message=f"master {master.name}: cannot check its API server: {master.why}",
-                next=_AGAIN,
+            yield Finding.unmet(
+                "api-server-unknown",
+                f"master {master.name}: cannot check its API server: {master.why}",
+                fix=_AGAIN,
+                subject=master.name,
             )
         if master.stopped_controllers:
             advice = f"run on {master.name}: systemctl enable --now {' '.join(master.stopped_controllers)}"
             if status.runs:
                 advice = f"finish the unfinished run first; if the problem stays, {advice}"
-            yield Problem(
-                message=f"master {master.name} is not running {' and '.join(master.stopped_controllers)}", next=advice
+            yield Finding.unmet(
+                "controllers-stopped",
+                f"master {master.name} is not running {' and '.join(master.stopped_controllers)}",
+                fix=advice,
+                subject=master.name,
             )
     by_version = {m.version: m.name for m in status.masters if m.version}
     if len(by_version) > 1:
-        yield Problem(
-            message=f"masters run different versions: {', '.join(f'{n} {v}' for v, n in by_version.items())}",
-            next=status.behind.next if status.behind else "finish the upgrade",
-            warning=True,
+        yield Finding.action(
+            "masters-differ-in-version",
+            f"masters run different versions: {', '.join(f'{n} {v}' for v, n in by_version.items())}",
+            fix=status.behind.next if status.behind else "finish the upgrade",
         )
 
 
@@ -235,34 +268,39 @@ def _if_endpoint_down(status: Status) -> str:
     return f"{advice}; if {single.host} is lost, move the endpoint to {status.answered_by}: {command}"
 
 
-def _balancers(status: Status, down: Collection[str]) -> Iterator[Problem]:
+def _balancers(status: Status) -> Iterator[Finding]:
     for balancer in status.balancers:
-        yield from _balancer(status, balancer, down)
+        yield from _balancer(status, balancer)
         if unit := balancer.failed_reload:
-            yield Problem(
-                message=f"load balancer {balancer.name}: the last reload of {unit} failed, so it may not start again",
-                next=f"see journalctl -u {unit} on {balancer.name}; correct its file and reload it, "
+            yield Finding.unmet(
+                "balancer-reload-failed",
+                f"load balancer {balancer.name}: the last reload of {unit} failed, so it may not start again",
+                fix=f"see journalctl -u {unit} on {balancer.name}; correct its file and reload it, "
                 "or correct the inventory and run: scaler apply",
+                subject=balancer.name,
             )
         if fault := balancer.keepalived_fault:
             # With one load balancer, the VIP has nowhere to move yet.
-            yield Problem(message=fault.message, next=fault.advice, warning=len(status.balancers) == 1)
+            kind = FindingKind.action if len(status.balancers) == 1 else FindingKind.unmet
+            yield replace(fault, kind=kind, subject=balancer.name)
     known = [b for b in status.balancers if b.vip is not None]
     holders = [b.name for b in known if b.vip]
     if status.vip and len(holders) > 1:
-        yield Problem(
-            message=f"VIP {status.vip} is on {' and '.join(holders)} at once",
-            next="allow VRRP between the load balancers; check for another group with the same virtual_router_id",
+        yield Finding.unmet(
+            "vip-held-twice",
+            f"VIP {status.vip} is on {' and '.join(holders)} at once",
+            fix="allow VRRP between the load balancers; check for another group with the same virtual_router_id",
         )
     if status.vip and not holders and len(known) == len(status.balancers) > 0:
-        yield Problem(
-            message=f"no load balancer holds VIP {status.vip}",
-            next="systemctl status keepalived on each load balancer; "
+        yield Finding.unmet(
+            "vip-not-held",
+            f"no load balancer holds VIP {status.vip}",
+            fix="systemctl status keepalived on each load balancer; "
             "or, if you moved its holder to standby to remove it: scaler apply --prune --plan",
         )
 
 
-def _balancer(status: Status, balancer: BalancerSnapshot, down: Collection[str]) -> Iterator[Problem]:
+def _balancer(status: Status, balancer: BalancerSnapshot) -> Iterator[Finding]:
     if balancer.backends is None:
         return
     masters = {master.name for master in status.masters}
@@ -272,9 +310,11 @@ def _balancer(status: Status, balancer: BalancerSnapshot, down: Collection[str])
         silent = balancer.backends and all(backend.no_answer for backend in balancer.backends)
         state = "gets no answer from any master" if silent else "has no master that is up"
         advice = f"check that the API servers are ready, and that {balancer.name} reaches their port 6443"
-        yield Problem(
-            message=f"load balancer {balancer.name} {state}{': ' if why else ''}{why}",
-            next=_if_disabled(status, disabled[0]) if disabled else advice,
+        yield Finding.unmet(
+            "no-backend-up",
+            f"load balancer {balancer.name} {state}{': ' if why else ''}{why}",
+            fix=_if_disabled(status, disabled[0]) if disabled else advice,
+            subject=balancer.name,
         )
         return
     for backend in balancer.backends:
@@ -287,10 +327,11 @@ def _balancer(status: Status, balancer: BalancerSnapshot, down: Collection[str])
                 state = "is disabled"
                 why = ", and gets no new connections"
                 advice = _if_disabled(status, backend.name)
-            yield Problem(
-                message=f"load balancer {balancer.name}: {backend.name} {state}{why}",
-                next=advice,
-                down_host=backend.name if backend.name in down else "",
+            yield Finding.unmet(
+                "backend-down",
+                f"load balancer {balancer.name}: {backend.name} {state}{why}",
+                fix=advice,
+                subject=backend.name,
             )
 
 
@@ -302,13 +343,13 @@ def _if_disabled(status: Status, master: str) -> str:
     return f"if it needs no more maintenance, enable it: scaler add-master {master}"
 
 
-def _nodes(status: Status) -> Iterator[Problem]:
+def _nodes(status: Status) -> Iterator[Finding]:
     masters = {master.name for master in status.masters}
     for node in status.nodes or ():
         if node.deleting:
             held = describe_finalizers(Node(metadata=Meta(name=node.name, finalizers=node.finalizers)))
-            yield Problem(
-                node=node.name, kind="deleting", message=f"node {node.name} is being deleted", next=held or _AGAIN
+            yield Finding.unmet(
+                "node-deleting", f"node {node.name} is being deleted", fix=held or _AGAIN, subject=node.name
             )
             continue
         yield from _addresses(node, master=node.name in masters)
@@ -317,28 +358,31 @@ def _nodes(status: Status) -> Iterator[Problem]:
             advice = "run there: journalctl -u kubelet -n 50"
             if node.name in status.not_moved:
                 advice = f"move it to the new endpoint: scaler set-endpoint --address {status.endpoint}; or {advice}"
-            yield Problem(
-                node=node.name,
-                kind="not ready",
-                reason=node.why,
-                message=f"node {node.name} is not Ready: {node.why}",
-                next=f"check that {node.name} is powered on; then {advice}{_if_lost(status, node.name)}",
-                down_host=node.name,
+            yield Finding.unmet(
+                "node-not-ready",
+                f"node {node.name} is not Ready: {node.why}",
+                fix=f"check that {node.name} is powered on; then {advice}{_if_lost(status, node.name)}",
+                subject=node.name,
             )
         # Some installers cordon masters instead of tainting them, and do not set the role control-plane.
         if node.cordoned and ("control-plane" in node.roles or node.name not in masters):
-            yield Problem(
-                node=node.name,
-                kind="cordoned",
-                reason=node.joining or node.leaving,
-                message=f"node {node.name} is cordoned" + (", and out of service" if node.out_of_service else ""),
-                next=_if_cordoned(status, node),
-                warning=True,
+            yield Finding(
+                _action_unless_changing(status.runs, node.name),
+                "node-cordoned",
+                f"node {node.name} is cordoned" + (", and out of service" if node.out_of_service else ""),
+                fix=_if_cordoned(status, node),
+                subject=node.name,
             )
         yield from _out_of_service(status, node)
         yield from released_pods(node.name, node.released_pods, status.runs)
         yield from _requests(node)
         yield from _node_version(status, node)
+
+
+def _action_unless_changing(runs: Iterable[RunSnapshot], node: str) -> FindingKind:
+    """Return the kind of a state of ``node`` that a running change would end by itself."""
+    is_changing = any(run.running and node in run.hosts for run in runs)
+    return FindingKind.note if is_changing else FindingKind.action
 
 
 def _if_lost(status: Status, name: str) -> str:
@@ -348,7 +392,7 @@ def _if_lost(status: Status, name: str) -> str:
     return f"; if it is permanently lost: scaler remove-node {name} --dead"
 
 
-def _all_cordoned(status: Status) -> Iterator[Problem]:
+def _all_cordoned(status: Status) -> Iterator[Finding]:
     """Report that operators have cordoned all workers; the cordons of a run are reported with that run."""
     masters = {master.name for master in status.masters}
     ready = [node for node in status.nodes or () if node.ready]
@@ -357,10 +401,14 @@ def _all_cordoned(status: Status) -> Iterator[Problem]:
     if cordons.is_outage(len(names), ready=len(workers), ready_in_cluster=len(ready)) and not cordons.is_changing(
         status
     ):
-        yield Problem(message=f"workers: {cordons.describe(names, len(workers))}", next=cordons.uncordon_advice(names))
+        yield Finding.unmet(
+            "all-workers-cordoned",
+            f"workers: {cordons.describe(names, len(workers))}",
+            fix=cordons.uncordon_advice(names),
+        )
 
 
-def _out_of_service(status: Status, node: NodeSnapshot) -> Iterator[Problem]:
+def _out_of_service(status: Status, node: NodeSnapshot) -> Iterator[Finding]:
     """Report a node that looks healthy, and gets no traffic."""
     if not node.out_of_service or not node.ready or node.cordoned:
         return
@@ -369,10 +417,12 @@ def _out_of_service(status: Status, node: NodeSnapshot) -> Iterator[Problem]:
         if node.name in run.hosts:
             advice = f"wait until run {run.run} ends" if run.running else run.next
     message = f"node {node.name} is out of service: load balancers leave it out"
-    yield Problem(node=node.name, kind="out of service", message=message, next=advice, warning=True)
+    yield Finding(
+        _action_unless_changing(status.runs, node.name), "node-out-of-service", message, fix=advice, subject=node.name
+    )
 
 
-def released_pods(node: str, names: Iterable[str], runs: Iterable[RunSnapshot]) -> Iterator[Problem]:
+def released_pods(node: str, names: Iterable[str], runs: Collection[RunSnapshot]) -> Iterator[Finding]:
     """Report the pods that a drain of ``node`` has released from their Deployments, so that no rollout updates them."""
     run = next((run for run in runs if node in run.hosts), None)
     for key in names:
@@ -382,48 +432,51 @@ def released_pods(node: str, names: Iterable[str], runs: Iterable[RunSnapshot]) 
         if run:
             advice = f"wait until run {run.run} ends" if run.running else run.next
         message = f"pod {key} on {node} is released from its Deployment, so that its replacement starts first"
-        yield Problem(message=message, next=advice, warning=True)
+        yield Problem(
+            message, advice, True
+        )  # TRANSITION Finding(_action_unless_changing(runs, node), "pod-released", message, advice, node)
 
 
-def _node_version(status: Status, node: NodeSnapshot) -> Iterator[Problem]:
+def _node_version(status: Status, node: NodeSnapshot) -> Iterator[Finding]:
     reason = ""
     advice = "install a kubelet of the API server's version, or up to 2 minor versions older (3 from 1.28 on)"
     if status.behind and node.name in status.behind.nodes:
         reason, advice = status.behind.nodes[node.name], status.behind.next
     if node.version and status.version and not versions.kubelet_may_join(node.version, status.version):
         message = f"node {node.name}: kubelet {node.version} is not supported with API server {status.version}"
-        yield Problem(node=node.name, kind="version", reason=node.version, message=message, next=advice)
+        yield Finding.unmet("kubelet-unsupported", message, fix=advice, subject=node.name)
     elif reason:
         message = f"node {node.name} is behind: {reason}"
-        yield Problem(node=node.name, kind="behind", reason=reason, message=message, next=advice, warning=True)
+        yield Finding.action("node-behind", message, fix=advice, subject=node.name)
 
 
-def _addresses(node: NodeSnapshot, *, master: bool) -> Iterator[Problem]:
+def _addresses(node: NodeSnapshot, *, master: bool) -> Iterator[Finding]:
     if node.address and node.inventory_address not in {"", node.address}:
         again = f"scaler remove-master {node.name}" if master else f"scaler remove-node {node.name}"
-        yield Problem(
-            node=node.name,
-            kind="address",
-            reason="master" * master,
-            message=f"node {node.name} has the address {node.address}, the inventory has {node.inventory_address}",
-            next=f"if the host has {node.address}, correct node_ip or ansible_host in the inventory; otherwise add it "
+        yield Finding.unmet(
+            "node-address-differs",
+            f"node {node.name} has the address {node.address}, the inventory has {node.inventory_address}",
+            fix=f"if the host has {node.address}, correct node_ip or ansible_host in the inventory; otherwise add it "
             f"again after: {again}",
+            subject=node.name,
         )
 
 
-def _stray_pods(node: NodeSnapshot, *, master: bool) -> Iterator[Problem]:
+def _stray_pods(node: NodeSnapshot, *, master: bool) -> Iterator[Finding]:
     if node.stray_pods:
         (pod, address), *others = node.stray_pods.items()
         more = f" and {len(others)} more" if others else ""
         command = f"scaler add-master {node.name}" if master else _add_node(node)
-        yield Problem(
-            message=f"node {node.name} has pods outside its pod CIDR {node.pod_cidr}, which other nodes cannot reach: "
+        yield Finding.unmet(
+            "pods-outside-cidr",
+            f"node {node.name} has pods outside its pod CIDR {node.pod_cidr}, which other nodes cannot reach: "
             f"{pod} ({address}){more}",
-            next=f"repair it: {command}",
+            fix=f"repair it: {command}",
+            subject=node.name,
         )
 
 
-def _shared_addresses(status: Status) -> Iterator[Problem]:
+def _shared_addresses(status: Status) -> Iterator[Finding]:
     strays: set[str] = set()
     for node in status.nodes or ():
         strays.update(node.stray_pods)
@@ -435,10 +488,11 @@ def _shared_addresses(status: Status) -> Iterator[Problem]:
         advice = f"delete all of them: {_delete_pods(shared.pods)}"
         if shared.bare_pods:
             advice = f"save the manifest of {', '.join(shared.bare_pods)}, which no controller recreates; then {advice}"
-        yield Problem(
-            message=f"pods {', '.join(shared.pods)} share the address {' and '.join(shared.addresses)}, "
+        yield Finding.unmet(
+            "pods-share-address",
+            f"pods {', '.join(shared.pods)} share the address {' and '.join(shared.addresses)}, "
             "so traffic reaches the wrong pod",
-            next=advice,
+            fix=advice,
         )
 
 
@@ -452,29 +506,27 @@ def _delete_pods(keys: Iterable[str]) -> str:
     return "; ".join(commands.values())
 
 
-def _requests(node: NodeSnapshot) -> Iterator[Problem]:
+def _requests(node: NodeSnapshot) -> Iterator[Finding]:
     if node.serving_request:
-        yield Problem(
-            node=node.name,
-            kind="pending request",
-            message=f"node {node.name}: its kubelet's request for a serving certificate waits for approval; "
+        yield Finding.action(
+            "serving-request-pending",
+            f"node {node.name}: its kubelet's request for a serving certificate waits for approval; "
             "without a valid one kubectl exec and logs fail there",
-            next=f"scaler kubectl -- certificate approve {node.serving_request}",
-            warning=True,
+            fix=f"scaler kubectl -- certificate approve {node.serving_request}",
+            subject=node.name,
         )
     if node.refused_request:
-        yield Problem(
-            node=node.name,
-            kind="refused request",
-            message=f"node {node.name}: its request {node.refused_request} for a serving certificate is not the "
+        yield Finding.action(
+            "serving-request-refused",
+            f"node {node.name}: its request {node.refused_request} for a serving certificate is not the "
             f"expected one: {node.refused_why}",
-            next="correct the kubelet's --node-ip and --hostname-override, or the inventory; delete a request that is "
+            fix="correct the kubelet's --node-ip and --hostname-override, or the inventory; delete a request that is "
             f"wrong or outdated: scaler kubectl -- delete csr {node.refused_request}",
-            warning=True,
+            subject=node.name,
         )
 
 
-def _inventory(status: Status) -> Iterator[Problem]:
+def _inventory(status: Status) -> Iterator[Finding]:
     masters, foreign = {master.name for master in status.masters}, set(status.foreign_nodes)
     members = {member.name for member in status.etcd.members}
     for name in status.missing_nodes:
@@ -484,22 +536,19 @@ def _inventory(status: Status) -> Iterator[Problem]:
         # add-master refuses a listed master that a stacked etcd does not have.
         if name not in masters or name in members or members.isdisjoint(masters):
             ways_to_add = f"{add}, or {ways_to_add}"
-        yield Problem(
-            node=name,
-            kind="missing",
-            reason="master" * (name in masters),
-            message=f"{name} is in the inventory, and there is no such Node",
-            next=f"{ways_to_add}; or remove it: {remove}",
+        yield Finding.unmet(
+            "node-missing",
+            f"{name} is in the inventory, and there is no such Node",
+            fix=f"{ways_to_add}; or remove it: {remove}",
+            subject=name,
         )
     for node in status.nodes or ():
         if node.name in foreign and not node.deleting:
-            yield Problem(
-                node=node.name,
-                kind="foreign",
-                reason=",".join(node.roles),
-                message=f"node {node.name} is not in the inventory",
-                next=_if_foreign(node),
-                warning=True,
+            yield Finding.action(
+                "node-not-in-inventory",
+                f"node {node.name} is not in the inventory",
+                fix=_if_foreign(node),
+                subject=node.name,
             )
 
 
@@ -538,62 +587,63 @@ def _if_cordoned(status: Status, node: NodeSnapshot) -> str:
     return f"{when if node.leaving else 'if it needs no more maintenance'}: {commands}"
 
 
-def _settings(status: Status) -> Iterator[Problem]:
+def _settings(status: Status) -> Iterator[Finding]:
     if status.settings:
-        for message in filter(None, (status.settings.outdated_message, status.settings.labels_message)):
-            yield Problem(message=message, next=APPLY_ADVICE, warning=True)
+        if message := status.settings.outdated_message:
+            yield Finding.action("settings-outdated", message, fix=APPLY_ADVICE)
+        if message := status.settings.labels_message:
+            yield Finding.action("labels-differ", message, fix=APPLY_ADVICE)
 
 
-def _services(status: Status) -> Iterator[Problem]:
+def _services(status: Status) -> Iterator[Finding]:
     if status.behind and status.behind.dns:
-        yield Problem(message=f"CoreDNS is behind: {status.behind.dns}", next=status.behind.next, warning=True)
-    for found in status.worker_backends:
-        yield Problem(message=found.message, next=found.next, warning=found.warning)
-    for risk in (status.dns_on_one_node, status.missing_masquerade):
-        if risk:
-            yield Problem(message=risk.message, next=risk.next, warning=True)
+        yield Finding.action("dns-behind", f"CoreDNS is behind: {status.behind.dns}", fix=status.behind.next)
+    if dns := status.dns_on_one_node:
+        yield Finding.action("dns-on-one-node", dns.message, fix=dns.next)
     if status.dns is not None and not status.dns.service:
         # init refuses a larger control plane.
         by_init = "; if init created this cluster, set coredns_image in the inventory, then run: scaler init"
-        yield Problem(
-            message="DNS: no Service in kube-system has the address cluster_dns",
-            next="deploy CoreDNS with a Service at that address"
+        yield Finding.action(
+            "dns-service-missing",
+            "DNS: no Service in kube-system has the address cluster_dns",
+            fix="deploy CoreDNS with a Service at that address"
             + (by_init if len(status.masters) == 1 and len(status.etcd.members) <= 1 else ""),
-            warning=True,
         )
     elif status.dns is not None and not status.dns.endpoints:
-        yield Problem(
-            message=f"DNS: no endpoints behind Service {status.dns.service}",
-            next="see why its pods are not ready: scaler kubectl -- -n kube-system get pods -o wide",
+        yield Finding.unmet(
+            "dns-down",
+            f"DNS: no endpoints behind Service {status.dns.service}",
+            fix="see why its pods are not ready: scaler kubectl -- -n kube-system get pods -o wide",
         )
     not_ready = [node.name for node in status.nodes or () if not node.ready and not node.deleting]
     for each in status.workloads:
         if each.ready < each.wanted:
-            yield Problem(
-                message=f"{each.kind} {each.name}: {each.ready} of {each.wanted} pods are ready",
-                next=f"scaler kubectl -- -n kube-system describe {each.kind.lower()} {each.name}",
-                # Each NotReady node explains one pod of a DaemonSet. The nodes of a Deployment's pods are not read.
-                down_host=not_ready[0]
-                if each.kind == "DaemonSet" and each.wanted - each.ready <= len(not_ready)
-                else "",
+            # Each NotReady node explains one pod of a DaemonSet. The nodes of a Deployment's pods are not read.
+            is_explained = each.kind == "DaemonSet" and each.wanted - each.ready <= len(not_ready)
+            down_node = not_ready[0] if is_explained else ""
+            yield Finding.unmet(
+                "pods-not-ready",
+                f"{each.kind} {each.name}: {each.ready} of {each.wanted} pods are ready",
+                fix=f"scaler kubectl -- -n kube-system describe {each.kind.lower()} {each.name}",
+                subject=down_node,
             )
 
 
-def _membership(status: Status) -> Iterator[Problem]:
+def _membership(status: Status) -> Iterator[Finding]:
     for difference in status.differences:
         otherwise = (
             "finish an unfinished run (scaler runs list), or correct the inventory or the cluster; "
             "if you have edited the inventory to add or remove hosts: scaler apply --prune --plan"
         )
-        yield Problem(
-            message=f"control-plane membership is inconsistent: {difference}",
-            next=status.repairs.get(difference, otherwise),
+        yield Finding.unmet(
+            "membership-inconsistent",
+            f"control-plane membership is inconsistent: {difference}",
+            fix=status.repairs.get(difference, otherwise),
         )
 
 
-def _clients(status: Status) -> Iterator[Problem]:
-    if mismatch := status.cni_etcd_list:
-        yield Problem(message=mismatch.message, next=mismatch.next, warning=mismatch.has_healthy_member)
+def _clients(status: Status) -> Iterator[Finding]:
+    yield from filter(None, [status.cni_etcd_mismatch])
     same = dict[tuple[str, str, str], list[str]]()
     for each in status.api_clients:
         same.setdefault((each.component, each.file, each.master), []).append(each.host)
@@ -601,19 +651,15 @@ def _clients(status: Status) -> Iterator[Problem]:
         advice = f"move it to the endpoint: scaler set-endpoint --address {status.endpoint}"
         if status.balancer_on_each_node:
             advice = f"set 'server' in that file as on the other nodes, and restart {component}"
-        yield Problem(
-            message=f"{component} of {', '.join(hosts)} uses the API server of {master} directly: {file}",
-            next=f"{advice}; otherwise it loses the API when {master} is down",
-            warning=True,
+        yield Finding.action(
+            "bypasses-endpoint",
+            f"{component} of {', '.join(hosts)} uses the API server of {master} directly: {file}",
+            fix=f"{advice}; otherwise it loses the API when {master} is down",
+            subject=master,
         )
 
 
-def _installer(status: Status) -> Iterator[Problem]:
-    if status.installer:
-        yield Problem(message=status.installer.message, next=status.installer.next, warning=True)
-
-
-def _certificates(status: Status) -> Iterator[Problem]:
+def _certificates(status: Status) -> Iterator[Finding]:
     """Yield one problem for each host, about the certificate that expires first."""
     by_host: dict[str, list[CertificateSnapshot]] = {}
     for each in status.certificates:
@@ -624,58 +670,82 @@ def _certificates(status: Status) -> Iterator[Problem]:
         end = f"expired on {first.ends:%Y-%m-%d}" if left < timedelta(0) else f"expires in {left.days} days"
         as_read = f", as read on {first.read_at:%Y-%m-%d %H:%M} UTC" if first.read_at else ""
         more = f"; {len(others)} more on this host expire within {WARN.days} days" if others else ""
-        yield Problem(
-            node=host,
-            kind="certificate" if first.read_at else "",
-            reason=end,
-            message=f"certificate of {host}: {first.what} {end}{as_read}{more}",
-            next="scaler certs renew",
-            warning=left >= URGENT,
+        yield Finding(
+            FindingKind.action if left >= URGENT else FindingKind.unmet,
+            "certificate-expires",
+            f"certificate of {host}: {first.what} {end}{as_read}{more}",
+            fix="scaler certs renew",
+            subject=host,
         )
 
 
-def _runs(status: Status) -> Iterator[Problem]:
+def _runs(status: Status) -> Iterator[Finding]:
     for run in status.runs:
         if not run.running:
-            yield Problem(
-                message=f"run {run.run} ({run.change} {' '.join(run.hosts)}) is unfinished",
-                next=f"scaler runs show {run.run}; then {run.next}",
+            yield Finding.unmet(
+                "run-unfinished",
+                f"run {run.run} ({run.change} {' '.join(run.hosts)}) is unfinished",
+                fix=f"scaler runs show {run.run}; then {run.next}",
             )
 
 
-def _lease(status: Status) -> Iterator[Problem]:
+def _lease(status: Status) -> Iterator[Finding]:
     if status.lease is not None and status.lease.holder and status.lease.expired(status.at):
-        yield Problem(
-            message=f"Lease kube-system/scaler of {status.lease.holder} is expired and was not released",
-            next="check that the holder's run has ended, then: scaler unlock --i-checked",
+        yield Finding.unmet(
+            "lease-expired",
+            f"Lease kube-system/scaler of {status.lease.holder} is expired and was not released",
+            fix="check that the holder's run has ended, then: scaler unlock --i-checked",
         )
 
 
-def _power(status: Status) -> Iterator[Problem]:
+def _power(status: Status) -> Iterator[Finding]:
     for name, each in status.power.items():
         if each.why:
-            yield Problem(
-                message=f"{name}: {each.why}", next=each.next, warning=True, node=name, kind="power", reason=each.next
-            )
+            yield Finding.action("power-unknown", f"{name}: {each.why}", fix=each.next, subject=name)
 
 
-def _unread_host(status: Status, unknown: Unknown) -> Problem:
+def _unchecked_workers(status: Status) -> Iterator[Finding]:
+    """Report the workers whose certificates nobody has read; those of a new Node were issued at its join."""
+    old = {node.name for node in status.nodes or () if node.created and status.at - node.created > WARN}
+    if names := [name for name in status.unchecked_workers if name in old]:
+        message = f"the certificates of {shown(host_list(names))} are not checked"
+        yield Finding.unmet("certificates-unchecked", message, fix="scaler certs list")
+
+
+def _unread_hosts(status: Status, unknown: Iterable[Unknown]) -> Iterator[Finding]:
+    """Yield a problem for each host that was not read; hosts that refuse scaler for one cause share one."""
+    by_refusal: dict[str, list[Unknown]] = {}
+    for each in unknown:
+        if each.host and each.refusal:
+            by_refusal.setdefault(each.refusal, []).append(each)
+        elif each.host:
+            yield _unread_host(status, each)
+    for first, *others in by_refusal.values():
+        message = _host_error(first)
+        if others:
+            message += f"; likewise: {shown(host_list(each.host for each in others))}"
+        fixes = list(dict.fromkeys(each.next or _AGAIN for each in (first, *others)))
+        yield Finding.unmet("access-refused", message, fix="; ".join(fixes[:FEW]), subject="" if others else first.host)
+
+
+def _unread_host(status: Status, unknown: Unknown) -> Finding:
     advice = unknown.next or _AGAIN
-    if unknown.down_host and UNREACHABLE_HINT not in advice:
+    if not unknown.down_host:
+        return Finding.unmet("host-unknown", _host_error(unknown), fix=advice, subject=unknown.host)
+    if UNREACHABLE_HINT not in advice:
         advice = f"check that {unknown.host} is powered on; {advice}"
-    if any(node.name == unknown.down_host and not node.ready for node in status.nodes or ()):
-        advice += _if_lost(status, unknown.down_host)
-    return Problem(
-        # Most errors of SSH start with the host's name.
-        message=f"host {unknown.why}"
-        if unknown.why.startswith((f"{unknown.host}:", f"{unknown.host} "))
-        else f"host {unknown.host}: {unknown.why}",
-        next=advice,
-        down_host=unknown.down_host,
-    )
+    if any(node.name == unknown.host and not node.ready for node in status.nodes or ()):
+        advice += _if_lost(status, unknown.host)
+    return Finding.unmet("host-down", _host_error(unknown), fix=advice, subject=unknown.host)
 
 
-def _unread_part(unknown: Unknown) -> Problem:
-    return Problem(
-        message=f"cannot check {unknown.what}: {unknown.why}", next=unknown.next or _AGAIN, down_host=unknown.down_host
-    )
+def _host_error(unknown: Unknown) -> str:
+    # Most errors of SSH start with the host's name.
+    if unknown.why.startswith((f"{unknown.host}:", f"{unknown.host} ")):
+        return f"host {unknown.why}"
+    return f"host {unknown.host}: {unknown.why}"
+
+
+def _unread_part(unknown: Unknown) -> Finding:
+    message = f"cannot check {unknown.what}: {unknown.why}"
+    return Finding.unmet("part-unknown", message, fix=unknown.next or _AGAIN, subject=unknown.down_host)

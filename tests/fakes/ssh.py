@@ -166,6 +166,8 @@ class FakeSsh:
                 return returned(running=[])
             case [_, "-", "balancer.read_failed_reload"]:
                 return returned(unit=machine.failed_reload)
+            case [_, "-", "certificates.read"]:
+                return returned(time=0, files={})
             case [_, "-", "running.read"]:
                 return machine.runs()
             case [_, "-", "node.rejoin.read"]:

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 from cryptography import x509
 
 from scaler.app import returned_hosts
-from scaler.app.certs import last_seen
 from scaler.app.control_plane import api_clients
 from scaler.app.control_plane.endpoint import resolve_names
 from scaler.app.load_balancers.moves import left_out_hosts
@@ -16,6 +15,7 @@ from scaler.app.status import api as status_api
 from scaler.app.status import etcd as status_etcd
 from scaler.app.status import hosts as status_hosts
 from scaler.app.status import installer, masquerade, pools, versions, worker_backends
+from scaler.app.status import workers as status_workers
 from scaler.app.status.hosts import SECONDS, HostSnapshot
 from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
@@ -24,23 +24,22 @@ from scaler.gateways.inventory import fenced
 from scaler.gateways.kube import kubeconfig, lease
 from scaler.gateways.parallel import catch_error, run_each, timeout_error
 from scaler.gateways.silence import is_silent
-from scaler.gateways.ssh.errors import distinct_causes, jump_fault
+from scaler.gateways.ssh.errors import AccessError, distinct_causes, jump_fault
 from scaler.gateways.timeouts import Exact, scaled
 from scaler.model.etcd_list import EtcdList
+from scaler.model.findings import Finding, FindingKind, of_kind
 from scaler.model.state import MASTER_ROLES
 from scaler.model.status import (
     BackendSnapshot,
     BalancerSnapshot,
     CertificateSnapshot,
-    EtcdListMismatch,
-    JumpFault,
     Status,
     Unknown,
 )
 from scaler.pki import bundles
 from scaler.plan import membership
 from scaler.plan.endpoint import find_single_point
-from scaler.plan.health import Problem, group_by_cause
+from scaler.plan.health import group_by_cause
 from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
@@ -50,7 +49,7 @@ if TYPE_CHECKING:
     from scaler.drivers.lb import Backend, Balancer
     from scaler.engine.run_summary import Run
     from scaler.model.inventory import Cluster
-    from scaler.model.status import EtcdSnapshot, NodeSnapshot, RunSnapshot
+    from scaler.model.status import EtcdSnapshot, RunSnapshot
 
 # The search for clients of single masters finds only warnings, so it ends this long after the start.
 _CLIENTS_SECONDS = 10.0
@@ -75,6 +74,8 @@ def collect(session: Session) -> Status:
     for master in cluster.masters:
         work[f"tls {master.name}"] = partial(session.certificate_at, master.address, cluster.settings.api_server_port)
     work |= {f"balancer {b.name}": partial(status_hosts.read_backends, session, b) for b in queried if b.host is None}
+    workers = status_workers.choose(cluster, clock.now())
+    work |= {f"worker {host.name}": partial(status_workers.read, session, host) for host in workers}
     work["backends"] = partial(worker_backends.find_problems, session)
     work["returned"] = partial(returned_hosts.find, session, lost)
     end = clock.monotonic() + scaled(_CLIENTS_SECONDS)
@@ -87,32 +88,35 @@ def collect(session: Session) -> Status:
     }
     clients = api_clients.find_clients(session, running, seconds=Exact(max(0.0, end - clock.monotonic())))
     status = _combine(session, api, snapshots, results, queried, left)
+    status = _with_workers(cluster, status, {host.name: results[f"worker {host.name}"] for host in workers})
     mismatch = installer.compare(cluster, status)
     power = pools.power_states(cluster, {node.name for node in status.nodes or () if node.ready})
     returned = () if isinstance(results["returned"], ScalerError) else results["returned"]
     more = {
         "api_clients": tuple(clients),
-        "installer": mismatch,
+        "installer_mismatch": mismatch,
         "power": power,
         "behind": versions.find_behind(cluster, status, api.system if isinstance(api.system, list) else ()),
         "returned": returned,
-        "worker_backends": () if isinstance(results["backends"], ScalerError) else results["backends"],
-        "missing_masquerade": masquerade.find_missing(cluster.settings, running),
+        "findings": (
+            *_backend_findings(status, results["backends"]),
+            *masquerade.find_missing(cluster.settings, running),
+        ),
     }
     return status.model_copy(update=more)
 
 
-def error(status: Status, found: Sequence[Problem]) -> ScalerError | None:
-    """Return the error with which the command ends; None if there is no problem, apart from warnings."""
+def error(status: Status, found: Sequence[Finding]) -> ScalerError | None:
+    """Return the error with which the command ends; None if there is no problem, apart from actions and notes."""
     if status.jump_faults and not status.answered:
         fault = status.jump_faults[0]
-        return UnreachableError(f"cannot reach cluster {status.cluster}: {fault.message}", hint=fault.next)
+        return UnreachableError(f"cannot reach cluster {status.cluster}: {fault.message}", hint=fault.fix)
     if not status.answered:
         return UnreachableError(
             f"no host and no API server of cluster {status.cluster} answers",
             hint="check this machine's network, then the hosts",
         )
-    if causes := [cause for cause, *_ in group_by_cause(found) if not cause.warning]:
+    if causes := group_by_cause(of_kind(found, FindingKind.unmet)):
         count = "1 problem" if len(causes) == 1 else f"{len(causes)} problems"
         return PreflightError(
             f"cluster {status.cluster} is unhealthy: {count}", hint="see 'next' at each problem in the cluster's status"
@@ -136,7 +140,7 @@ def _combine(
     cluster, settings = session.cluster, session.cluster.settings
     etcd, unknown = status_etcd.combine(cluster, snapshots)
     unknown += [
-        _unknown(f"host {name}", snapshot.running, host=name, down_host=_if_down(name, snapshot))
+        _unknown(f"host {name}", snapshot.running, host=name, down_host=_if_down(name, snapshot.running))
         for name, snapshot in snapshots.items()
         if isinstance(snapshot.running, UnreachableError)
     ]
@@ -155,7 +159,7 @@ def _combine(
         and name in {b.name for b in balancers}
     ]
     nodes = api.nodes if not isinstance(api.nodes, ScalerError) else None
-    certificates, unread = _certificates(cluster, snapshots, results, nodes or ())
+    certificates, unread = _certificates(cluster, snapshots, results)
     unknown += unread
     system = api.system if not isinstance(api.system, ScalerError) else None
     network = api.network if not isinstance(api.network, ScalerError) else None
@@ -221,7 +225,7 @@ def _combine(
         certificates=certificates,
         differences=tuple(table.differences()),
         repairs=_membership_advice(cluster, table),
-        cni_etcd_list=_compare_list(cluster, api.etcd_list, etcd) if isinstance(api.etcd_list, EtcdList) else None,
+        cni_etcd_mismatch=_compare_list(cluster, api.etcd_list, etcd) if isinstance(api.etcd_list, EtcdList) else None,
         missing_nodes=tuple(sorted(listed - registered)) if nodes is not None else (),
         foreign_nodes=tuple(sorted(registered - listed - {host.name for host in cluster.masters})),
         not_moved=() if all(node.ready for node in nodes or ()) else left_out_hosts(cluster, runs),
@@ -231,6 +235,38 @@ def _combine(
         lease=None if system is None else lease.summary(system),
         unknown=tuple(unknown),
     )
+
+
+def _with_workers(cluster: Cluster, status: Status, results: Mapping[str, Any]) -> Status:
+    """Return ``status`` with the certificates of workers; ``results`` are those of the workers that were queried."""
+    known = status_workers.earliest(cluster, status.at, results, status.nodes or ())
+    checked = {*results, *(each.host for each in known)}
+    # A worker that is a load balancer too may have been reported already.
+    errors = {
+        name: result
+        for name, result in results.items()
+        if isinstance(result, ScalerError) and not status.hosts.get(name)
+    }
+    unknown = [
+        _unknown(f"certificates of {name}", error, host=name, down_host=_if_down(name, error))
+        for name, error in errors.items()
+    ]
+    more = {
+        "certificates": _by_expiry([*status.certificates, *known]),
+        "unchecked_workers": tuple(host.name for host in cluster.working() if host.name not in checked),
+        "unknown": (*status.unknown, *unknown),
+    }
+    return status.model_copy(update=more)
+
+
+def _backend_findings(status: Status, result: Sequence[Finding] | ScalerError) -> Sequence[Finding]:
+    """Return the findings about worker backends. They are compared with the Nodes, whose error is reported already."""
+    if not isinstance(result, ScalerError):
+        return result
+    if status.nodes is None:
+        return ()
+    message = f"cannot check the load balancers' worker backends: {result.message}"
+    return [Finding.unmet("part-unknown", message, fix=result.hint or "check again: scaler status")]
 
 
 def _find_disabling_run(cluster: Cluster, runs: Sequence[Run], open_runs: Sequence[RunSnapshot]) -> RunSnapshot | None:
@@ -253,18 +289,19 @@ def _unknown(what: str, error: ScalerError, *, host: str = "", down_host: str = 
         host=host,
         down_host=down_host,
         has_jump_fault=bool(jump_fault(error)),
+        refusal=error.kind if isinstance(error, AccessError) and host else "",
     )
 
 
-def _jump_faults(snapshots: Iterable[HostSnapshot]) -> tuple[JumpFault, ...]:
+def _jump_faults(snapshots: Iterable[HostSnapshot]) -> tuple[Finding, ...]:
     errors = [snapshot.running for snapshot in snapshots if isinstance(snapshot.running, ScalerError)]
     causes = distinct_causes(filter(jump_fault, errors))
-    return tuple(JumpFault(message=cause.message, next=cause.hint) for cause in causes)
+    return tuple(Finding.unmet("jump-host-fails", cause.message, fix=cause.hint) for cause in causes)
 
 
-def _if_down(name: str, snapshot: HostSnapshot) -> str:
+def _if_down(name: str, result: object) -> str:
     # A host that refuses the login is running, so its other problems have their own causes.
-    return name if isinstance(snapshot.running, ScalerError) and is_silent(snapshot.running) else ""
+    return name if isinstance(result, ScalerError) and is_silent(result) else ""
 
 
 def _balancer(
@@ -301,7 +338,7 @@ def _proxies(snapshots: Mapping[str, HostSnapshot]) -> dict[str, str]:
 
 
 def _certificates(
-    cluster: Cluster, snapshots: Mapping[str, HostSnapshot], results: Mapping[str, Any], nodes: Sequence[NodeSnapshot]
+    cluster: Cluster, snapshots: Mapping[str, HostSnapshot], results: Mapping[str, Any]
 ) -> tuple[tuple[CertificateSnapshot, ...], list[Unknown]]:
     """Return the certificates, those that expire first at the head, and what could not be read."""
     pems: list[tuple[str, str, bytes]] = []
@@ -313,7 +350,7 @@ def _certificates(
                 _unknown(
                     f"certificate of {master.name}'s API server",
                     shown,
-                    down_host=_if_down(master.name, snapshots[master.name]),
+                    down_host=_if_down(master.name, snapshots[master.name].running),
                 )
             )
         else:
@@ -324,20 +361,18 @@ def _certificates(
         elif not snapshot.ssh_error:
             unknown.append(_unknown(f"what runs on {name}", snapshot.running))
     here, unread = _own_certificates(cluster)
-    # A Node that is newer than its entry has joined again, with other certificates.
-    created, read_now = {node.name: node.created for node in nodes if node.created}, {host for host, _, _ in pems}
-    found = [
-        each
-        for each in last_seen.read(cluster)
-        if each.host not in read_now and each.read_at and each.read_at >= created.get(each.host, each.read_at)
-    ]
+    found = []
     for host, what, pem in (*pems, *here):
         certificate = catch_error(partial(x509.load_pem_x509_certificate, pem))
         if isinstance(certificate, ScalerError):
             unread.append(_unknown(f"certificate of {host}: {what}", certificate))
         else:
             found.append(CertificateSnapshot(host=host, what=what, ends=certificate.not_valid_after_utc))
-    return tuple(sorted(set(found), key=lambda each: (each.ends, each.host, each.what))), [*unknown, *unread]
+    return _by_expiry(found), [*unknown, *unread]
+
+
+def _by_expiry(certificates: Iterable[CertificateSnapshot]) -> tuple[CertificateSnapshot, ...]:
+    return tuple(sorted(set(certificates), key=lambda each: (each.ends, each.host, each.what)))
 
 
 def _own_certificates(cluster: Cluster) -> tuple[list[tuple[str, str, bytes]], list[Unknown]]:
@@ -359,7 +394,7 @@ def _own_certificates(cluster: Cluster) -> tuple[list[tuple[str, str, bytes]], l
     return found, unknown
 
 
-def _compare_list(cluster: Cluster, found: EtcdList, etcd: EtcdSnapshot) -> EtcdListMismatch | None:
+def _compare_list(cluster: Cluster, found: EtcdList, etcd: EtcdSnapshot) -> Finding | None:
     """Return how the pod network's list differs from the voting members; None if it does not."""
     listed = {host.name: client_url(host) for host in cluster.etcd}
     urls = {listed.get(member.name, member.url) for member in etcd.voting_members}
@@ -370,7 +405,8 @@ def _compare_list(cluster: Cluster, found: EtcdList, etcd: EtcdSnapshot) -> Etcd
     # The command refuses an etcd that is unhealthy, or that differs from the inventory.
     refused = command in cluster.settings.refused_commands or down or urls != set(listed.values())
     advice = found.manual_update(urls) if found.obstacle or refused else f"repair it: scaler {command} {host.name}"
-    return EtcdListMismatch(message=difference, next=advice, has_healthy_member=found.reaches(urls - down))
+    kind = FindingKind.action if found.reaches(urls - down) else FindingKind.unmet
+    return Finding(kind, "cni-etcd-list-differs", difference, advice)
 
 
 def _unread_balancer_advice(cluster: Cluster, name: str) -> str:

@@ -11,6 +11,7 @@ from scaler.errors import ScalerError
 from scaler.facts.etcd_data import QUOTA_BYTES
 from scaler.gateways.etcd import etcdctl_line
 from scaler.gateways.parallel import run_each
+from scaler.gateways.ssh.errors import AccessError
 from scaler.model.endpoints import join_host_port
 from scaler.model.etcd import Member, MemberStatus
 from scaler.model.status import EtcdSnapshot, MemberSnapshot, MemberState, Unknown
@@ -148,7 +149,8 @@ def _listed(
     ]
     failed = next((m for h in order if isinstance(m := snapshots[h.name].members, ScalerError)), None)
     why, hint = (failed.message, failed.hint) if failed else ("the inventory's group etcd is empty", "")
-    return from_inventory, [Unknown(what="etcd's member list", why=why, next=hint)]
+    refusal = failed.kind if isinstance(failed, AccessError) else ""
+    return from_inventory, [Unknown(what="etcd's member list", why=why, next=hint, refusal=refusal)]
 
 
 def _hint(snapshot: HostSnapshot) -> str:

@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.drivers.lb import Backend, Balancer
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
-    from scaler.model.status import KeepalivedFault
 
 # With a load balancer on every worker, only so many are queried, to limit the SSH connections; the rest is counted.
 LOCAL_LIMIT = 20
@@ -48,7 +48,7 @@ class HostSnapshot:
     members: tuple[Member, ...] | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
     backends: tuple[Backend, ...] | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
     vip: bool | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
-    keepalived_fault: KeepalivedFault | None = None
+    keepalived_fault: Finding | None = None
     failed_reload: str = ""
 
     @property
@@ -71,7 +71,7 @@ def balancers(cluster: Cluster) -> tuple[list[Balancer], int]:
 
 
 def queried_hosts(cluster: Cluster, balancers: Sequence[Balancer]) -> dict[str, Host]:
-    """Return the hosts to query by SSH; the state of other workers comes from the API."""
+    """Return the hosts to query by SSH; of other workers, only certificates are read."""
     balancer_hosts = [balancer.host for balancer in balancers if balancer.host is not None]
     return {host.name: host for host in (*cluster.masters, *cluster.etcd, *balancer_hosts)}
 
@@ -80,7 +80,7 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, snapshot: H
     """Query ``host`` for each of its roles; stop at once if it does not answer."""
     ssh, cluster = session.ssh, session.cluster
     has_etcd = any(host.name == other.name for other in cluster.etcd)
-    snapshot.running = _read_twice(
+    snapshot.running = read_twice(
         lambda: running.inspect(ssh, host, etcd=has_etcd, client=cluster.settings.etcd_client),
         lambda first: isinstance(first, LostError),
     )
@@ -88,7 +88,7 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, snapshot: H
         snapshot.member = snapshot.health = snapshot.members = snapshot.backends = snapshot.vip = snapshot.running
         return
     if balancer is not None:
-        snapshot.backends = _read_twice(
+        snapshot.backends = read_twice(
             lambda: read_backends(session, balancer),
             lambda first: isinstance(first, ScalerError) or not all(each.up for each in first),
         )
@@ -117,21 +117,21 @@ def _find_failed_reload(session: Session, host: Host) -> str:
 def _inspect_member(session: Session, host: Host, snapshot: HostSnapshot) -> None:
     etcd = session.etcd_on(host)
     listens = isinstance(snapshot.running, ScalerError) or snapshot.running.etcd_listens
-    snapshot.member = _read_twice(
+    snapshot.member = read_twice(
         lambda: _status(etcd.status([Member(id=0, client_urls=(LOCAL,))])),
         lambda first: listens and isinstance(first, ScalerError),
     )
     if isinstance(snapshot.member, ScalerError):
         snapshot.health = snapshot.members = snapshot.member
         return
-    snapshot.health = _read_twice(
+    snapshot.health = read_twice(
         lambda: https.send(session.ssh, host, [health_request(session.cluster, host)], seconds=3)[0],
         lambda first: isinstance(first, ScalerError) or first.status != HTTPStatus.OK,
     )
-    snapshot.members = _read_twice(etcd.members, lambda first: snapshot.etcd_healthy and isinstance(first, ScalerError))
+    snapshot.members = read_twice(etcd.members, lambda first: snapshot.etcd_healthy and isinstance(first, ScalerError))
 
 
-def _read_twice(read: Callable[[], T], needs_retry: Callable[[T | ScalerError], bool]) -> T | ScalerError:
+def read_twice(read: Callable[[], T], needs_retry: Callable[[T | ScalerError], bool]) -> T | ScalerError:
     """Return the result or the error of ``read``; repeat it once if it ``needs_retry``: the host may only be busy."""
     first = catch_error(read)
     return catch_error(read) if needs_retry(first) else first

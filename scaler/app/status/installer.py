@@ -10,8 +10,8 @@ from scaler.drivers import installer as installers
 from scaler.drivers.installer import inventory
 from scaler.drivers.installer.compare import differences, summary, unknown_balancers
 from scaler.errors import InputError
+from scaler.model.findings import Finding
 from scaler.model.inventory import Connection, Host
-from scaler.model.status import InstallerMismatch
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 _MASTER_ROLES = {"master", "control-plane"}
 
 
-def compare(cluster: Cluster, status: Status) -> InstallerMismatch | None:
+def compare(cluster: Cluster, status: Status) -> Finding | None:
     """Return how the installer's inventory differs from the cluster; None if it does not, or that is unknown."""
     installer, path = installers.tool_of(cluster), cluster.settings.installer_inventory
     if installer is None or path is None or installers.is_shared(cluster, installer) or status.nodes is None:
@@ -31,18 +31,22 @@ def compare(cluster: Cluster, status: Status) -> InstallerMismatch | None:
     try:
         file = read_tool_inventory(cluster, installer, path)
     except InputError as e:
-        return InstallerMismatch(
-            message=f"installer_inventory: {e.message}", next=e.hint or "correct the file or the variable"
+        return Finding.action(
+            "installer-inventory-unreadable",
+            f"installer_inventory: {e.message}",
+            fix=e.hint or "correct the file or the variable",
         )
     found = [each for each in (_compare_members(file, cluster, status), unknown_balancers(file, cluster)) if each]
     if not found:
         return None
-    return InstallerMismatch(
-        message="; ".join(each.message for each in found), next="; ".join(each.next for each in found)
+    return Finding.action(
+        "installer-inventory-differs",
+        "; ".join(each.message for each in found),
+        fix="; ".join(each.fix for each in found),
     )
 
 
-def _compare_members(file: inventory.Inventory, cluster: Cluster, status: Status) -> InstallerMismatch | None:
+def _compare_members(file: inventory.Inventory, cluster: Cluster, status: Status) -> Finding | None:
     lines = tuple(_differences(file, cluster, status))
     if not lines:
         return None
@@ -54,10 +58,14 @@ def _compare_members(file: inventory.Inventory, cluster: Cluster, status: Status
         hosts = [known[name] for name in run.hosts if name in known]
         names = {*run.hosts, *map(file.find, hosts), *(host.address for host in hosts)}
         if any(line.host in names for line in lines):
-            return InstallerMismatch(
-                message=message, next=f"{caution} {run.change} has finished; {run.next}".strip("; ")
+            return Finding.action(
+                "installer-inventory-differs",
+                message,
+                fix=f"{caution} {run.change} has finished; {run.next}".strip("; "),
             )
-    return InstallerMismatch(message=message, next=f"{caution} you have made these changes: {summary(lines)}")
+    return Finding.action(
+        "installer-inventory-differs", message, fix=f"{caution} you have made these changes: {summary(lines)}"
+    )
 
 
 def _differences(file: inventory.Inventory, cluster: Cluster, status: Status) -> Iterator[InventoryLine]:

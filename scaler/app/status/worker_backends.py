@@ -6,31 +6,40 @@ from typing import TYPE_CHECKING
 
 from scaler.app.worker_backends import compare
 from scaler.errors import PreflightError
-from scaler.model.status import BackendProblem
+from scaler.model.findings import Finding
 from scaler.steps.service.backends import CATCH_UP
 
 if TYPE_CHECKING:
     from scaler.app.session import Session
 
 
-def find_problems(session: Session) -> tuple[BackendProblem, ...]:
-    """Read the load balancers; a section that ``worker_backends`` lacks is only a warning."""
+def find_problems(session: Session) -> tuple[Finding, ...]:
+    """Read the load balancers; a section that ``worker_backends`` lacks is only an action."""
     cluster = session.cluster
     survey = session.planning.worker_sections
     survey.finish(session.ssh, cluster)
     try:
-        problems = [BackendProblem(message=text, next="scaler apply") for text in compare.differences(session).values()]
+        problems = [
+            Finding.unmet("worker-backends-differ", text, fix="scaler apply", subject=name)
+            for name, text in compare.differences(session).items()
+        ]
         for entry in cluster.settings.managed_backends:
-            problems += [BackendProblem(message=e.message, next=e.hint) for e in survey.missing(cluster, entry)]
+            problems += [
+                Finding.unmet("section-missing", e.message, fix=e.hint) for e in survey.missing(cluster, entry)
+            ]
     except PreflightError as mistake:
-        problems = [BackendProblem(message=mistake.message, next=mistake.hint)]
+        problems = [Finding.unmet("worker-backends-invalid", mistake.message, fix=mistake.hint)]
     # The load balancers of the API have their own problem if they are down.
     of_api = {host.name for host in cluster.loadbalancers}
     for name, reason in compare.unread_balancers(session).items():
         if name not in of_api:
-            problems.append(BackendProblem(message=f"load balancer {reason}", next=f"repair it; {CATCH_UP}"))
+            problems.append(
+                Finding.unmet(
+                    "balancer-unreadable", f"load balancer {reason}", fix=f"repair it; {CATCH_UP}", subject=name
+                )
+            )
     former = compare.removed_hosts(cluster) if survey.sections else []
     hosts = {host.name: host for host in (*former, *cluster.waiting(), *cluster.nodes)}
     for message, advice in survey.describe_unnamed(cluster, list(hosts.values())):
-        problems.append(BackendProblem(message=message, next=advice, warning=True))
+        problems.append(Finding.action("section-not-managed", message, fix=advice))
     return tuple(problems)

@@ -26,7 +26,23 @@ def data(report: LintReport) -> dict[str, Any]:
             for c in components
         ],
         "away": report.away,
-        "findings": [{**finding.model_dump(mode="json"), "now": report.now(finding)} for finding in report.findings],
+        "findings": [_as_json(report, finding) for finding in report.findings],
+    }
+
+
+def _as_json(report: LintReport, finding: LintFinding) -> dict[str, Any]:
+    return {
+        "host": finding.subject,
+        "component": finding.component,
+        "check": finding.cause,
+        "file": finding.file,
+        "line": finding.line,
+        "message": finding.message,
+        "since": finding.since,
+        "instead": finding.fix,
+        "error": finding.error,
+        "at": finding.at,
+        "now": report.now(finding),
     }
 
 
@@ -40,7 +56,7 @@ def show(report: LintReport) -> None:
 def _lines(report: LintReport) -> Iterator[Text]:
     for host, components in report.judged.items():
         for component in components:
-            found = [f for f in report.findings if (f.host, f.component) == (host, component.name)]
+            found = [f for f in report.findings if (f.subject, f.component) == (host, component.name)]
             if found:
                 yield Text(" ".join(filter(None, [host, component.name, component.version])), "bold")
             for finding in sorted(found, key=lambda f: (not report.now(f), not f.error, f.file, f.line)):
@@ -60,5 +76,5 @@ def _finding(report: LintReport, finding: LintFinding) -> Iterator[Text]:
     when = "" if report.now(finding) else f"at {finding.at}: "
     where = f"{finding.file}:{finding.line}" if finding.line else finding.file
     yield Text.assemble((f"  {mark} ", style), f"{where}: ", (f"{when}{finding.message}", style))
-    if finding.instead:
-        yield Text(f"      instead: {add_cluster_option(finding.instead)}")
+    if finding.fix:
+        yield Text(f"      instead: {add_cluster_option(finding.fix)}")

@@ -13,9 +13,10 @@ from rich.text import Text
 
 from scaler.app.change_view import format_count
 from scaler.cli.output.hints import add_cluster_option
+from scaler.model.findings import Finding, FindingKind, of_kind
 from scaler.model.status import APPLY_ADVICE, MemberState
 from scaler.model.summaries import FEW, host_list, shown
-from scaler.plan.health import FULL, URGENT, WARN, Problem, group_by_cause
+from scaler.plan.health import FULL, URGENT, WARN, group_by_cause
 from scaler.plan.quorum import quorum
 
 if TYPE_CHECKING:
@@ -34,8 +35,20 @@ _WIDE = 10_000
 _UNITS = ((86400, "d"), (3600, "h"), (60, "m"), (1, "s"))
 
 
+def mismatches(status: Status) -> dict[str, object]:
+    """Return the keys ``installer`` and ``cni_etcd_list`` of the JSON result."""
+    installer, etcd_list = status.installer_mismatch, status.cni_etcd_mismatch
+    data: dict[str, object] = {
+        "installer": {"message": installer.message, "next": installer.fix} if installer else None
+    }
+    if etcd_list:
+        works = etcd_list.kind is not FindingKind.unmet
+        data["cni_etcd_list"] = {"message": etcd_list.message, "next": etcd_list.fix, "works": works}
+    return data
+
+
 @render_group()
-def view(status: Status, problems: Sequence[Problem]) -> Iterator[RenderableType]:
+def view(status: Status, problems: Sequence[Finding]) -> Iterator[RenderableType]:
     """Yield the parts of the screen."""
     yield _head(status)
     tables = [_nodes(status, status.nodes)] if status.nodes is not None else []
@@ -140,7 +153,10 @@ def _control_plane(status: Status) -> tuple[str, _Grid]:
     read_only = {m.name for m in voting if status.etcd.is_full and m.state is MemberState.HAS_LEADER}
     states, word = [m.name in read_only or m.healthy for m in voting], "read-only" if read_only else "healthy"
     title += f"etcd {_count(states, f'voting members {word}')}, quorum {quorum(len(voting))}"
-    title += f", leader {status.etcd.leader}" if status.etcd.leader else ", no leader known"
+    if status.etcd.leader:
+        title += f", leader {status.etcd.leader}"
+    elif any(state is not None for state in states):
+        title += ", no leader known"
     table = _Grid(
         "host",
         "API server",
@@ -282,9 +298,8 @@ def _certificates(status: Status) -> Text:
 
 
 def _worker_certificates(status: Status) -> Iterator[Text]:
-    """Yield when the certificates of workers were read: status does not contact them."""
-    read = {each.host for each in status.certificates} | {master.name for master in status.masters}
-    unread = sum(node.name not in read and bool(node.inventory_address) for node in status.nodes or ())
+    """Yield when the certificates of workers were read: status contacts only some of them."""
+    unread = len(status.unchecked_workers)
     times = [each.read_at for each in status.certificates if each.read_at]
     parts = [f"{len(times)} last checked on {min(times):%Y-%m-%d %H:%M} UTC"] if times else []
     parts += [add_cluster_option(f"{unread} not checked; to check them: scaler certs list")] if unread else []
@@ -292,33 +307,39 @@ def _worker_certificates(status: Status) -> Iterator[Text]:
         yield _line("", f"workers: {'; '.join(parts)}")
 
 
-def _problems(problems: Sequence[Problem]) -> Iterator[Text]:
+def _problems(problems: Sequence[Finding]) -> Iterator[Text]:
     yield Text("")
-    if not problems:
+    if not of_kind(problems, FindingKind.unmet):
         yield Text("healthy", f"bold {GOOD}")
     related = {cause: effects for cause, *effects in group_by_cause(problems)}
     for problem, *others in _similar(list(related)):
-        style = DOUBT if problem.warning else BAD
-        yield Text.assemble(("! " if problem.warning else "✗ ", style), (add_cluster_option(problem.message), style))
+        mark, style = ("✗ ", BAD) if problem.kind is FindingKind.unmet else ("! ", DOUBT)
+        yield Text.assemble((mark, style), (add_cluster_option(problem.message), style))
         yield from (Text(f"  related: {add_cluster_option(each.message)}") for each in related[problem])
-        yield Text(f"  next: {add_cluster_option(problem.next)}")
+        yield Text(f"  next: {add_cluster_option(problem.fix)}")
         if others:
-            yield Text(f"  likewise: {shown(host_list(other.node for other in others))}", style)
+            yield Text(f"  likewise: {shown(host_list(other.subject for other in others))}", style)
 
 
-def _similar(problems: Sequence[Problem]) -> list[list[Problem]]:
-    """Return each problem alone, or with those of many other nodes that have its kind and its reason."""
+def _similar(problems: Sequence[Finding]) -> list[list[Finding]]:
+    """Return each problem alone, or with those of many other hosts that have its cause and its reason."""
     reasons = defaultdict[str, Counter[str]](Counter)
     for problem in problems:
-        reasons[problem.kind][problem.reason] += 1
-    groups: dict[object, list[Problem]] = {}
+        reasons[problem.cause][_reason(problem)] += 1
+    groups: dict[object, list[Finding]] = {}
     for number, problem in enumerate(problems):
-        counts = reasons[problem.kind]
-        # Reasons can have times or sizes in them, and then differ for each node.
-        rare = counts[problem.reason] <= FEW
-        alone = not problem.kind or (rare and len(counts) <= FEW)
-        groups.setdefault(number if alone else (problem.kind, None if rare else problem.reason), []).append(problem)
+        counts = reasons[problem.cause]
+        # Reasons can have times or sizes in them, and then differ for each host.
+        rare = counts[_reason(problem)] <= FEW
+        alone = not problem.subject or (rare and len(counts) <= FEW)
+        key = (problem.kind, problem.cause, None if rare else _reason(problem))
+        groups.setdefault(number if alone else key, []).append(problem)
     return list(groups.values())
+
+
+def _reason(problem: Finding) -> str:
+    """Return the text of ``problem`` without the name of its host."""
+    return f"{problem.message} {problem.fix}".replace(problem.subject, "")
 
 
 def _since(then: datetime | None) -> str:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers.installer.base import RoleChange
 from scaler.drivers.installer.inventory import ROLES
-from scaler.model.status import InstallerMismatch
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
@@ -37,17 +37,17 @@ def differences(
                 yield file.missing(role, RoleChange(host, joins=True, roles=(role,)))
 
 
-def unknown_balancers(file: Inventory, cluster: Cluster) -> InstallerMismatch | None:
+def unknown_balancers(file: Inventory, cluster: Cluster) -> Finding | None:
     """Return the load balancers that only ``file`` has, and how to add them; None if there are none."""
     known = {file.find(host) for host in cluster.loadbalancers}
     unknown = [name for name in file.hosts("loadbalancers") if name not in known]
     if not unknown or cluster.settings.loadbalancer == "external":
         return None
     group = file.group("loadbalancers")
-    return InstallerMismatch(
-        message=f"scaler's inventory lacks load balancers of [{group}], so they get no new backends: "
-        f"{host_list(unknown)}",
-        next=f"add them while they run: scaler adopt --refresh --installer-inventory {shlex.quote(str(file.path))}; "
+    return Finding.action(
+        "balancers-not-in-inventory",
+        f"scaler's inventory lacks load balancers of [{group}], so they get no new backends: {host_list(unknown)}",
+        fix=f"add them while they run: scaler adopt --refresh --installer-inventory {shlex.quote(str(file.path))}; "
         f"or delete them from [{group}]",
     )
 

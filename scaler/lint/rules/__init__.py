@@ -3,32 +3,47 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, replace
 from itertools import chain
 from typing import NamedTuple
 
 from scaler.discovery import find_modules
 from scaler.facts.components.model import Component, HostProperties, Location
-from scaler.model.base import Value
+from scaler.model.findings import Finding, FindingKind
 
 
-class LintFinding(Value):
-    """A problem, now or after an upgrade, and what to write instead; ``at`` is the version that was checked."""
+@dataclass(frozen=True, kw_only=True)
+class LintFinding(Finding):
+    """A finding at a ``line`` of a ``file``; its cause is the name of its check, and its fix what to write instead.
 
-    host: str
-    component: str
-    check: str
+    It applies from version ``since`` on, and ``at`` is the version of ``component`` that was checked.
+    """
+
     file: str
-    line: int
-    message: str
+    line: int = 0
     since: str = ""
-    instead: str = ""
-    error: bool
-    at: str
+    component: str = ""
+    at: str = ""
+
+    @property
+    def error(self) -> bool:
+        """Return whether the component does not start, or the setting has no effect."""
+        return self.kind is FindingKind.unmet
 
     @property
     def key(self) -> tuple[object, ...]:
         """Return what identifies the finding, whichever version was checked."""
-        return self.host, self.component, self.check, self.file, self.line, self.message, self.error
+        return self.subject, self.component, self.cause, self.file, self.line, self.message, self.kind
+
+    # TRANSITION: the former names.
+    check = property(lambda self: self.cause)
+    instead = property(lambda self: self.fix)
+
+
+def defect(message: str, place: Location, since: str = "", instead: str = "", *, warning: bool = False) -> LintFinding:
+    """Return a finding without its host and check; with ``warning`` the component still runs as before."""
+    kind = FindingKind.action if warning else FindingKind.unmet
+    return LintFinding(kind, "", message, instead, file=place.file, line=place.line, since=since)
 
 
 class LintSubject(NamedTuple):
@@ -46,21 +61,11 @@ class LintSubject(NamedTuple):
     masters: Mapping[str, str] = {}
 
 
-class Defect(NamedTuple):
-    """A finding as a check returns it; with a ``warning`` the component still runs as before."""
-
-    message: str
-    place: Location
-    since: str = ""
-    instead: str = ""
-    warning: bool = False
-
-
 class LintCheck(NamedTuple):
     """A family of rules."""
 
     name: str
-    inspect: Callable[[LintSubject], Iterable[Defect]]
+    inspect: Callable[[LintSubject], Iterable[LintFinding]]
 
 
 def checks() -> list[LintCheck]:
@@ -70,19 +75,9 @@ def checks() -> list[LintCheck]:
 
 def examine(host: str, subject: LintSubject) -> list[LintFinding]:
     """Return all findings of all checks about ``subject``."""
-    return [
-        LintFinding(
-            host=host,
-            component=subject.component.name,
-            check=check.name,
-            file=problem.place.file,
-            line=problem.place.line,
-            message=problem.message,
-            since=problem.since,
-            instead=problem.instead,
-            error=not problem.warning,
-            at=subject.at,
-        )
-        for check in checks()
-        for problem in check.inspect(subject)
-    ]
+    name = subject.component.name
+    findings = []
+    for check in checks():
+        found = check.inspect(subject)
+        findings += [replace(each, cause=check.name, subject=host, component=name, at=subject.at) for each in found]
+    return findings

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import Defect, LintCheck, LintSubject
+from scaler.lint.rules import LintCheck, LintFinding, LintSubject, defect
 from scaler.plan.departure import server_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-def _check_endpoint(subject: LintSubject) -> Iterator[Defect]:
+def _check_endpoint(subject: LintSubject) -> Iterator[LintFinding]:
     """Find nodes that reach the API through one master only, and so fail together with that master."""
     api = subject.component.api
     master = subject.masters.get(server_name(api.value)) if api else None
     if api and master:
-        yield Defect(
+        yield defect(
             f"server: {api.value} is the API server of {master} alone: the node fails with that master",
             api.place,
             instead="the server that the other nodes have, and restart it",
@@ -31,7 +31,7 @@ _REQUEST_AGAIN = (
 _FAILS = "kubectl logs and exec fail on this node"
 
 
-def _check_serving(subject: LintSubject) -> Iterator[Defect]:
+def _check_serving(subject: LintSubject) -> Iterator[LintFinding]:
     """Find kubelets without a valid serving certificate: Kubernetes itself never approves their requests for one."""
     component, machine = subject.component, subject.machine
     if component.name != "kubelet" or machine is None or machine.serving is None:
@@ -49,7 +49,7 @@ def _check_serving(subject: LintSubject) -> Iterator[Defect]:
         why = f"its kubelet's serving certificate expired on {machine.serving_ended}: {_FAILS}"
     else:
         why = f"its kubelet has no serving certificate: {_FAILS}"
-    yield Defect(
+    yield defect(
         f"{setting.display_name}: {why}; nothing in Kubernetes approves requests of kubernetes.io/kubelet-serving",
         setting.place,
         instead=f"scaler kubectl -- certificate approve {request}" if request else _REQUEST_AGAIN,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import Defect, LintCheck, LintSubject
+from scaler.lint.rules import LintCheck, LintFinding, LintSubject, defect
 from scaler.model.versions import exists_in, facts, reached
 
 if TYPE_CHECKING:
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scaler.model.versions import VersionRow
 
 
-def _check_flags(subject: LintSubject) -> Iterator[Defect]:
+def _check_flags(subject: LintSubject) -> Iterator[LintFinding]:
     """Find flags that a version no longer supports, or does not support yet: a component exits on any unknown flag."""
     name = subject.component.name
     for setting in subject.component.flags:
@@ -24,27 +24,35 @@ def _check_flags(subject: LintSubject) -> Iterator[Defect]:
             yield from _check_flag(subject, setting, row)
 
 
-def _check_flag(subject: LintSubject, setting: Setting, row: VersionRow) -> Iterator[Defect]:
+def _check_flag(subject: LintSubject, setting: Setting, row: VersionRow) -> Iterator[LintFinding]:
     # etcd warns of an unknown variable and continues.
     variable = setting.source == "variable"
     name = f"ETCD_{setting.name.replace('-', '_').upper()}" if variable else setting.display_name
     effect = "it is not read any more" if variable else f"{subject.component.name} exits on an unknown flag"
     if reached(subject.at, row.removed):
-        yield Defect(
-            f"{name} was removed in {row.removed}: {effect}", setting.place, row.removed, row.instead, variable
+        yield defect(
+            f"{name} was removed in {row.removed}: {effect}", setting.place, row.removed, row.instead, warning=variable
         )
     elif row.since and not reached(subject.at, row.since):
-        yield Defect(
-            f"{name} is known from {row.since} on only: {effect}", setting.place, row.since, row.instead, variable
+        yield defect(
+            f"{name} is known from {row.since} on only: {effect}",
+            setting.place,
+            row.since,
+            row.instead,
+            warning=variable,
         )
     elif reached(subject.at, row.deprecated):
         until = f", and removed in {row.removed}" if row.removed else ""
-        yield Defect(
-            f"{name} is deprecated since {row.deprecated}{until}", setting.place, row.deprecated, row.instead, True
+        yield defect(
+            f"{name} is deprecated since {row.deprecated}{until}",
+            setting.place,
+            row.deprecated,
+            row.instead,
+            warning=True,
         )
 
 
-def _check_required(subject: LintSubject) -> Iterator[Defect]:
+def _check_required(subject: LintSubject) -> Iterator[LintFinding]:
     """Find missing flags without which a component does not start, or differs from those on other hosts."""
     component = subject.component
     # A single file that was read without its unit does not show the flags.
@@ -58,7 +66,7 @@ def _check_required(subject: LintSubject) -> Iterator[Defect]:
         until = f" until {row.removed}" if row.removed else ""
         what = "does not fully work without it" if row.unknown == "ignored" else "does not start without it"
         message = f"--{row.flag} is missing: from {row.since or '1.20'} on{until} {component.name} {what}"
-        yield Defect(message, component.place, row.since, row.instead, row.unknown == "ignored")
+        yield defect(message, component.place, row.since, row.instead, warning=row.unknown == "ignored")
 
 
 # The same in all versions of the kubelet; "kubernetes.io" and "k8s.io" with all their subdomains are Kubernetes' own.
@@ -83,14 +91,14 @@ def _is_below(namespace: str, domains: tuple[str, ...]) -> bool:
     return any(namespace == domain or namespace.endswith(f".{domain}") for domain in domains)
 
 
-def _check_labels(subject: LintSubject) -> Iterator[Defect]:
+def _check_labels(subject: LintSubject) -> Iterator[LintFinding]:
     """Find labels that a kubelet may not set on its own Node: with one of Kubernetes' own, it does not start."""
     labels = subject.component.flag("node-labels") if subject.component.name == "kubelet" else None
     for label in labels.items if labels else ():
         key = label.partition("=")[0]
         namespace = key.rpartition("/")[0]
         if _is_below(namespace, _RESERVED) and key not in _ALLOWED and not _is_below(namespace, _ALLOWED_BELOW):
-            yield Defect(
+            yield defect(
                 f"--node-labels {key}: a kubelet may not set this label, and does not start",
                 labels.place if labels else subject.component.place,
                 instead=f"label the node after it joined: scaler kubectl -- label node NODE {shlex.quote(label)}",

@@ -6,7 +6,7 @@ import fnmatch
 import re
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import Defect, LintCheck, LintSubject
+from scaler.lint.rules import LintCheck, LintFinding, LintSubject, defect
 from scaler.model.versions import facts, reached
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ def _default_applies(subject: LintSubject, row: Default) -> bool:
     return row.effect != "changed" or not reached(subject.now, row.since)
 
 
-def _check_defaults(subject: LintSubject) -> Iterator[Defect]:
+def _check_defaults(subject: LintSubject) -> Iterator[LintFinding]:
     """Find settings that are not set, and whose default changes with the version."""
     for row in facts().defaults:
         if _default_applies(subject, row):
@@ -46,7 +46,7 @@ def _check_defaults(subject: LintSubject) -> Iterator[Defect]:
                 message += f", and {row.component} does not start on this host"
             where = subject.component.files[0].place if row.field and subject.component.files else None
             place = where or subject.component.place
-            yield Defect(message, place, row.since, row.instead, row.effect != "fatal")
+            yield defect(message, place, row.since, row.instead, warning=row.effect != "fatal")
 
 
 def feature_gates(component: Component) -> Iterator[tuple[str, str, Location]]:
@@ -62,7 +62,7 @@ def feature_gates(component: Component) -> Iterator[tuple[str, str, Location]]:
             yield setting.name.partition(".")[2], setting.value, setting.place
 
 
-def _check_gates(subject: LintSubject) -> Iterator[Defect]:
+def _check_gates(subject: LintSubject) -> Iterator[LintFinding]:
     """Find feature gates that a version does not have, or does not allow to be disabled: both are fatal."""
     effect = f"{subject.component.name} does not start with it"
     for gate, value, place in feature_gates(subject.component):
@@ -70,17 +70,17 @@ def _check_gates(subject: LintSubject) -> Iterator[Defect]:
         if row is None:
             continue
         if reached(subject.at, row.removed):
-            yield Defect(f"feature gate {gate} was removed in {row.removed}: {effect}", place, row.removed, row.instead)
+            yield defect(f"feature gate {gate} was removed in {row.removed}: {effect}", place, row.removed, row.instead)
         elif row.since and not reached(subject.at, row.since):
-            yield Defect(
+            yield defect(
                 f"feature gate {gate} is known from {row.since} on only: {effect}", place, row.since, row.instead
             )
         elif reached(subject.at, row.changed) and value.lower() == "false":
             message = f"feature gate {gate} cannot be switched off from {row.changed} on: {effect}"
-            yield Defect(message, place, row.changed, row.instead)
+            yield defect(message, place, row.changed, row.instead)
 
 
-def _check_values(subject: LintSubject) -> Iterator[Defect]:
+def _check_values(subject: LintSubject) -> Iterator[LintFinding]:
     """Find values that a version rejects, or interprets in another way: plugins, proxy modes, providers, runtimes."""
     component = subject.component
     of_flags = facts().values.get(component.name, {})
@@ -94,13 +94,13 @@ def _check_values(subject: LintSubject) -> Iterator[Defect]:
         yield from _check_cpu_manager(component)
 
 
-def _check_cpu_manager(kubelet: Component) -> Iterator[Defect]:
+def _check_cpu_manager(kubelet: Component) -> Iterator[LintFinding]:
     policy = kubelet.value("cpu-manager-policy", "cpuManagerPolicy")
     has_unread_settings = (
         not kubelet.flags or kubelet.flag("config-dir") or (kubelet.flag("config") and not kubelet.files)
     )
     if policy and policy.value == "static" and not has_unread_settings and not _reserves_cpu(kubelet):
-        yield Defect(
+        yield defect(
             f"{policy.display_name} static needs reserved CPU; kubelet does not start",
             policy.place,
             instead="also set reservedSystemCPUs, or cpu in kubeReserved or systemReserved",
@@ -117,17 +117,17 @@ def _matches(value: str, pattern: str) -> bool:
     return fnmatch.fnmatchcase(value, pattern)
 
 
-def _check_setting(subject: LintSubject, setting: Setting, rows: dict[str, VersionRow]) -> Iterator[Defect]:
+def _check_setting(subject: LintSubject, setting: Setting, rows: dict[str, VersionRow]) -> Iterator[LintFinding]:
     for item in setting.items:
         for pattern, row in rows.items():
             if _matches(item, pattern):
                 yield from _check_value(subject, setting, item, row)
 
 
-def _check_value(subject: LintSubject, setting: Setting, value: str, row: VersionRow) -> Iterator[Defect]:
+def _check_value(subject: LintSubject, setting: Setting, value: str, row: VersionRow) -> Iterator[LintFinding]:
     shown, name = f"{setting.display_name} {value}", subject.component.name
     if reached(subject.at, row.removed):
-        yield Defect(
+        yield defect(
             f"{shown}: not accepted from {row.removed} on; {name} does not start",
             setting.place,
             row.removed,
@@ -135,18 +135,22 @@ def _check_value(subject: LintSubject, setting: Setting, value: str, row: Versio
         )
         return
     if row.since and not reached(subject.at, row.since):
-        yield Defect(
+        yield defect(
             f"{shown}: accepted from {row.since} on only; {name} does not start", setting.place, row.since, row.instead
         )
         return
     if reached(subject.at, row.changed) and not reached(subject.now, row.changed):
-        yield Defect(
-            f"{shown}: means something else from {row.changed} on", setting.place, row.changed, row.instead, True
+        yield defect(
+            f"{shown}: means something else from {row.changed} on",
+            setting.place,
+            row.changed,
+            row.instead,
+            warning=True,
         )
     if reached(subject.at, row.deprecated):
         until = f", and not accepted from {row.removed} on" if row.removed else ""
         message = f"{shown}: deprecated since {row.deprecated}{until}"
-        yield Defect(message, setting.place, row.deprecated, row.instead, True)
+        yield defect(message, setting.place, row.deprecated, row.instead, warning=True)
 
 
 CHECKS = (LintCheck("defaults", _check_defaults), LintCheck("gates", _check_gates), LintCheck("values", _check_values))

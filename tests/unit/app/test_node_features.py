@@ -91,7 +91,7 @@ def test_a_join_needs_no_readable_node_if_the_inventory_sets_masquerading(tmp_pa
 def test_status_names_a_missing_way_out(*, given: bool | None, on_master: bool, advice: object) -> None:
     master = Running(components={}, certificates={}, features={MASQUERADE: on_master})
     found = find_missing(examples.settings(cni_masquerade=given), {"m1": master})
-    assert (found and found.next) == advice
+    assert [each.fix for each in found] == ([advice] if advice else [])
 
 
 @pytest.mark.parametrize(

@@ -142,7 +142,7 @@ from scaler.cli import status
 from scaler.cli.output.report import Output, Report
 def views():
     while True:
-        yield status.StatusView(lambda: "cluster prod", {"cluster": "prod"})
+        yield status.StatusView(lambda _: "cluster prod", {"cluster": "prod"})
 status._watch(Report("status", Output(sys.argv[1])), views())
 """
 

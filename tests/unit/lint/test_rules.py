@@ -135,13 +135,13 @@ def test_the_scheduler_starts_with_the_api_that_its_version_has() -> None:
     ],
 )
 def test_the_runtime_flags_of_a_kubelet_must_match_its_version(flags: list[str], at: str, missing: list[str]) -> None:
-    found = [f for f in lint("kubelet", unit("kubelet", *flags), at) if f.check == "required"]
+    found = [f for f in lint("kubelet", unit("kubelet", *flags), at) if f.cause == "required"]
     assert [f.message.split()[0] for f in found] == missing
 
 
 def test_an_api_server_needs_the_issuer_and_both_keys() -> None:
     text = "[Service]\nExecStart=/usr/bin/kube-apiserver --v=2\n"
-    found = [f.message.split()[0] for f in lint("kube-apiserver", text, "1.20") if f.check == "required"]
+    found = [f.message.split()[0] for f in lint("kube-apiserver", text, "1.20") if f.cause == "required"]
     assert found == ["--service-account-issuer", "--service-account-signing-key-file", "--service-account-key-file"]
 
 
@@ -158,14 +158,14 @@ def test_cgroup_v1_is_fatal_for_a_kubelet_from_1_35_on(at: str, config: str, cgr
     machine = HOST.model_copy(update={"cgroup": cgroup})
     text = unit("kubelet", "--config=/config")
     found = lint("kubelet", text, at, config=f"{KUBELET}{config}", machine=machine)
-    assert [f.check for f in found if f.error] == (["defaults"] if refused else [])
+    assert [f.cause for f in found if f.error] == (["defaults"] if refused else [])
 
 
 def test_a_proxy_mode_that_is_not_written_down_warns_from_1_37_on() -> None:
     text = unit("kube-proxy", "--config=/config")
-    assert [f.check for f in lint("kube-proxy", text, "1.36", config=PROXY)] == []
+    assert [f.cause for f in lint("kube-proxy", text, "1.36", config=PROXY)] == []
     (finding,) = lint("kube-proxy", text, "1.37", config=PROXY)
-    assert (finding.check, finding.error, finding.file) == ("defaults", False, "/config")
+    assert (finding.cause, finding.error, finding.file) == ("defaults", False, "/config")
     assert lint("kube-proxy", text, "1.37", config=f"{PROXY}mode: iptables\n") == []
 
 
@@ -193,7 +193,7 @@ def test_a_changed_default_is_reported_only_for_an_upgrade_across_it() -> None:
 def test_containerd_has_bounds_on_both_sides(containerd: str, at: str, errors: list[str], warnings: list[str]) -> None:
     machine = HOST.model_copy(update={"containerd": containerd})
     text = unit("kubelet", "--container-runtime-endpoint=unix:///run/containerd/containerd.sock")
-    found = [f for f in lint("kubelet", text, at, machine=machine) if f.check == "runtime"]
+    found = [f for f in lint("kubelet", text, at, machine=machine) if f.cause == "runtime"]
     for wanted, findings in ((errors, [f for f in found if f.error]), (warnings, [f for f in found if not f.error])):
         assert len(findings) == len(wanted)
         assert all(words in f.message for words, f in zip(wanted, findings, strict=True))
@@ -202,7 +202,7 @@ def test_containerd_has_bounds_on_both_sides(containerd: str, at: str, errors: l
 def test_containerds_bounds_do_not_apply_to_another_runtime() -> None:
     machine = HOST.model_copy(update={"containerd": "1.4.0"})
     text = unit("kubelet", "--container-runtime-endpoint=unix:///run/crio/crio.sock")
-    assert [f for f in lint("kubelet", text, "1.30", machine=machine) if f.check == "runtime"] == []
+    assert [f for f in lint("kubelet", text, "1.30", machine=machine) if f.cause == "runtime"] == []
 
 
 def test_an_old_runc_does_not_know_cgroup_v2() -> None:
@@ -241,7 +241,7 @@ def test_containerds_file_is_checked_for_its_version(text: str, at: str, expecte
 )
 def test_a_kubelet_may_not_set_reserved_labels(label: str, *, refused: bool) -> None:
     found = lint("kubelet", unit("kubelet", f"--node-labels=a=b,{label}"), "1.20")
-    assert bool([f for f in found if f.check == "labels"]) is refused
+    assert bool([f for f in found if f.cause == "labels"]) is refused
 
 
 @pytest.mark.parametrize(
@@ -251,18 +251,18 @@ def test_a_kubelet_may_not_set_reserved_labels(label: str, *, refused: bool) -> 
 def test_nftables_needs_its_kernel(kernel: str, at: str, mode: str, *, error: bool | None) -> None:
     machine = HOST.model_copy(update={"kernel": kernel})
     found = lint("kube-proxy", unit("kube-proxy", f"--proxy-mode={mode}"), at, machine=machine)
-    assert [f.error for f in found if f.check == "host"] == ([] if error is None else [error])
+    assert [f.error for f in found if f.cause == "host"] == ([] if error is None else [error])
 
 
 def test_an_old_kernel_is_a_warning_for_the_kubelet() -> None:
     machine = HOST.model_copy(update={"kernel": "5.3.0"})
     found = lint("kubelet", unit("kubelet", "--v=2"), "1.34", machine=machine)
-    assert [f.error for f in found if f.check == "host"] == [False, False]
+    assert [f.error for f in found if f.cause == "host"] == [False, False]
 
 
 def test_etcd_that_is_older_than_its_kubernetes_wants_is_a_warning() -> None:
     found = lint("etcd", unit("etcd", "--name=m1"), "3.4.23", etc="1.31.0")
-    assert [(f.check, f.error) for f in found] == [("etcd", False)]
+    assert [(f.cause, f.error) for f in found] == [("etcd", False)]
     assert lint("etcd", unit("etcd", "--name=m1"), "3.4.23", etc="1.28.0") == []
 
 
@@ -272,13 +272,13 @@ def test_etcd_that_is_older_than_its_kubernetes_wants_is_a_warning() -> None:
 )
 def test_an_etcd_that_may_lose_a_promotion_is_warned_of(version: str, warned: int) -> None:
     found = lint("etcd", unit("etcd", "--name=m1"), version, etc="1.28.0")
-    assert [(f.check, f.error) for f in found] == [("etcd", False)] * warned
+    assert [(f.cause, f.error) for f in found] == [("etcd", False)] * warned
 
 
 def test_the_removed_fallback_of_ipvs_is_reported_for_an_upgrade_across_it() -> None:
     text = unit("kube-proxy", "--proxy-mode=ipvs")
     (finding,) = lint("kube-proxy", text, "1.26", now="1.25")
-    assert (finding.line, finding.error, finding.instead) == (3, False, naming("1.26"))
+    assert (finding.line, finding.error, finding.fix) == (3, False, naming("1.26"))
     assert lint("kube-proxy", text, "1.26") == []
 
 
@@ -297,7 +297,7 @@ def test_an_unapproved_serving_certificate_is_found(flag: str, config: str, plac
         machine = HOST.model_copy(update={"serving": serving})
         text = unit("kubelet", flag, "--config=/config")
         findings = lint("kubelet", text, "1.30", config=f"{KUBELET}{config}", machine=machine)
-        return [f for f in findings if f.check == "serving"]
+        return [f for f in findings if f.cause == "serving"]
 
     assert [(f.file, f.line, f.error) for f in found(serving=False)] == ([(*place, True)] if place else [])
     assert found(serving=True) == found(serving=None) == []
@@ -327,10 +327,10 @@ def test_a_serving_certificate_is_reported_with_what_is_wrong_and_how_to_approve
         config=f"{KUBELET}serverTLSBootstrap: true\n",
         machine=HOST.model_copy(update=machine),
     )
-    (finding,) = [f for f in findings if f.check == "serving"]
+    (finding,) = [f for f in findings if f.cause == "serving"]
     assert finding.error is error
     assert message in finding.message
-    assert finding.instead.startswith(instead)
+    assert finding.fix.startswith(instead)
 
 
 def test_an_unknown_variable_or_file_option_is_not_fatal_for_etcd() -> None:
@@ -361,4 +361,4 @@ def test_an_installed_member_that_would_found_a_cluster_alone_is_found(
     members: str, state: str, machine: HostProperties | None, lines: list[int]
 ) -> None:
     text = unit("etcd", f"--initial-cluster-state={state}", f"--initial-cluster={members}")
-    assert [each.line for each in lint("etcd", text, "3.5.21", machine=machine) if each.check == "bootstrap"] == lines
+    assert [each.line for each in lint("etcd", text, "3.5.21", machine=machine) if each.cause == "bootstrap"] == lines

@@ -21,7 +21,7 @@ def component(name: str, version: str, *flags: str) -> Component:
 
 def judged(component: Component, target: str = "", kubernetes: str = "1.30.0") -> list[tuple[str, bool]]:
     found = service.judge("m1", component, target=target, kubernetes=kubernetes)
-    return [(finding.at, finding.error) for finding in found if finding.check == "flags"]
+    return [(finding.at, finding.error) for finding in found if finding.cause == "flags"]
 
 
 def test_etcd_is_checked_for_its_own_next_minor() -> None:
@@ -130,7 +130,7 @@ def test_masters_with_another_issuer_or_key_and_unreachable_ones_are_reported(
     away = dict[str, str]()
     judged = {name: (component("kube-apiserver", "1.30.0"),) for name in by_host}
     found = list(service._compare_masters(cast("Any", None), hosts, judged, away))
-    assert [(f.host, f.check, f.error, f.message) for f in found] == [
+    assert [(f.subject, f.cause, f.error, f.message) for f in found] == [
         ("m3", "alike", True, naming("kube-apiserver --service-account-issuer", "m1", "i", "m3", "other")),
         ("m3", "alike", True, naming("kube-apiserver --service-account-key-file", "/k", "m1", "/k", "m3")),
     ]

@@ -38,7 +38,7 @@ def with_cordoned(plane: FakeControlPlane, name: str, annotations: dict[str, str
 
 
 def advice(status: Status, about: str = "is cordoned") -> str:
-    [found] = [problem.next for problem in problems(status) if about in problem.message]
+    [found] = [problem.fix for problem in problems(status) if about in problem.message]
     return found
 
 
@@ -83,7 +83,7 @@ def plane(tmp_path: Path) -> FakeControlPlane:
 
 
 def all_advice(plane: FakeControlPlane) -> str:
-    return "\n".join(f"{each.message}: {each.next}" for each in problems(collect(plane.session())))
+    return "\n".join(f"{each.message}: {each.fix}" for each in problems(collect(plane.session())))
 
 
 def test_a_node_that_is_being_deleted_gets_its_finalizers_named_and_stays_cordoned(plane: FakeControlPlane) -> None:
@@ -103,9 +103,9 @@ def test_a_node_with_another_address_than_the_inventorys_is_a_problem(
     plane: FakeControlPlane, name: str, command: str
 ) -> None:
     plane.fakes.kube.of("Node")[name]["status"]["addresses"][0]["address"] = "10.0.0.99"
-    found = [each for each in problems(collect(plane.session())) if not each.warning]
+    found = [each for each in problems(collect(plane.session())) if each.kind == "unmet"]
     assert [each.message for each in found] == [naming(name, "10.0.0.99", plane.host(name).address)]
-    assert found[0].next.endswith(command)
+    assert found[0].fix.endswith(command)
 
 
 def test_the_inventory_may_have_a_nodes_second_address(plane: FakeControlPlane) -> None:
@@ -172,6 +172,4 @@ def test_a_refused_certificate_gets_its_own_remedy(tmp_path: Path) -> None:
     session = FakeControlPlane(tmp_path, masters=1).session()
     with mock.patch.object(type(session.kube), "must_be_ready", side_effect=error):
         found = problems(collect(session))
-    assert [each.next for each in found if each.message.endswith("expired")] == [
-        "renew it; run: scaler certs renew"
-    ] * 2
+    assert [each.fix for each in found if each.message.endswith("expired")] == ["renew it; run: scaler certs renew"] * 2

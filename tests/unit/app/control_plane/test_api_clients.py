@@ -63,7 +63,7 @@ def test_a_master_that_workers_use_directly_does_not_leave(tmp_path: Path) -> No
 def test_with_a_load_balancer_on_each_node_the_hints_name_the_files(tmp_path: Path) -> None:
     plane = plane_with_clients(tmp_path, loadbalancer="local", balancers=0)
     (problem,) = [each for each in problems(use_case.collect(plane.session())) if KUBELET in each.message]
-    assert "set-endpoint" not in problem.next
+    assert "set-endpoint" not in problem.fix
     with pytest.raises(GuardError) as caught:
         planned(plane)
     command = f"sed -i 's#server: .*#server: https://127.0.0.1:6443#' {KUBELET} {PROXY}"
@@ -112,7 +112,7 @@ def test_status_warns_of_nodes_that_depend_on_one_master(tmp_path: Path) -> None
     }
     by_message = {problem.message: problem for problem in problems(seen)}
     problem = by_message[f"kubelet of w1, w2 uses the API server of m3 directly: {KUBELET}"]
-    assert (problem.warning, MOVE in problem.next) == (True, True)
+    assert (problem.kind, MOVE in problem.fix) == ("action", True)
 
 
 def test_status_finds_a_dns_name_of_a_master(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -136,7 +136,7 @@ def test_lint_names_the_line(tmp_path: Path, server: str, found: int) -> None:
     api = Setting(name="server", value=server, source="field", place=place)
     kubelet = Component(name="kubelet", version="1.30.0", place=Location(file="/u"), api=api)
     findings = service.judge("w1", kubelet, target="", kubernetes="1.30.0", masters=masters_by_alias(cluster, "w1"))
-    mine = [finding for finding in findings if finding.check == "endpoint"]
+    mine = [finding for finding in findings if finding.cause == "endpoint"]
     assert [(each.file, each.line, each.error) for each in mine] == [(KUBELET, 6, False)] * found
 
 

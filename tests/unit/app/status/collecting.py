@@ -33,7 +33,7 @@ def collect(cluster: FakeControlPlane) -> Status:
 
 
 def messages(seen: Status, *, warnings: bool = False) -> list[str]:
-    return [problem.message for problem in problems(seen) if warnings or not problem.warning]
+    return [problem.message for problem in problems(seen) if warnings or problem.kind == "unmet"]
 
 
 def power_off(cluster: FakeControlPlane, *names: str) -> None:

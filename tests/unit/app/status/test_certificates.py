@@ -52,7 +52,7 @@ def test_an_expired_certificate_of_a_worker_is_the_first_problem_with_the_time_o
     plane.sick.add(("m2", APISERVER))
     status, read_at = collect(plane), f"{plane.fakes.clock.now():%Y-%m-%d %H:%M}"
     first, *others = problems(status)
-    assert (first.message, first.next, first.warning) == (naming("w1", "-1.crt", read_at), "scaler certs renew", False)
+    assert (first.message, first.fix, first.kind) == (naming("w1", "-1.crt", read_at), "scaler certs renew", "unmet")
     assert others
     assert read_at in text(view(status, ()))
 

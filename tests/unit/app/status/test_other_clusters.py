@@ -49,7 +49,7 @@ def test_a_member_with_another_cluster_id_is_named(cluster: RestorableCluster, m
 def test_an_emptied_first_member_with_the_same_cluster_id_is_named(cluster: RestorableCluster) -> None:
     cluster.empty("m1")
     assert outsiders(cluster) == ["m1"]
-    assert naming("m1", "systemctl disable") in [each.next for each in problems(collect(cluster))]
+    assert naming("m1", "systemctl disable") in [each.fix for each in problems(collect(cluster))]
     cluster.stop("m3")
     assert outsiders(cluster) == ["m1"]
 
@@ -70,6 +70,6 @@ def test_an_endpoint_on_a_fenced_host_is_named(tmp_path: Path, monkeypatch: pyte
     fenced.write(known, {"10.0.0.8": "m8"})
     settings = known.settings.model_copy(update={"api_endpoint": "10.0.0.8:6443"})
     cluster.context.cluster = known.model_copy(update={"settings": settings})
-    advice = {each.message: each.next for each in problems(collect(cluster))}
+    advice = {each.message: each.fix for each in problems(collect(cluster))}
     (message,) = (each for each in advice if "does not answer through 10.0.0.8:6443" in each)
     assert (message, advice[message]) == (naming("m8", "fenced"), naming("scaler set-endpoint --address 10.0.0.1:6443"))

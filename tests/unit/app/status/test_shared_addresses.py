@@ -42,9 +42,9 @@ def test_pods_that_share_an_address_are_all_to_be_deleted(plane: FakeControlPlan
     add_pod(plane, "shop/web", ADDRESS)
     add_pod(plane, "bank/api", ADDRESS, status={"phase": phase})
     add_pod(plane, "shop/cache", "172.20.217.5")
-    (problem,) = (problem for problem in problems(collect(plane)) if not problem.warning)
+    (problem,) = (problem for problem in problems(collect(plane)) if problem.kind == "unmet")
     assert problem.message == naming("bank/api", "shop/web", ADDRESS)
-    assert problem.next.endswith(
+    assert problem.fix.endswith(
         ": scaler kubectl -- -n bank delete pod --ignore-not-found api"
         "; scaler kubectl -- -n shop delete pod --ignore-not-found web"
     )
@@ -76,7 +76,7 @@ def test_a_pod_that_holds_no_address_shares_none(plane: FakeControlPlane, change
 def test_a_pod_without_a_controller_is_named_before_its_deletion(plane: FakeControlPlane) -> None:
     add_pod(plane, "shop/web", ADDRESS)
     add_pod(plane, "shop/debug", ADDRESS, metadata={"ownerReferences": []})
-    assert problems(collect(plane))[0].next == naming("manifest of shop/debug,", "delete pod")
+    assert problems(collect(plane))[0].fix == naming("manifest of shop/debug,", "delete pod")
 
 
 def test_status_reports_that_it_has_not_read_all_pods(plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch) -> None:

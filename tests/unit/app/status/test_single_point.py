@@ -109,10 +109,10 @@ def test_status_reads_another_master_when_the_master_of_the_endpoint_fails(tmp_p
         power_off(plane, "m1")
     seen = collect(plane)
     assert (seen.api, seen.answered_by, len(seen.nodes or ())) == (False, "m2", 5)
-    (problem,) = [each for each in problems(seen) if "set-endpoint" in each.next]
-    assert (problem.message, problem.warning) == (naming("10.0.0.1:6443"), False)
+    (problem,) = [each for each in problems(seen) if "set-endpoint" in each.fix]
+    assert (problem.message, problem.kind) == (naming("10.0.0.1:6443"), "unmet")
     assert text(view(seen, problems(seen))) == naming("queried m2")
-    assert problem.next == naming("m1", "scaler set-endpoint --address 10.0.0.2:6443")
+    assert problem.fix == naming("m1", "scaler set-endpoint --address 10.0.0.2:6443")
 
 
 def test_no_other_endpoint_is_suggested_when_the_only_master_is_down(tmp_path: Path) -> None:

@@ -222,7 +222,7 @@ def test_members_are_reported_without_quorum(plane: FakeControlPlane) -> None:
 
 def test_advises_defrag_for_a_database_near_its_quota(plane: FakeControlPlane) -> None:
     plane.etcd.db_size = int(0.9 * (2 << 30))
-    found = {each.message: each.next for each in problems(collect(plane))}
+    found = {each.message: each.fix for each in problems(collect(plane))}
     assert found["etcd: the database of m1 takes 90% of its quota"] == "scaler defrag"
 
 
@@ -231,7 +231,7 @@ def test_a_full_etcd_is_one_problem(plane: FakeControlPlane) -> None:
     plane.etcd.db_size = 2 << 30
     plane.sick |= {(name, ETCD) for name in ("m1", "m2", "m3")}
     (found,) = (each for each in problems(collect(plane)) if "etcd" in each.message)
-    assert (found.message, found.next) == (naming("etcd is full", "m2", "NOSPACE"), "scaler defrag")
+    assert (found.message, found.fix) == (naming("etcd is full", "m2", "NOSPACE"), "scaler defrag")
 
 
 def test_a_stopped_member_is_reported_while_etcd_is_full(plane: FakeControlPlane) -> None:
@@ -242,7 +242,7 @@ def test_a_stopped_member_is_reported_while_etcd_is_full(plane: FakeControlPlane
 
 def test_other_alarms_get_a_complete_command(plane: FakeControlPlane) -> None:
     plane.etcd.alarms = (Alarm.model_validate({"memberID": 2, "alarm": 2}),)
-    (advice,) = (each.next for each in problems(collect(plane)) if "alarm CORRUPT" in each.message)
+    (advice,) = (each.fix for each in problems(collect(plane)) if "alarm CORRUPT" in each.message)
     assert advice == naming("etcdctl", "--cacert", "--cert", "--key", "alarm disarm")
 
 
@@ -316,7 +316,7 @@ def test_reports_a_certificate_that_expires_soon(tmp_path: Path, days: int, expe
     then = now + timedelta(days=days) - timedelta(days=365) + timedelta(minutes=1)
     cluster.certificate = issue(ca, CertificateSubject("kube-apiserver"), [SERVER], then).certificate.decode()
     found = problems(collect(cluster))
-    assert [(problem.message, problem.warning) for problem in found] == expected
+    assert [(problem.message, problem.kind == "action") for problem in found] == expected
 
 
 def test_an_unfinished_run_is_a_problem_and_an_active_one_is_not(plane: FakeControlPlane) -> None:
@@ -436,4 +436,4 @@ def test_a_request_for_a_serving_certificate_that_waits_is_a_warning_with_its_co
     plane.fakes.kube.submit("csr-1", **serving_spec(name, "10.0.0.41"))
     (problem,) = problems(collect(plane))
     assert name in problem.message
-    assert (problem.next, problem.warning) == ("scaler kubectl -- certificate approve csr-1", True)
+    assert (problem.fix, problem.kind) == ("scaler kubectl -- certificate approve csr-1", "action")

@@ -88,7 +88,7 @@ def test_status_reports_only_the_bastion(site: PrivateSite, fault: str, firewall
     assert error is not None
     assert error.exit_code == 7
     assert error.message == naming("jump host", "127.0.0.2")
-    assert error.hint == problem.next == naming(ADVICE[fault])
+    assert error.hint == problem.fix == naming(ADVICE[fault])
 
 
 def test_status_names_a_broken_proxy_command(site: PrivateSite) -> None:
@@ -110,7 +110,7 @@ def test_status_advises_forwarding_if_only_ssh_works(site: PrivateSite) -> None:
     # The master is this machine, so it must not run the probes of status.
     master = site.sshd("m1", NO_FORWARDING, "ForceCommand false")
     snapshot = status.collect(site.session(master, jump=site.sshd("bastion", f"PermitOpen {master.endpoint}")))
-    advice = [problem.next for problem in problems(snapshot) if "forbids" in problem.message]
+    advice = [problem.fix for problem in problems(snapshot) if "forbids" in problem.message]
     assert advice == [naming("AllowTcpForwarding")] * 3
 
 
