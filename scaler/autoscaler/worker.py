@@ -9,6 +9,8 @@ from scaler.autoscaler.model import RunResult
 from scaler.autoscaler.node_groups import INTERRUPTED
 from scaler.engine import lock
 from scaler.errors import ScalerError
+from scaler.gateways.local.scaler_process import CommandResult, Envelope
+from scaler.model.findings import FindingKind
 from scaler.plan.standby import FAILED_JOINS
 
 if TYPE_CHECKING:
@@ -17,7 +19,7 @@ if TYPE_CHECKING:
     from scaler.autoscaler.groups import Groups
     from scaler.autoscaler.model import Batch, GroupSnapshot
     from scaler.gateways.clock import Clock
-    from scaler.gateways.local.scaler_process import ChildProcess, CommandResult
+    from scaler.gateways.local.scaler_process import ChildProcess
     from scaler.model.drain import Drain
 
 _IDLE_SECONDS = 10.0
@@ -167,11 +169,13 @@ class RequestWorker:
             self._child = None
         seconds = self._clients.clock.monotonic() - began
         end = result_of(result)
-        self._say(f"{_command(batch)} ended with exit code {end.exit_code} after {seconds:.0f} s {end.message}".strip())
-        if result.error.hint:
+        ended = f"{_command(batch)} ended with exit code {result.exit_code} after {seconds:.0f} s"
+        self._say(f"{ended} {end.message}".strip())
+        if result.has_failed and result.error.hint:
             self._say(f"next: {result.error.hint}")
-        for each in result.later:
-            self._say(f"later: {each}")
+        for each in result.findings:
+            if each.kind is not FindingKind.note:
+                self._say(f"{each.kind.label}: {each}")
         self._count_run(batch.verb, result.exit_code, seconds)
         self._finish(end)
 
@@ -203,6 +207,9 @@ class RequestWorker:
 
 def result_of(result: CommandResult) -> RunResult:
     """Return how a run ended for the hosts of its batch."""
+    if not result.has_failed:
+        # Unmet findings make no host fail.
+        result = CommandResult(0, Envelope(exit_code=0, data=result.data))
     failed = {str(host): str(why) for host, why in (result.data.get("failed") or {}).items()}
     measures = result.data.get("measures") or {}
     return RunResult(

@@ -126,7 +126,8 @@ def show(*, name: Name, flags: ClusterFlags) -> None:
         from scaler.gateways.clock import SystemClock
         from scaler.jobs import service
 
-        known, now = service.read(flags.cluster), SystemClock().now()
+        known, now = service.read(flags.cluster, [name]), SystemClock().now()
+        report.warn(*known.findings)
         data = jobs_view.details(known, known.find(name), now)
         report.result(data, lambda: jobs_view.show(data))
 
@@ -159,17 +160,18 @@ def run(
 
         clock = SystemClock()
         if plan:
-            known = service.read(flags.cluster)
+            known = service.read(flags.cluster, [name])
             named = known.find(name)
             found = preview.of(known, named, clock.now(), Commands(name))
-            for warning in found.planned.get("warnings", ()):
-                report.warn(warning)
+            report.is_plan_only = True
+            report.warn(*known.findings, *found.findings)
             data = jobs_view.preview_data(known, named, found)
             report.result(data, lambda: jobs_view.show_preview(known, named, found, verbose=verbose), found.error)
             return
         record = service.start(
             flags.cluster, name, clock, Commands(name), report.say, scheduled=scheduled, commit=commit
         )
+        report.warn(*record.findings)
         report.result(jobs_view.data(record), lambda: jobs_view.show_record(record), service.error(record))
 
 
@@ -201,7 +203,8 @@ def check(
         from scaler.jobs.readiness import result
         from scaler.jobs.timers import probe
 
-        known, now = service.read(flags.cluster), SystemClock().now()
+        known, now = service.read(flags.cluster, chosen or ()), SystemClock().now()
+        report.warn(*known.findings)
         jobs = [known.find(name) for name in chosen] if chosen else known.enabled
         if offline:
             checks = readiness.check_offline(known, jobs, now)
@@ -289,6 +292,9 @@ def history(
         names = job_history.jobs(known)
         if name and name not in names:
             service.read(flags.cluster).find(name)
+        # Records of 0.4.0 and earlier have the secrets of the jobs' commands, which this makes known.
+        with suppress(InputError):
+            service.read(flags.cluster, names)
         found = service.history(known, [name] if name else names)[:count]
         report.result(
             {"records": [jobs_view.data(each) for each in found]}, lambda: jobs_view.show_history(known, found)

@@ -20,6 +20,7 @@ from scaler.jobs.actions import (
     VerifyNodes,
 )
 from scaler.model.drain import argument, flag
+from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -69,9 +70,9 @@ def report(run: str, cluster: str, path: str) -> tuple[str, ...]:
 
 
 def for_people(argv: Sequence[str]) -> str:
-    """Return arguments from this module as a command line, without their ``--output json``."""
+    """Return arguments from this module as a command line, without secrets and ``--output json``."""
     option = argv.index("--output")
-    return shlex.join(["scaler", *argv[:option], *argv[option + 2 :]])
+    return shlex.join(map(SECRETS.hide, ["scaler", *argv[:option], *argv[option + 2 :]]))
 
 
 def _arguments(action: Action) -> tuple[str, ...]:

@@ -22,7 +22,7 @@ from scaler.model.base import message_of
 from scaler.model.clouds import BINARY
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator
     from pathlib import Path
 
     from pydantic_core import ErrorDetails
@@ -39,6 +39,13 @@ _EMPTY: dict[str, dict[str, object]] = {
     "scale": {"pool": None},
     "verify": {"hosts": ()},
     "guards": {"max_change": None, "min_ready": None},
+}
+_PLACEHOLDER_JOB = {"schedule": "@daily", "action": {"do": "status"}}
+# The values of these keys are commands, which may have secrets.
+_COMMANDS = {"run", "no_alert", "action", "guards"}
+_REPLACED_KEYS = {
+    "delete_emptydir_data": "use allow_emptydir_loss to accept the loss of emptyDirs, "
+    "or allow_volume_loss to accept that of all data on the nodes",
 }
 
 
@@ -58,6 +65,14 @@ def read(directory: Path, cluster: str, kind: str = BINARY) -> Jobs:
     Raises InputError with all errors of the file. A job that is impossible on a cluster of this ``kind`` is one of
     them.
     """
+    return read_for(directory, cluster, kind, needed=())[0]
+
+
+def read_for(directory: Path, cluster: str, kind: str, needed: Collection[str]) -> tuple[Jobs, dict[str, InputError]]:
+    """Return the valid jobs, and the error of each other one; with no ``needed`` job, all are needed.
+
+    Raises InputError with all errors of the file if one of them is in a needed job, or outside the jobs.
+    """
     path = find(directory) or directory / FILE
     try:
         content = text.read(path)
@@ -73,19 +88,42 @@ def read(directory: Path, cluster: str, kind: str = BINARY) -> Jobs:
         raise InputError(f"{path}: is not a map with jobs", hint=f"{_EXAMPLE} is an example")
     if isinstance(plain.get("jobs"), dict) and len(plain["jobs"]) > MAX_JOBS:
         raise text.over_limit(path, f"has more than {MAX_JOBS} jobs")
+    values, broken = _without_nulls(plain), {}
     try:
-        found = Jobs.model_validate(_without_nulls(plain), context={"kind": kind})
+        found = Jobs.model_validate(values, context={"kind": kind})
     except ValidationError as e:
         errors = e.errors(include_url=False)
         tree = safe_yaml.load_with(YAML(pure=True), path, content)
-        lines = [_message(path, tree, error) for error in errors]
-        raise InputError("\n".join(dict.fromkeys(lines)), hint=_suggestion(errors)) from e
+        names = dict.fromkeys(map(_job_of, errors))
+        if not needed or not names.keys().isdisjoint({"", *needed}):
+            raise _as_error(path, tree, errors) from e
+        for name in names:
+            broken[name] = _as_error(path, tree, [error for error in errors if _job_of(error) == name])
+        values["jobs"] = {name: job for name, job in values["jobs"].items() if name not in broken}
+        try:
+            found = Jobs.model_validate(values, context={"kind": kind})
+        except ValidationError as rest:
+            # The names of the jobs are checked only once all jobs are valid.
+            raise _as_error(path, tree, rest.errors(include_url=False)) from rest
     if found.cluster not in {None, cluster}:
         raise InputError(
             f"{path}: cluster: these are the jobs of {found.cluster}, and the inventory beside them is {cluster}'s",
             hint="if the file was copied, check its jobs, then change 'cluster' in it",
         )
-    return found
+    return found, broken
+
+
+def _job_of(error: ErrorDetails) -> str:
+    """Return the name of the job that has ``error``; empty if it is elsewhere in the file."""
+    match error["loc"]:
+        case ("jobs", str(name), *_):
+            return name
+    return ""
+
+
+def _as_error(path: Path, tree: Any, errors: list[ErrorDetails]) -> InputError:  # noqa: ANN401 - ruamel's trees are untyped
+    lines = [_message(path, tree, error) for error in errors]
+    return InputError("\n".join(dict.fromkeys(lines)), hint=_suggestion(errors))
 
 
 def read_valid_part(directory: Path, job: str) -> Jobs:
@@ -94,8 +132,12 @@ def read_valid_part(directory: Path, job: str) -> Jobs:
     with suppress(InputError, OSError, AttributeError):
         path = find(directory) or directory / FILE
         plain = _without_nulls(_load(path, text.read(path)))
-        parts = {key: plain.get(key) for key in ("metrics", "notify")} | {"jobs": {job: plain.get("jobs", {}).get(job)}}
-        for key, value in parts.items():
+        parts = [(key, plain.get(key)) for key in ("metrics", "notify")]
+        whole = plain.get("jobs", {}).get(job)
+        # A job with a mistake keeps its own targets.
+        if isinstance(whole, dict) and "notify" in whole:
+            parts.append(("jobs", {job: {**_PLACEHOLDER_JOB, "notify": whole["notify"]}}))
+        for key, value in [*parts, ("jobs", {job: whole})]:
             with suppress(ValidationError):
                 Jobs.model_validate({key: value})
                 valid[key] = value
@@ -153,11 +195,14 @@ def _message(path: Path, tree: Any, error: ErrorDetails) -> str:  # noqa: ANN401
     value, kind = error["input"], error["type"]
     message = message_of(error)
     if kind == "extra_forbidden":
-        message = "there is no such key"
+        replacement = _REPLACED_KEYS.get(str(error["loc"][-1]))
+        message = f"there is no such key: {replacement}" if replacement else "there is no such key"
     elif kind == "missing":
         message = "is missing"
     # The value may be the secret itself, so do not print it.
     shown = kind not in {"missing", "extra_forbidden"} and not isinstance(value, dict | list)
+    keys = [part for part in error["loc"] if isinstance(part, str)]
+    shown &= _COMMANDS.isdisjoint(keys[-1:])
     given = f" (given: {value!r:.300})" if shown and "secret" not in message else ""
     return f"{path}:{line}: {where}: {message}{given}" if where else f"{path}: {message}{given}"
 
@@ -191,7 +236,7 @@ def _with_part(path: str, part: int | str) -> str:
 def _suggestion(errors: list[ErrorDetails]) -> str:
     """Return a hint with the known key or action that is closest to an unknown one."""
     for error in errors:
-        if error["type"] == "extra_forbidden":
+        if error["type"] == "extra_forbidden" and error["loc"][-1] not in _REPLACED_KEYS:
             wrong, known = str(error["loc"][-1]), sorted(_keys())
         elif error["type"] == "union_tag_invalid":
             wrong, known = (

@@ -8,18 +8,19 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Literal
 
 from filelock import FileLock, Timeout
-from pydantic import Field, ValidationError
+from pydantic import Field, ValidationError, field_serializer
 
 from scaler.engine import lock
 from scaler.engine.journal import make_writable_dir, state_dir
-from scaler.errors import AbortedError, BusyError, GuardError, NotNowError, ScalerError
+from scaler.errors import AbortedError, BusyError, GuardError, NotNowError, ScalerError, UnmetError
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.timeouts import scaled
 from scaler.model.base import AliasedValue, Value
+from scaler.model.findings import Finding, FindingKind, of_kind
 from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
     from pathlib import Path
 
 
@@ -81,8 +82,9 @@ class JobRecord(AliasedValue):
     """One run of a job; ``result`` is interrupted if its process ended before the run did.
 
     ``ran`` has the commands in order. ``resumed`` and ``rolled_back`` are the runs of scaler that the job last resumed
-    and rolled back. ``notified`` has each notified target, with the error if the notification failed. ``later`` is what
-    the commands left for the operator to do. ``reports`` are the paths of the HTML reports of its runs.
+    and rolled back. ``notified`` has each notified target, with the error if the notification failed. ``findings`` are
+    those of the commands, and ``later`` has the text of each on which someone must act. With ``only_findings``, the job
+    has failed for no other reason than unmet findings. ``reports`` are the paths of the HTML reports of its runs.
     ``failed_joins`` are the hosts that failed to join and were rolled back, even if others took their place.
     ``closed`` are the unfinished runs that its size has replaced. ``test`` marks the message of ``scaler job notify``.
     ``configured`` are the hosts that got new settings. ``differs`` are the hosts that differ from the inventory, or
@@ -105,7 +107,8 @@ class JobRecord(AliasedValue):
     removed: tuple[str, ...] = ()
     resumed: str = ""
     rolled_back: str = ""
-    # Left out if they are empty, so that earlier releases can read the record.
+    findings: tuple[Finding, ...] = Field(default=(), exclude_if=lambda value: not value)
+    only_findings: bool = Field(default=False, exclude_if=lambda value: not value)
     later: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     reports: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     rebooted: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
@@ -121,6 +124,26 @@ class JobRecord(AliasedValue):
     last_success: datetime | None = None
     totals: Totals = Totals()
     notified: dict[str, str] = Field(default={}, validation_alias="told", serialization_alias="told")
+
+    @field_serializer("findings")
+    def _store_as_in_envelopes(self, findings: tuple[Finding, ...]) -> list[dict[str, str]]:
+        return [each.to_json() for each in findings]
+
+    @property
+    def open_findings(self) -> list[Finding]:
+        """Return the findings on which someone must act; a loss is the reason of a refusal, and so in ``message``."""
+        return of_kind(self.findings, FindingKind.unmet, FindingKind.action)
+
+    @property
+    def findings_in_message(self) -> list[Finding]:
+        """Return the findings for which the job has failed; ``message`` and ``hint`` show them."""
+        unmet = of_kind(self.findings, FindingKind.unmet) if self.only_findings else []
+        return [*of_kind(self.findings, FindingKind.loss), *unmet]
+
+    @property
+    def has_completed(self) -> bool:
+        """Return whether the action has run to its end."""
+        return self.result == "done" or self.only_findings
 
     @property
     def hosts_by_change(self) -> dict[str, tuple[str, ...]]:
@@ -139,8 +162,14 @@ class JobRecord(AliasedValue):
 
     def without_secrets(self) -> JobRecord:
         """Return the record to store or to send."""
-        texts = self.model_dump(include={"message", "hint", "later", "ran", "health", "notified"})
-        return JobRecord.model_validate(self.model_dump() | SECRETS.hide_json(texts))
+        # These name the record's file.
+        names = {"id": self.id, "job": self.job, "cluster": self.cluster}
+        return JobRecord.model_validate(SECRETS.hide_json(self.model_dump()) | names)
+
+    def with_findings(self, findings: Iterable[Finding]) -> JobRecord:
+        """Return the record with ``findings`` in place of its own."""
+        record = self.model_copy(update={"findings": tuple(dict.fromkeys(findings))})
+        return record.model_copy(update={"later": tuple(map(str, record.open_findings))})
 
     def with_result(self, error: ScalerError | None, now: datetime) -> JobRecord:
         """Return the record of the run that has ended ``now``."""
@@ -155,6 +184,7 @@ class JobRecord(AliasedValue):
         fields: dict[str, object] = {"ended": now, "result": result, "totals": totals}
         if error:
             fields |= {"exit_code": error.exit_code, "message": error.message, "hint": error.hint}
+            fields["only_findings"] = isinstance(error, UnmetError)
         else:
             fields["last_success"] = now
         return self.model_copy(update=fields)

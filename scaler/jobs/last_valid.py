@@ -17,6 +17,8 @@ from scaler.jobs.targets import Target
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from scaler.app.service_user import ServiceUser
     from scaler.jobs.model import Jobs
 
@@ -41,9 +43,10 @@ class Reporting(Value):
     jobs: dict[str, JobReporting]
 
     @classmethod
-    def of(cls, cluster: str, jobs: Jobs, earlier: Reporting | None = None) -> Reporting:
-        """Return that part of ``jobs``, with the schedules that they had ``earlier``."""
-        by_job = {}
+    def of(cls, cluster: str, jobs: Jobs, earlier: Reporting | None = None, broken: Iterable[str] = ()) -> Reporting:
+        """Return that part of ``jobs``, with the schedules that they had ``earlier``; ``broken`` jobs stay as they were."""
+        unknown = JobReporting(notify=jobs.notify, keep=0)
+        by_job = {name: earlier.for_job(name) if earlier else unknown for name in broken}
         for named in jobs.named():
             known = earlier.for_job(named.name).schedules if earlier else ()
             schedules = tuple(dict.fromkeys([(named.job.schedule, named.time_zone), *known]))[:_KEPT_SCHEDULES]

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from scaler.jobs.history import JobRecord
-    from scaler.jobs.targets import Target, Webhook, When
+    from scaler.jobs.targets import Webhook, When
 
 # WeCom accepts 2048 bytes of text. It truncates longer texts, even within a character.
 BYTES = 2000
@@ -44,9 +44,12 @@ class Post(NamedTuple):
     query: str = ""
 
 
-def is_wanted(record: JobRecord, when: tuple[When, ...]) -> bool:
-    """Return whether a target with this ``when`` is notified about the record."""
-    failure = record.needs_attention or bool(record.failed_joins)
+def is_wanted(record: JobRecord, when: tuple[When, ...], *, has_news: bool = False) -> bool:
+    """Return whether a target with this ``when`` is notified; ``has_news`` if it lacks one of the job's findings."""
+    # A run that has changed nothing, and has only met known findings again, is no new failure.
+    only_persists = record.only_findings and not record.changed
+    has_failed = record.needs_attention and not only_persists
+    failure = has_failed or has_news or bool(record.failed_joins)
     return "always" in when or ("failure" in when and failure) or ("change" in when and record.changed)
 
 
@@ -70,12 +73,13 @@ def text(record: JobRecord) -> str:
 def _sections(record: JobRecord) -> list[list[str]]:
     """Return the lines of a message, in sections that begin with their most important line."""
     problems = record.health.problems if record.health else ()
+    in_message = set(map(str, record.findings_in_message))
     return [
         [subject(record)],
         record.message.splitlines(),
         [f"problem: {' '.join(each.split())}" for each in problems],
         [f"next: {record.hint}"] if record.hint else [],
-        [f"later: {each}" for each in record.later],
+        [f"later: {each}" for each in record.later if each not in in_message],
         _about_run(record),
     ]
 
@@ -143,11 +147,6 @@ def _code(target: Webhook, response: Mapping[str, Any]) -> str:
     if target.webhook == "feishu":
         return str(response.get("code", response.get("StatusCode", 0)))
     return str(response.get("errcode", 0)) if target.webhook in {"dingtalk", "wecom"} else "0"
-
-
-def recipients(targets: tuple[Target, ...], record: JobRecord) -> list[Target]:
-    """Return the targets that are notified about the record."""
-    return [target for target in targets if is_wanted(record, target.when)]
 
 
 def _sign(key: bytes, message: bytes) -> str:

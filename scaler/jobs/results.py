@@ -8,10 +8,12 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import BusyError, ScalerError
 from scaler.gateways.local.files import write_atomically
-from scaler.jobs import history, messages, metrics
+from scaler.jobs import history, messages, metrics, notified
+from scaler.model.findings import Finding
+from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Mapping, Sequence
 
     from scaler.gateways.clock import Clock
     from scaler.jobs.history import JobRecord
@@ -20,26 +22,43 @@ if TYPE_CHECKING:
 
     Send = Callable[[Target, JobRecord, Clock], None]
 
+_FREE = "check its permissions and the free space"
+
 
 @dataclass(frozen=True)
 class Reporter:
-    """Reports the results of one cluster's jobs. If one way to report fails, there is only a warning."""
+    """Reports the results of one cluster's jobs. If one way to report fails, that is a finding for the others."""
 
     settings: Reporting
     clock: Clock
-    say: Callable[[str], None]
     send: Send
 
     def report(self, record: JobRecord) -> JobRecord:
-        """Send the notifications, write the record and the metrics, and return the record as it is saved."""
+        """Write the metrics, send the notifications, write the record, and return the record as it is saved."""
         own = self.settings.for_job(record.job)
-        notified = self.notify(messages.recipients(own.notify, record), record)
-        record = record.model_copy(update={"notified": notified})
+        record = record.without_secrets()
+        record = _with_more(record, self._write_metrics(record))
+        earlier = notified.load(record)
+        deliveries, errors = {}, {}
+        for target in own.notify:
+            name = target.display_name
+            deliveries[name] = earlier.get(name, notified.Deliveries()).without_solved(record)
+            news = deliveries[name].news(record)
+            if not messages.is_wanted(record, target.when, has_news=bool(news)):
+                continue
+            # News come first, since a message that is too long loses its last lines.
+            errors[name] = self.notify(target, record.with_findings([*news, *record.findings]) if news else record)
+            deliveries[name] = deliveries[name].after(record, is_delivered=not errors[name])
+        record = _with_more(record.model_copy(update={"notified": errors}), _failed_notifications(errors))
         try:
             history.write(record, keep=own.keep)
+            notified.save(record, deliveries)
         except OSError as e:
-            self.say(f"warning: the record of job {record.job} cannot be written: {e.strerror}")
-        self._write_metrics(record)
+            message, place = (
+                f"the record cannot be written: {e.strerror}",
+                history.directory(record.cluster, record.job),
+            )
+            return _with_more(record, [Finding.action("record-not-written", message, fix=_FREE, subject=str(place))])
         return record
 
     def report_killed(self, running_job: str) -> None:
@@ -53,26 +72,37 @@ class Reporter:
         for record in killed:
             self.report(record)
 
-    def notify(self, targets: Iterable[Target], record: JobRecord) -> dict[str, str]:
-        """Notify each target, and return its error by its name; that is empty after a success."""
-        errors = {}
-        for target in targets:
-            try:
-                self.send(target, record, self.clock)
-                errors[target.display_name] = ""
-            except ScalerError as e:
-                errors[target.display_name] = e.message
-                self.say(f"warning: {target.display_name} was not notified: {e.message}")
-        return errors
+    def notify(self, target: Target, record: JobRecord) -> str:
+        """Notify ``target``, and return the error; that is empty after a success."""
+        try:
+            self.send(target, record, self.clock)
+        except ScalerError as e:
+            return SECRETS.hide(e.message)
+        return ""
 
-    def _write_metrics(self, record: JobRecord) -> None:
+    def _write_metrics(self, record: JobRecord) -> list[Finding]:
         cluster, directory = self.settings.cluster, self.settings.metrics
         if directory is None:
-            return
+            return []
         records = {job: last for job in self.settings.jobs if (last := history.last(cluster, job))}
         text = metrics.text(cluster, {**records, record.job: record})
         try:
             # node_exporter runs as another user. It ignores files with other endings, so it never reads half a file.
             write_atomically(directory / f"scaler-{cluster}.prom", text.encode(), mode=0o644)
         except OSError as e:
-            self.say(f"warning: the metrics in {directory} cannot be written: {e.strerror}")
+            message = f"the metrics cannot be written: {e.strerror}"
+            return [Finding.action("metrics-not-written", message, fix=_FREE, subject=str(directory))]
+        return []
+
+
+def _with_more(record: JobRecord, findings: Sequence[Finding]) -> JobRecord:
+    return record.with_findings([*record.findings, *findings]) if findings else record
+
+
+def _failed_notifications(errors: Mapping[str, str]) -> list[Finding]:
+    fix = "fix the cause, then test it: scaler job notify"
+    return [
+        Finding.action("not-notified", f"was not notified: {error}", fix=fix, subject=target)
+        for target, error in errors.items()
+        if error
+    ]

@@ -1,4 +1,4 @@
-"""Read a secret from its file, or from the directory with a unit's credentials. It never appears in output."""
+"""Keep the secrets of jobs out of all output: those in files and in a unit's credentials, and those in commands."""
 
 from __future__ import annotations
 
@@ -8,8 +8,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
+from scaler.jobs.actions import Reboot
+from scaler.model.redaction import SECRETS
+from scaler.model.redaction.commands import words_of
 
 if TYPE_CHECKING:
+    from scaler.jobs.model import Jobs
     from scaler.jobs.targets import Secret
 
 # systemd sets this variable.
@@ -30,7 +34,18 @@ def read(secret: Secret) -> str:
         raise InputError(f"the secret in {path} is not text") from None
     if not text or len(text.splitlines()) > 1:
         raise InputError(f"the secret in {path} is not one line")
+    # A receiver may quote it in its error.
+    SECRETS.add(text)
+    SECRETS.learn_command([text])
     return text
+
+
+def learn(jobs: Jobs) -> None:
+    """Remember the possible secrets in the commands of ``jobs``, so that no output or record has them."""
+    for job in jobs.jobs.values():
+        SECRETS.learn_command(job.guards.no_alert)
+        if isinstance(job.action, Reboot) and job.action.run:
+            SECRETS.learn_command(words_of(job.action.run))
 
 
 def _path(secret: Secret) -> Path:

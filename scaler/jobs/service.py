@@ -6,22 +6,24 @@ import shlex
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import errors
 from scaler.app.inventories import directory_of
 from scaler.app.session import any_opened, read_any
-from scaler.errors import BusyError, InputError, ScalerError
-from scaler.jobs import config_file, due, last_valid, notify
+from scaler.errors import BusyError, InputError, ScalerError, UnmetError
+from scaler.jobs import config_file, due, last_valid, notify, secrets
 from scaler.jobs import history as job_history
 from scaler.jobs.last_valid import Reporting
 from scaler.jobs.model import JOB_NAME
 from scaler.jobs.results import Reporter
 from scaler.jobs.running import runner, tries
 from scaler.model.clouds import BINARY, CloudCluster
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Collection, Mapping
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.local.scaler_process import Commands
@@ -43,6 +45,8 @@ class ClusterJobs(NamedTuple):
     # The directories in which a renewal of certificates replaces files.
     credential_directories: tuple[Path, ...] = ()
     inventory: Cluster | CloudCluster | None = None
+    # The error of each job of the file that ``jobs`` lacks.
+    broken: Mapping[str, InputError] = MappingProxyType({})
 
     @property
     def path(self) -> Path:
@@ -53,6 +57,14 @@ class ClusterJobs(NamedTuple):
     def reporting(self) -> Reporting:
         """Return how the results of the jobs are reported."""
         return Reporting.of(self.cluster, self.jobs)
+
+    @property
+    def findings(self) -> list[Finding]:
+        """Return a finding for each broken job."""
+        return [
+            Finding.action("invalid-job", f"cannot run: {error.message}", fix=error.hint, subject=f"job {name}")
+            for name, error in self.broken.items()
+        ]
 
     @property
     def enabled(self) -> list[NamedJob]:
@@ -68,24 +80,22 @@ class ClusterJobs(NamedTuple):
         return found
 
 
-def read(cluster: str) -> ClusterJobs:
-    """Read the jobs of ``cluster``. Raise InputError with all errors of the file."""
+def read(cluster: str, needed: Collection[str] = ()) -> ClusterJobs:
+    """Read the jobs of ``cluster``. Raise InputError with all errors of the file, unless the ``needed`` jobs can run."""
     directory = directory_of(cluster)
     inventory = read_any(cluster)
+    kind = inventory.settings.kind if isinstance(inventory, CloudCluster) else BINARY
+    jobs, broken = config_file.read_for(directory, inventory.name, kind, needed)
+    secrets.learn(jobs)
+    known = ClusterJobs(inventory.name, directory, jobs, given=cluster, inventory=inventory, broken=broken)
     if isinstance(inventory, CloudCluster):
-        jobs = config_file.read(directory, inventory.name, inventory.settings.kind)
-        return ClusterJobs(inventory.name, directory, jobs, given=cluster, inventory=inventory)
+        return known
     settings = inventory.settings
     credentials = (settings.admin_kubeconfig, settings.pki_dir / "ca.crt")
     credential_directories = [path.resolve().parent for path in credentials if path.parent.is_dir()]
-    return ClusterJobs(
-        inventory.name,
-        directory,
-        config_file.read(directory, inventory.name, BINARY),
-        given=cluster,
+    return known._replace(
         installer_directory=settings.installer_inventory.resolve().parent if settings.installer_inventory else None,
         credential_directories=tuple(dict.fromkeys(credential_directories)),
-        inventory=inventory,
     )
 
 
@@ -101,7 +111,7 @@ def start(
 ) -> JobRecord:
     """Read the jobs of ``cluster`` and run one. An error that keeps it from running is reported like a failed run."""
     try:
-        return run(read(cluster), name, clock, commands, say, scheduled=scheduled, commit=commit)
+        return run(read(cluster, [name]), name, clock, commands, say, scheduled=scheduled, commit=commit)
     except BusyError:
         raise
     except (ScalerError, OSError) as e:
@@ -112,13 +122,13 @@ def start(
         cause = e if isinstance(e, ScalerError) else ScalerError(str(e), hint="check permissions and free space")
     command, now = shlex.join(["job", "run", name, "--cluster", cluster]), clock.now()
     record = job_history.new_record(settings.cluster, name, command, now, scheduled=scheduled)
-    return Reporter(settings, clock, say, notify.notify).report(record.with_result(cause, now))
+    return Reporter(settings, clock, notify.notify).report(record.with_result(cause, now))
 
 
 def _last_reporting(cluster: str, name: str) -> Reporting | None:
     """Return how job ``name`` was reported when the files were last valid, or else by what is valid in them now."""
     with suppress(ScalerError, OSError):
-        known = read(cluster)
+        known = read(cluster, [name])
         if name in known.jobs.jobs or known.jobs.notify:
             return known.reporting
     directory = Path(cluster)
@@ -126,7 +136,12 @@ def _last_reporting(cluster: str, name: str) -> Reporting | None:
         directory = directory_of(cluster)
     with suppress(ScalerError, OSError):
         saved = last_valid.load(directory)
-        return saved or Reporting.of(read_any(cluster).name, config_file.read_valid_part(directory, name))
+        if saved and name in saved.jobs:
+            return saved
+        present = Reporting.of(
+            saved.cluster if saved else read_any(cluster).name, config_file.read_valid_part(directory, name)
+        )
+        return present if name in present.jobs else saved or present
     return None
 
 
@@ -146,11 +161,12 @@ def run(
         install = shlex.join(["scaler", "job", "install", "--cluster", str(known.directory)])
         raise InputError(f"{known.path} has no job {name}", hint=f"add it again, or remove its timer: {install}")
     named = _job_to_run(known, name, commit=commit)
-    settings = Reporting.of(known.cluster, known.jobs, last_valid.load(known.directory))
+    settings = Reporting.of(known.cluster, known.jobs, last_valid.load(known.directory), known.broken)
     due_at = due.time_of_timer(named, settings.for_job(name).schedules, clock.now()) if scheduled else None
-    reporter = Reporter(settings, clock, say, send)
+    reporter = Reporter(settings, clock, send)
     with job_history.locked(known.cluster, name):
-        last_valid.save(settings, known.directory)
+        if not known.broken:
+            last_valid.save(settings, known.directory)
         reporter.report_killed(name)
         journals_error = _download_journals(known)
         previous = job_history.records(known.cluster, name)
@@ -166,6 +182,7 @@ def run(
         )
         job_run.inventory = None if isinstance(known.inventory, CloudCluster) else known.inventory
         job_run.journals_error = journals_error
+        job_run.add_findings(*known.findings)
         return tries.run_and_report(job_run, previous, partial(_read_again, known, commit=commit), reporter)
 
 
@@ -179,7 +196,7 @@ def _download_journals(known: ClusterJobs) -> ScalerError | None:
 
 def _read_again(known: ClusterJobs, next_try: JobRun, *, commit: bool) -> None:
     """Give ``next_try`` the present jobs and journals; raises InputError if its job is no longer valid."""
-    present = read(str(known.directory))
+    present = read(str(known.directory), [next_try.named.name])
     next_try.named = _job_to_run(present, next_try.named.name, commit=commit)
     next_try.jobs = present.jobs.named()
     next_try.journals_error = _download_journals(present)
@@ -200,15 +217,19 @@ def send_test(known: ClusterJobs, name: str, clock: Clock) -> dict[str, str]:
     command = shlex.join(["job", "notify", *filter(None, [name]), "--cluster", str(known.directory)])
     record = job_history.new_record(known.cluster, name or "test", command, clock.now(), scheduled=False)
     record = record.model_copy(update={"test": True, "result": "skipped", "message": "No job has run."})
+    reporter = Reporter(known.reporting, clock, notify.notify)
     distinct = {target.display_name: target for target in targets}
-    return Reporter(known.reporting, clock, lambda _: None, notify.notify).notify(distinct.values(), record)
+    return {name: reporter.notify(target, record) for name, target in distinct.items()}
 
 
 def error(record: JobRecord) -> ScalerError | None:
     """Return the error of the job, with which the command ends too, or None if the job succeeded."""
     if record.result == "done":
         return None
-    return errors.error_class(record.exit_code)(f"job {record.job}: {record.message}", hint=record.hint)
+    error_class = UnmetError if record.only_findings else errors.error_class(record.exit_code)
+    found = error_class(f"job {record.job}: {record.message}", hint=record.hint)
+    found.findings = tuple(record.findings_in_message)
+    return found
 
 
 def history(cluster: str, names: list[str]) -> list[JobRecord]:

@@ -146,8 +146,6 @@ def show_record(record: JobRecord) -> None:
         out().print(f"job {record.job}: done in {record.seconds:.1f} s" + (text and f": {text}"))
     elif record.changed and text:
         out().print(f"job {record.job}: {text}")
-    for each in record.later:
-        out().print(f"later: {each}", style="yellow")
     for each in dict.fromkeys(ran.run for ran in record.ran if ran.run):
         out().print(f"run: {each}")
     for each in record.reports:
@@ -246,7 +244,7 @@ def show_history(cluster: str, found: Sequence[JobRecord]) -> None:
         lines.append((*words, f"{record.seconds:.1f}", changed, f"{first} …" if rest else first))
     _table(lines)
     if any(len(_message_lines(record)) > 1 for record in found):
-        out().print("note: --output json has the rest of the messages that end with …")
+        out().print("--output json has the rest of the messages that end with …")
 
 
 def _message_lines(record: JobRecord) -> list[str]:

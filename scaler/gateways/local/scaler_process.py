@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 import scaler
-from scaler.errors import ScalerError
+from scaler.errors import ScalerError, UnmetError
 from scaler.gateways import pins
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -49,6 +50,7 @@ class Envelope(BaseModel):
     exit_code: int
     data: dict[str, Any] = Field(default={})
     error: ErrorDetail | None = None
+    findings: tuple[Finding, ...] = ()
 
 
 class CommandResult(NamedTuple):
@@ -65,9 +67,14 @@ class CommandResult(NamedTuple):
         return self.envelope.data if self.envelope else {}
 
     @property
-    def later(self) -> list[str]:
-        """Return what the command left for the operator to do."""
-        return [f"{name}: {why}" for name, why in (self.data.get("later") or {}).items()]
+    def findings(self) -> tuple[Finding, ...]:
+        """Return the envelope's findings."""
+        return self.envelope.findings if self.envelope else ()
+
+    @property
+    def has_failed(self) -> bool:
+        """Return whether it has ended with an error, other than findings that are unmet after all steps succeeded."""
+        return self.exit_code != 0 and self.error.kind != UnmetError.kind
 
     @property
     def error(self) -> ErrorDetail:

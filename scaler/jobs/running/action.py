@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.app.certs.listing import choose_hosts
 from scaler.errors import (
     AbortedError,
+    PartialError,
     ScalerError,
     UnreachableError,
 )
@@ -22,7 +23,7 @@ from scaler.jobs.running.calls import (
 )
 from scaler.model.certificates import CertificateList
 from scaler.model.durations import as_text
-from scaler.model.summaries import host_list, shown
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from scaler.gateways.local.scaler_process import CommandResult
@@ -69,8 +70,10 @@ def _hosts_to_renew(run: JobRun) -> list[str]:
         return []
     if len(busy) == len(names):
         unfinished.must_not_overlap(others, names, {}, run.quoted_directory)
-    skipped = (f"{name}: certificates not renewed: run {other} is unfinished" for name, other in busy.items())
-    run.note(later=(*run.record.later, *skipped))
+    for name, other in busy.items():
+        message = f"certificates not renewed: run {other} is unfinished"
+        fix = f"scaler runs resume {other} --cluster {run.quoted_directory}"
+        run.add_findings(Finding.unmet("renewal-blocked", message, fix=fix, subject=name))
     return [name for name in names if name not in busy]
 
 
@@ -96,7 +99,7 @@ def _error_of_action(run: JobRun, result: CommandResult) -> ScalerError | None:
         )
     if isinstance(action, Certs):
         return _error_of_certs(run, action, result)
-    return error_of(result) if result.exit_code else None
+    return error_of(result) if result.has_failed else None
 
 
 def _error_of_certs(run: JobRun, action: Certs, result: CommandResult) -> ScalerError | None:
@@ -106,11 +109,11 @@ def _error_of_certs(run: JobRun, action: Certs, result: CommandResult) -> Scaler
         changes = [result, call(run, job_argv.certs("approve", str(run.directory)))]
         record_changes(run, changes[-1])
         result = call(run, job_argv.certs("list", str(run.directory)))
-    if failed := next((each for each in changes if each.exit_code), None):
+    if failed := next((each for each in changes if each.has_failed), None):
         return error_of(failed)
     if not result.data or result.exit_code == UnreachableError.exit_code:
         return error_of(result)
     found = CertificateList.model_validate({key: result.data[key] for key in CertificateList.model_fields})
-    if found.away:
-        run.note(later=(*run.record.later, f"{shown(host_list(found.away))}: certificates not read"))
-    return certificates.expiry_error(found, action.warn_days, run.quoted_directory)
+    if expiry := certificates.expiry_error(found, action.warn_days, run.quoted_directory):
+        return expiry
+    return error_of(result) if result.exit_code == PartialError.exit_code and result.has_failed else None

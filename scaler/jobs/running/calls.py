@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from scaler import errors
@@ -19,6 +20,7 @@ from scaler.jobs import argv as job_argv
 from scaler.jobs import health
 from scaler.jobs.history import CommandRecord
 from scaler.model.durations import as_text
+from scaler.model.findings import Finding, FindingKind
 from scaler.plan.standby import FAILED_JOINS
 
 if TYPE_CHECKING:
@@ -70,15 +72,29 @@ def call(run: JobRun, argv: Sequence[str]) -> CommandResult:
         # A command can also lose the lock after it has applied a part of a relative size.
         if not _is_busy(run, argv, result) or (run.relative_size and run.relative_size.targets() != targets):
             # A command that was stopped or killed has no result that names its run.
-            if result.exit_code and not name and (started := run.runs_since(began_at)):
+            if result.has_failed and not name and (started := run.runs_since(began_at)):
                 command = command.model_copy(update={"run": started[-1].name})
             run.lock_deadline = None
             run.is_locked_out = False
             run.ran.append(command)
-            run.note(later=tuple(dict.fromkeys((*run.record.later, *result.later))))
+            _record_findings(run, argv, result)
             return result
         _wait_for_lock(run, command, result.error.hint)
         run.must_not_be_superseded()
+
+
+def _record_findings(run: JobRun, argv: Sequence[str], result: CommandResult) -> None:
+    if "--plan" in argv and not result.has_failed:
+        # They apply only if the plan runs, and then its command has them too.
+        run.note()
+        return
+    run.add_findings(*result.findings)
+    if not result.has_failed:
+        return
+    has_changed = result.data.get("changed")
+    not_done = {*(result.data.get("failed") or ()), *(result.data.get("left") or ())}
+    # No other try returns to the work that has succeeded, so what that has left open stays open.
+    run.retried_findings.update(each for each in result.findings if not has_changed or each.subject in not_done)
 
 
 def _needs_commit(run: JobRun, argv: Sequence[str]) -> bool:
@@ -136,4 +152,11 @@ def read_health(run: JobRun) -> None:
         result = run.commands.run(job_argv.status(str(run.directory)), seconds=scaled(STATUS_SECONDS))
         run.health, run.health_is_current = health.of_status(result.data), True
     except (ScalerError, ValueError) as e:
-        run.say(f"cannot read cluster status: {e}")
+        run.add_findings(Finding.note("status-not-read", f"cannot read cluster status: {e}"))
+        return
+    run.add_findings(*map(_as_unrelated, result.findings))
+
+
+def _as_unrelated(finding: Finding) -> Finding:
+    """Return a finding about the cluster as one that does not fail the job."""
+    return finding if finding.kind is FindingKind.note else replace(finding, kind=FindingKind.action)

@@ -86,7 +86,7 @@ def _resume_run(run: JobRun, name: str) -> None:
     result = call(run, job_argv.resume(name, str(run.directory), action))
     record_changes(run, result)
     run.note(resumed=name)
-    if not result.exit_code:
+    if not result.has_failed:
         return
     failed = set(result.data.get("failed") or ())
     if isinstance(action, Scale) and not run.relative_size and failed and failed <= set(run.record.failed_joins):
@@ -123,7 +123,7 @@ def roll_back_own_runs(run: JobRun, error: ScalerError) -> None:
         except ScalerError as e:
             error.hint = f"run {name} was not rolled back: {e.message}"
             return
-        if result.exit_code:
+        if result.has_failed:
             error.hint = f"run {name} was not rolled back: {result.message}"
             return
         run.note(rolled_back=name)

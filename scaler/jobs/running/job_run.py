@@ -17,7 +17,7 @@ from scaler.jobs import history as job_history
 from scaler.jobs.running.journals import JournalCache
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
     from datetime import datetime
     from pathlib import Path
 
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from scaler.jobs.history import CommandRecord, Health, JobRecord
     from scaler.jobs.model import NamedJob
     from scaler.jobs.running import relative
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster
 
 
@@ -76,6 +77,8 @@ class JobRun:
     # The hosts of other jobs' runs that this one has finished.
     inherited_hosts: set[str] = field(default_factory=set)
     has_acted: bool = False
+    # The findings of its failed commands that another try finds again, unless it solves them.
+    retried_findings: set[Finding] = field(default_factory=set)
     # Its last command has waited for the cluster in vain.
     is_locked_out: bool = False
 
@@ -108,6 +111,20 @@ class JobRun:
         """Raise NotNowError if a job with another size for the same pool has become due after this one."""
         if why := due.why_superseded(self.named, self.jobs, self.due_at, self.clock.now()):
             raise NotNowError(why)
+
+    def add_findings(self, *findings: Finding) -> None:
+        """Save ``findings`` in the record; one that is unmet keeps the job from being done."""
+        self.set_findings([*self.record.findings, *findings])
+
+    def set_findings(self, findings: Iterable[Finding]) -> None:
+        """Save ``findings`` in the record, in place of those so far."""
+        self.record = self.record.with_findings(findings)
+        self.note()
+
+    def forget_retried_findings(self) -> None:
+        """Drop the findings that the next try of the action finds again, unless it solves them."""
+        self.set_findings(each for each in self.record.findings if each not in self.retried_findings)
+        self.retried_findings.clear()
 
     def note(self, **fields: object) -> None:
         """Save the current state in the record, so that it is known even if the process is killed."""

@@ -18,7 +18,7 @@ from scaler.model.summaries import host_list, shown
 from scaler.plan.plan import CombinedPlan
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator, Mapping, Sequence
     from datetime import datetime
 
     from scaler.engine.run_summary import Run
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from scaler.gateways.local.scaler_process import Commands
     from scaler.jobs.model import NamedJob
     from scaler.jobs.service import ClusterJobs
+    from scaler.model.findings import Finding
 
 
 class Preview(NamedTuple):
@@ -34,6 +35,7 @@ class Preview(NamedTuple):
     checks: list[JobCheck]
     planned: Mapping[str, Any]
     error: ScalerError | None
+    findings: Sequence[Finding] = ()
 
 
 def of(known: ClusterJobs, named: NamedJob, now: datetime, commands: Commands) -> Preview:
@@ -44,11 +46,12 @@ def of(known: ClusterJobs, named: NamedJob, now: datetime, commands: Commands) -
         alert = catch_error(lambda: guards.must_have_no_alert(job.guards))
         checks.append(_guard_check("no_alert", alert, "no alert fires"))
     planned: Mapping[str, Any] = {}
+    findings: Sequence[Finding] = ()
     if job.action.makes_run:
         result = commands.run(argv.plan(job.action, str(known.directory)), seconds=job.limit)
         if result.exit_code:
             return Preview(checks, {}, calls.error_of(result, "planning failed"))
-        planned = result.data
+        planned, findings = result.data, result.findings
     if job.action.changes:
         if short := planned.get("short"):
             checks.append(JobCheck("action", "warning", f"a run now would miss its size by {short}, and fail"))
@@ -61,9 +64,9 @@ def of(known: ClusterJobs, named: NamedJob, now: datetime, commands: Commands) -
     checks += probe.of_installed(known, [named], now)
     refusal = next((check for check in checks if check.result == "refused"), None)
     if refusal is None:
-        return Preview(checks, planned, None)
+        return Preview(checks, planned, None, findings)
     message = refusal.message if refusal.check == "sizes" else f"job {named.name} would be refused: {refusal.message}"
-    return Preview(checks, planned, GuardError(message, hint=refusal.hint))
+    return Preview(checks, planned, GuardError(message, hint=refusal.hint), findings)
 
 
 def _guard_check(key: str, refusal: ScalerError | str | None, otherwise: str) -> JobCheck:

@@ -31,7 +31,7 @@ class RelativeSize:
         self._job = record.job
         self._read_journals = read_journals
         # The job's runs since its last success, newest first. After one that was interrupted, this run continues it.
-        unsuccessful = takewhile(lambda each: each.result != "done" and each.action == record.action, previous[::-1])
+        unsuccessful = takewhile(lambda each: not each.has_completed and _is_same(each, record), previous[::-1])
         since = min((each.began for each in unsuccessful if each.result in {"interrupted", "aborted"}), default=None)
         runs = self._own_runs()
         self._running = [run.name for run in runs if run.running]
@@ -77,6 +77,11 @@ class RelativeSize:
 
     def _own_runs(self) -> list[Run]:
         return [run for run in self._read_journals().runs.values() if run.job == self._job]
+
+
+def _is_same(one: JobRecord, other: JobRecord) -> bool:
+    """Return whether both records have the same action; the order of its options may differ between releases."""
+    return sorted(one.action.split()) == sorted(other.action.split())
 
 
 def size_of(

@@ -8,6 +8,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.timeouts import scaled
 from scaler.jobs import argv
 from scaler.jobs import history as job_history
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from scaler.jobs.running.job_run import JobRun
@@ -16,7 +17,7 @@ _SECONDS = 60.0
 
 
 def write(run: JobRun) -> None:
-    """Write the reports if the job wants them, and add them to its record. If that fails, there is only a warning."""
+    """Write the reports if the job wants them, and add them to its record. A failure does not fail the job."""
     if not run.named.job.report:
         return
     record = run.record
@@ -29,6 +30,8 @@ def write(run: JobRun) -> None:
         except ScalerError as e:
             why = e.message
         if why:
-            run.say(f"warning: the report of run {each.name} was not written: {why}")
+            message = f"the report of run {each.name} was not written: {why}"
+            fix = f"scaler runs show {each.name} --html {each.name}.html --cluster {run.quoted_directory}"
+            run.add_findings(Finding.action("report-not-written", message, fix=fix))
         else:
             run.note(reports=(*run.record.reports, str(path)))

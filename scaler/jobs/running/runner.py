@@ -12,6 +12,7 @@ from scaler.errors import (
     InputError,
     NotNowError,
     ScalerError,
+    UnmetError,
 )
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import Exact
@@ -25,6 +26,8 @@ from scaler.jobs.running.calls import (
 )
 from scaler.jobs.running.job_run import ForwardedInterrupts, JobRun
 from scaler.model.durations import as_text
+from scaler.model.findings import FindingKind, as_error, of_kind
+from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -54,7 +57,9 @@ def begin(
     """Write the record of a new run; one by hand has no ``due_at``. The caller must hold the job's lock."""
     now = clock.now()
     argv = job_argv.command(named.job.action, str(directory))
-    record = job_history.new_record(cluster, named.name, shlex.join(argv), now, scheduled=bool(due_at))
+    record = job_history.new_record(
+        cluster, named.name, shlex.join(map(SECRETS.hide, argv)), now, scheduled=bool(due_at)
+    )
     job_history.write(record)
     deadline = clock.monotonic() + named.job.limit
     interrupts = ForwardedInterrupts(commands)
@@ -78,8 +83,14 @@ def run_job(run: JobRun, previous: Sequence[JobRecord]) -> None:
             error = e
         if not isinstance(error, NotNowError | BusyError | AbortedError) and not run.health_is_current:
             read_health(run)
-    run.record = run.record.with_result(error, run.clock.now())
+    run.record = run.record.with_result(error or _error_of_findings(run), run.clock.now())
     run.note(health=run.health)
+
+
+def _error_of_findings(run: JobRun) -> ScalerError | None:
+    """Return the error for what the commands have left unmet; no retry or rollback would change that."""
+    unmet = of_kind(run.record.findings, FindingKind.loss, FindingKind.unmet)
+    return as_error(unmet, UnmetError) if unmet else None
 
 
 def _try_once(run: JobRun) -> ScalerError | None:
@@ -94,6 +105,7 @@ def _try_once(run: JobRun) -> ScalerError | None:
         # After the first try, only the command can count what the job has changed already.
         if not run.has_acted or checks.blockers(run):
             checks.check_change(run, action)
+        run.forget_retried_findings()
         return run_action(run, action)
     except JobCommandError as e:
         return e.error

@@ -129,18 +129,18 @@ def close(run: JobRun, old: Run) -> None:
     job = first_run(known, old).job
     run.say(f"closing unfinished run {old.name} of job {job}: this size replaces it")
     if not old.kind.rollback_by:
-        later = run.record.later
+        findings = run.record.findings
         result = calls.call(run, argv.abandon(old.name, cluster))
         # The action does what this command leaves for later.
-        run.note(later=later)
+        run.set_findings(findings)
     elif known.undoable_hosts(known.runs[old.name]):
         result = calls.call(run, argv.roll_back(old.name, cluster))
         # Without a run, the rollback was refused, and a resume would also change the hosts that can stay as they are.
-        if result.exit_code and result.data.get("run"):
+        if result.has_failed and result.data.get("run"):
             result = _finish(run, old)
     else:
         result = _finish(run, old)
-    if result.exit_code:
+    if result.has_failed:
         raise calls.JobCommandError(calls.error_of(result, f"run {old.name} of job {job} could not be closed"))
     run.note(closed=(*run.record.closed, old.name))
 

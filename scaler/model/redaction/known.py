@@ -8,12 +8,12 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
 
-from scaler.model.redaction import forms
+from scaler.model.redaction import commands, forms
 from scaler.model.redaction.forms import HIDDEN, SHORTEST
 from scaler.model.redaction.variables import leaves, replace_leaves
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from scaler.model.redaction.variables import SingleValue
 
@@ -100,6 +100,11 @@ class Secrets:
             found.append(text)
         for secret in found:
             self.add(secret.strip("\"'"))
+
+    def learn_command(self, words: Sequence[str]) -> None:
+        """Remember each of the ``words`` of a user's command that may be a secret."""
+        for secret, name in commands.possible_secrets(words):
+            self.add(secret, name)
 
     def learn_plan(self, plan: Mapping[str, Any], *, is_recorded: bool = False) -> None:
         """Remember the secrets in the variables of the hosts of ``plan``.
