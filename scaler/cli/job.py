@@ -13,8 +13,9 @@ import typer
 
 from scaler.cli import names
 from scaler.cli.options import ClusterFlags, Commit, PlanOnly, Verbose, command_group
-from scaler.cli.output.report import Output, reporting
+from scaler.cli.output.report import reporting
 from scaler.errors import InputError, ScalerError, UnreachableError
+from scaler.model.findings import Finding, FindingKind
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -110,8 +111,7 @@ def list_jobs(*, directory: Directory = None, flags: ClusterFlags) -> None:
             {**jobs_view.row(known, named, due.get(named.name, ())), "timer": timers.get(named.name)}
             for named in known.jobs.named()
         ]
-        for warning in compare.warnings(timers):
-            report.warn(warning)
+        report.warn(*compare.findings(timers))
         report.result({"cluster": known.cluster, "jobs": rows}, lambda: jobs_view.show_list(known, rows))
 
 
@@ -156,6 +156,7 @@ def run(
         from scaler.gateways.clock import SystemClock
         from scaler.gateways.local.scaler_process import Commands
         from scaler.jobs import service
+        from scaler.jobs.readiness.result import findings_of
         from scaler.jobs.running import preview
 
         clock = SystemClock()
@@ -164,7 +165,7 @@ def run(
             named = known.find(name)
             found = preview.of(known, named, clock.now(), Commands(name))
             report.is_plan_only = True
-            report.warn(*known.findings, *found.findings)
+            report.warn(*known.findings, *found.findings, *findings_of(found.checks, FindingKind.action))
             data = jobs_view.preview_data(known, named, found)
             report.result(data, lambda: jobs_view.show_preview(known, named, found, verbose=verbose), found.error)
             return
@@ -211,10 +212,11 @@ def check(
         else:
             checks, others = ([], jobs) if no_timers else probe.of_timers(known, jobs, now, directory)
             checks += readiness.check(known, others, now) if others else []
-        error: ScalerError | None = result.error_of(checks)
-        if not error and any(each.check == result.CONNECTION for each in checks):
+        report.warn(*result.findings_of(checks, FindingKind.action))
+        error = result.error_of(checks)
+        if not error and any(each.cause == result.CONNECTION for each in checks):
             error = UnreachableError(f"cluster {known.cluster} does not answer", hint="see scaler status")
-        report.result({"checks": [each._asdict() for each in checks]}, lambda: jobs_view.show_checks(checks), error)
+        report.result({"checks": list(map(result.to_json, checks))}, lambda: jobs_view.show_checks(checks), error)
 
 
 @commands.command(epilog="Example: scaler job notify --cluster prod")
@@ -264,6 +266,7 @@ def next_times(
         coming = None if name else week.of(known.jobs, now)
         if coming:
             data["week"] = coming.model_dump(mode="json")
+            report.warn(*coming.findings)
 
         def show() -> None:
             jobs_view.show_next(chosen, due)
@@ -321,6 +324,7 @@ def install(
     host_network: HostNetwork = None,
     skip_checks: Annotated[bool, typer.Option("--skip-checks", help="Do not check that the jobs can run.")] = False,
     plan: PlanOnly = False,
+    verbose: Verbose = False,
     flags: ClusterFlags,
 ) -> None:
     """Install the jobs as systemd timers, or print them as CronJobs.
@@ -331,7 +335,7 @@ def install(
     Exit code 0: the timers are installed. 3: jobs.yaml is wrong, you may not write there, or another inventory has
     units under the same cluster_name. 4: a job would fail.
     """
-    with reporting("job install", flags.output) as report:
+    with reporting("job install", flags.output, verbose=verbose) as report:
         from scaler.app.service_user import find_user
         from scaler.jobs import service
 
@@ -407,12 +411,10 @@ def _print_crontab(report: Report, known: ClusterJobs, account: ServiceUser, *, 
 
 
 def _must_pass(report: Report, checks: Sequence[JobCheck]) -> None:
-    """Print the warnings of ``checks``; raises PreflightError if a job would fail."""
-    from scaler.jobs.readiness.result import error_of
+    """Report the findings of ``checks``; raises PreflightError if a job would fail."""
+    from scaler.jobs.readiness.result import error_of, findings_of
 
-    for each in checks:
-        if each.result == "warning":
-            report.warn(each.with_hint)
+    report.warn(*findings_of(checks, FindingKind.action, FindingKind.note))
     if error := error_of(checks):
         error.hint = f"{error.hint}\nnothing was installed; to install the jobs anyway, add --skip-checks".lstrip()
         raise error
@@ -443,15 +445,15 @@ def _print_manifest(report: Report, known: ClusterJobs, options: CronJobOptions,
     build = cronjob.access if printed is Printed.rbac else cronjob.cronjobs
     manifest = build(known, read_any(known.given), options)
 
-    for warning in manifest.warnings:
-        report.warn(warning)
+    report.warn(*manifest.findings)
     if printed is Printed.cronjob:
         _say_next_times(report, known)
-        report.say("not checked: the pods' image and credentials, and the sizes; for the sizes: scaler job check")
+        unknown = "not checked: the pods' image and credentials, and the sizes; for the sizes: scaler job check"
+        report.warn(Finding.note("not-checked", unknown))
+    for command in manifest.commands:
+        message = "the pods need a Secret with the files that git does not have"
+        report.warn(Finding.action("secret-missing", message, fix=f"apply this manifest, then run: {command}"))
     report.file_result({"objects": manifest.objects, "commands": manifest.commands, "warnings": []}, manifest.text)
-    for command in manifest.commands if report.output is Output.text else ():
-        # Not wrapped, so that it can be copied.
-        typer.echo(f"next:  apply this with kubectl, then create the Secret with the files:\n{command}", err=True)
 
 
 @commands.command(epilog='Example: sudo "$(command -v scaler)" job uninstall --cluster prod')

@@ -19,6 +19,7 @@ from scaler.jobs.actions import AddNode, Reboot, RemoveNode, Scale, VerifyNodes
 from scaler.jobs.schedule import formats, systemd
 from scaler.jobs.targets import Mail
 from scaler.model.clouds import BINARY
+from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster
 from scaler.model.sizes import SizeRange
 from scaler.plan.standby import pool_title
@@ -31,8 +32,8 @@ if TYPE_CHECKING:
     from scaler.model.clouds import CloudCluster
 
 
-def check(cluster: Cluster | CloudCluster, now: datetime) -> tuple[list[InputError], list[str]]:
-    """Return the mistakes in the jobs of ``cluster``, and warnings."""
+def check(cluster: Cluster | CloudCluster, now: datetime) -> tuple[list[InputError], list[Finding]]:
+    """Return the mistakes in the jobs of ``cluster``, and what else keeps them from working as written."""
     try:
         if not (path := config_file.find(cluster.directory)):
             return [], []
@@ -40,7 +41,7 @@ def check(cluster: Cluster | CloudCluster, now: datetime) -> tuple[list[InputErr
     except InputError as e:
         return [e], []
     mistakes: list[InputError] = []
-    warnings: list[str] = []
+    findings: list[Finding] = []
     for named in (each for each in jobs.named() if each.job.enabled):
         where = f"{path}: jobs.{named.name}"
         reasons = [*_schedule_problems(named, now), *_limit_problems(named.job)]
@@ -48,12 +49,18 @@ def check(cluster: Cluster | CloudCluster, now: datetime) -> tuple[list[InputErr
             reasons += _inventory_problems(named.job, cluster) if isinstance(cluster, Cluster) else ()
         except InputError as e:
             mistakes.append(InputError(f"{where}: {e.message}", hint=e.hint))
-        warnings += [f"{where} can never run as written: {why}" for why in reasons]
-        warnings += [f"{where}: {what}" for what in _empty_values(named.job)]
+        for why in reasons:
+            message = f"{where} can never run as written: {why}"
+            findings.append(Finding.action("job-cannot-run", message, fix="correct the job, or disable it"))
+        findings += _empty_values(named.job, where)
         if (command := named.job.guards.no_alert) and not shutil.which(command[0]):
-            warnings.append(f"{where} cannot run on this machine: no_alert needs the program {command[0]}")
-    of_file = [*_crossing_limits(jobs), *_target_problems(jobs)]
-    return mistakes, [*warnings, *(f"{path}: {problem}" for problem in of_file)]
+            message = f"{where} cannot run on this machine: no_alert needs the program {command[0]}"
+            findings.append(Finding.action("missing-programs", message, fix="install it where the jobs run"))
+    for why in _crossing_limits(jobs):
+        findings.append(Finding.action("job-limits-cross", f"{path}: {why}", fix="set both in it"))
+    fix = "correct that where the jobs run, and test it there: scaler job notify"
+    findings += [Finding.action("not-notified", f"{path}: {why}", fix=fix) for why in _target_problems(jobs)]
+    return mistakes, findings
 
 
 def _crossing_limits(jobs: Jobs) -> Iterator[str]:
@@ -64,7 +71,7 @@ def _crossing_limits(jobs: Jobs) -> Iterator[str]:
             continue
         for other, earlier in actions.items():
             if earlier.pool == action.pool and action.limits.within(earlier.limits).is_empty:
-                yield f"jobs.{name} fails after {other}, since min would be above max: set both in it"
+                yield f"jobs.{name} fails after {other}, since min would be above max"
                 break
 
 
@@ -177,9 +184,10 @@ def _size_problems(action: Scale, cluster: Cluster, hosts: int) -> Iterator[str]
         yield f"its size is {size}, and the inventory allows {pool_title(action.pool)} {least} to {most} workers"
 
 
-def _empty_values(job: Job) -> Iterator[str]:
+def _empty_values(job: Job, where: str) -> Iterator[Finding]:
+    fix = "if that is meant, delete the key"
     if isinstance(job.action, VerifyNodes) and "hosts" in job.action.model_fields_set and not job.action.hosts:
-        yield "hosts is empty, so all workers are verified; if that is meant, delete the key"
+        yield Finding.action("empty-job-key", f"{where}: hosts is empty, so all workers are verified", fix=fix)
     for key in sorted(job.guards.model_fields_set):
         if getattr(job.guards, key) is None:
-            yield f"{key} has no value, so the guard is off; if that is meant, delete the key"
+            yield Finding.action("empty-job-key", f"{where}: {key} has no value, so the guard is off", fix=fix)

@@ -20,7 +20,7 @@ def of_status(data: Mapping[str, Any]) -> Health | None:
     """Return the health in the ``data`` of ``scaler status``, for metrics and guards; None if there is no data."""
     if not data:
         return None
-    fields = {key: value for key, value in data.items() if key != "problems"}
+    fields = {key: value for key, value in data.items() if key not in {"problems", "later", "warnings"}}
     problems = tuple(each["message"] for each in data.get("problems") or () if not each.get("warning"))
     if "region" in fields:
         return _of_cloud(CloudStatus.model_validate(fields), problems)

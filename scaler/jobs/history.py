@@ -137,8 +137,10 @@ class JobRecord(AliasedValue):
     @property
     def findings_in_message(self) -> list[Finding]:
         """Return the findings for which the job has failed; ``message`` and ``hint`` show them."""
-        unmet = of_kind(self.findings, FindingKind.unmet) if self.only_findings else []
-        return [*of_kind(self.findings, FindingKind.loss), *unmet]
+        # A refusal or a failed step can have only some of the unmet findings in its message.
+        unmet = of_kind(self.findings, FindingKind.unmet)
+        shown = [each for each in unmet if self.only_findings or each.problem in self.message]
+        return [*of_kind(self.findings, FindingKind.loss), *shown]
 
     @property
     def has_completed(self) -> bool:

@@ -44,7 +44,7 @@ class Reporting(Value):
 
     @classmethod
     def of(cls, cluster: str, jobs: Jobs, earlier: Reporting | None = None, broken: Iterable[str] = ()) -> Reporting:
-        """Return that part of ``jobs``, with the schedules that they had ``earlier``; ``broken`` jobs stay as they were."""
+        """Return that part of ``jobs``, with their ``earlier`` schedules; ``broken`` jobs stay as they were."""
         unknown = JobReporting(notify=jobs.notify, keep=0)
         by_job = {name: earlier.for_job(name) if earlier else unknown for name in broken}
         for named in jobs.named():

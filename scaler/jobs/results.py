@@ -54,10 +54,8 @@ class Reporter:
             history.write(record, keep=own.keep)
             notified.save(record, deliveries)
         except OSError as e:
-            message, place = (
-                f"the record cannot be written: {e.strerror}",
-                history.directory(record.cluster, record.job),
-            )
+            message = f"the record cannot be written: {e.strerror}"
+            place = history.directory(record.cluster, record.job)
             return _with_more(record, [Finding.action("record-not-written", message, fix=_FREE, subject=str(place))])
         return record
 

@@ -81,7 +81,7 @@ class ClusterJobs(NamedTuple):
 
 
 def read(cluster: str, needed: Collection[str] = ()) -> ClusterJobs:
-    """Read the jobs of ``cluster``. Raise InputError with all errors of the file, unless the ``needed`` jobs can run."""
+    """Read the jobs of ``cluster``. Raise InputError with all errors, unless the ``needed`` jobs can run."""
     directory = directory_of(cluster)
     inventory = read_any(cluster)
     kind = inventory.settings.kind if isinstance(inventory, CloudCluster) else BINARY
@@ -138,9 +138,8 @@ def _last_reporting(cluster: str, name: str) -> Reporting | None:
         saved = last_valid.load(directory)
         if saved and name in saved.jobs:
             return saved
-        present = Reporting.of(
-            saved.cluster if saved else read_any(cluster).name, config_file.read_valid_part(directory, name)
-        )
+        cluster_name = saved.cluster if saved else read_any(cluster).name
+        present = Reporting.of(cluster_name, config_file.read_valid_part(directory, name))
         return present if name in present.jobs else saved or present
     return None
 

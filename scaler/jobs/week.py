@@ -11,6 +11,7 @@ from scaler.jobs import due
 from scaler.jobs.actions import Repair, Scale
 from scaler.jobs.schedule import systemd
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -54,6 +55,17 @@ class Week(Value):
     begins: datetime
     pools: tuple[PoolWeek, ...]
     collisions: tuple[Collision, ...]
+
+    @property
+    def findings(self) -> list[Finding]:
+        """Return a finding for each collision."""
+        found = []
+        for collision in self.collisions:
+            when = f"{collision.at.astimezone(self.begins.tzinfo):%a %Y-%m-%d %H:%M}"
+            effect = "they set different sizes for one pool" if collision.sizes_conflict else "they wait for each other"
+            message = f"jobs {', '.join(collision.jobs)} collide, first on {when}: {effect}"
+            found.append(Finding.action("jobs-collide", message, fix="give them different times in jobs.yaml"))
+        return found
 
 
 class _Start(NamedTuple):

@@ -13,9 +13,10 @@ from scaler.cli.output.console import out, paragraph
 from scaler.jobs import argv, history
 from scaler.jobs.actions import Apply
 from scaler.jobs.model import DAYS
-from scaler.jobs.readiness.result import CONNECTION, NOT_CHECKED
+from scaler.jobs.readiness.result import NOT_CHECKED, Passed, result_of, to_json
 from scaler.jobs.timers import calendars
 from scaler.model.durations import as_text
+from scaler.model.findings import FindingKind
 from scaler.model.inventory import Cluster
 from scaler.plan.plan import CombinedPlan
 from scaler.plan.pool_plan import read_plan
@@ -157,18 +158,21 @@ def preview_data(known: ClusterJobs, named: NamedJob, preview: Preview) -> dict[
     return {
         "job": named.name,
         "command": command(known, named),
-        "checks": [check._asdict() for check in preview.checks],
+        "checks": list(map(to_json, preview.checks)),
         "plan": preview.planned.get("plan"),
         "changed": False,
     }
 
 
 def show_checks(checks: Iterable[JobCheck]) -> None:
-    """Print a line for each check."""
+    """Print a line for each check; the report prints the actions, and the next steps of refusals."""
     for check in checks:
-        mark, style = _MARKS[check.result]
-        name = "" if check.check in {NOT_CHECKED, CONNECTION} else f"{check.check}: "
-        text = check.with_hint if check.result == "warning" else check.message
+        kind = None if isinstance(check, Passed) else check.kind
+        if kind is FindingKind.action:
+            continue
+        mark, style = _MARKS[result_of(check)]
+        name = "" if check.cause == NOT_CHECKED else f"{to_json(check)['check']}: "
+        text = str(check) if kind is FindingKind.note else check.message
         paragraph(out(), f"{mark} {name}{hints.add_cluster_option(text)}", style)
 
 
@@ -178,10 +182,14 @@ def show_preview(known: ClusterJobs, named: NamedJob, preview: Preview, *, verbo
     console.print(f"job {named.name}: {command(known, named)}", style="bold", soft_wrap=True)
     show_checks(preview.checks)
     if (fields := preview.planned.get("plan")) and known.inventory:
+        # A plan in JSON has only their texts.
+        findings = {"warnings": tuple(preview.findings)}
         if isinstance(named.job.action, Apply) and isinstance(known.inventory, Cluster):
-            _show_rounds(CombinedPlan.model_validate(fields), known.inventory, verbose=verbose)
+            _show_rounds(
+                CombinedPlan.model_validate(fields).model_copy(update=findings), known.inventory, verbose=verbose
+            )
             return
-        plan = read_plan(fields)
+        plan = read_plan(fields).model_copy(update=findings)
         plan_view.show(plan, known.inventory, verbose=verbose)
         if plan.empty and not plan.present and named.job.action.changes:
             console.print("nothing would change")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from scaler.cli.output.console import out, paragraph
+from scaler.cli.output.console import out
 from scaler.jobs.week import DAYS
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ _BARS, _ASCII_BARS = "▁▂▃▄▅▆▇█", "_.-:=+*#"
 
 
 def show(week: Week) -> None:
-    """Print the sizes of the pools, and the jobs that collide."""
+    """Print the sizes of the pools."""
     console, zone = out(), week.begins.tzinfo
     if week.pools:
         by_name = {pool.pool or "all workers": pool for pool in week.pools}
@@ -30,10 +30,6 @@ def show(week: Week) -> None:
         console.print(f"{'':{width}}  {' '.join(days)}".rstrip(), soft_wrap=True)
         for name, pool in by_name.items():
             console.print(f"{name:{width}}  {_line(pool, week.begins, bars)}", soft_wrap=True)
-    for collision in week.collisions:
-        effect = "they set different sizes for one pool" if collision.sizes_conflict else "they wait for each other"
-        when = f"{collision.at.astimezone(zone):%a %Y-%m-%d %H:%M}"
-        paragraph(console, f"warning: jobs {', '.join(collision.jobs)} collide, first on {when}: {effect}", "yellow")
 
 
 def _line(pool: PoolWeek, begins: datetime, bars: str) -> str:

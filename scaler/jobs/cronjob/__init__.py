@@ -19,6 +19,7 @@ from scaler.jobs.cronjob import files, pod, rbac
 from scaler.jobs.schedule import formats, systemd, time_zones
 from scaler.jobs.targets import Mail
 from scaler.model.endpoints import join_host_port
+from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster
 from scaler.model.versions import reached
 
@@ -54,7 +55,7 @@ class Manifest(NamedTuple):
 
     objects: Sequence[JsonObject]
     commands: Sequence[str] = ()
-    warnings: Sequence[str] = ()
+    findings: Sequence[Finding] = ()
 
     @property
     def text(self) -> str:
@@ -96,12 +97,14 @@ def cronjobs(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJ
             if not _needs_ca_keys(named)
         ),
     ]
-    warnings = [*_warnings(known, settings, version), *_missing_in_pods(known, settings)]
+    findings = [*_limits_of_cronjobs(known, settings, version), *_missing_in_pods(known, settings)]
     if host_network and options.namespace:
-        warnings.append(f"the pods use the network of their node, which namespace {namespace} must allow")
+        message = "the pods use the network of their node"
+        findings.append(Finding.action("host-network", message, fix=f"allow that in namespace {namespace}"))
     if not options.image:
-        warnings.append(f"the image is {image}, which no registry has: push yours, and name it with --image")
-    return Manifest(objects, [_secret_command(found, namespace)] if found.by_key else [], warnings)
+        message = f"the image is {image}, which no registry has"
+        findings.append(Finding.action("no-image", message, fix="push yours, and name it with --image"))
+    return Manifest(objects, [_secret_command(found, namespace)] if found.by_key else [], findings)
 
 
 def _secret_command(found: files.PodFiles, namespace: str) -> str:
@@ -212,52 +215,61 @@ def _cronjob(
     return _object(api_version, "CronJob", named.name, namespace, spec=spec)
 
 
-def _repository_warnings(repository: files.Repository, admin_kubeconfig: Path) -> Iterator[str]:
+def _repository_findings(repository: files.Repository, admin_kubeconfig: Path) -> Iterator[Finding]:
     if not re.match(r"[^/]+:", repository.url.removeprefix("file:")):
-        yield f"the repository {repository.url} is a directory: name one that pods can reach with --repository"
+        message = f"the repository {repository.url} is a directory"
+        yield Finding.action("local-repository", message, fix="name one that pods can reach with --repository")
     if not repository.is_pushed:
-        yield f"the pods use the branch {repository.branch} of the remote, and the inventory here differs from it"
+        message = f"the pods use the branch {repository.branch} of the remote, and the inventory here differs from it"
+        yield Finding.action("inventory-not-pushed", message, fix="commit the inventory, and push it")
     if admin_kubeconfig in repository.tracked:
-        yield f"{admin_kubeconfig} is in git, so the pods use it in place of their service account"
+        message = f"{admin_kubeconfig} is in git, so the pods use it in place of their service account"
+        yield Finding.action("kubeconfig-in-git", message, fix=f"git rm --cached {shlex.quote(str(admin_kubeconfig))}")
 
 
-def _warnings(known: ClusterJobs, settings: pod.PodSettings, version: str) -> Iterator[str]:
+def _limits_of_cronjobs(known: ClusterJobs, settings: pod.PodSettings, version: str) -> Iterator[Finding]:
     """Yield what a timer can do, and a CronJob cannot."""
     jobs = known.jobs.named()
     for named in filter(_needs_ca_keys, jobs):
-        yield (
+        yield Finding.action(
+            "no-cronjob",
             f"job {named.name} has no CronJob, since a renewal needs the keys of the CAs and replaces the admin "
-            f"kubeconfig; schedule it on the machine that has them: scaler job run {named.name} --scheduled"
+            "kubeconfig",
+            fix=f"schedule it on the machine that has them: scaler job run {named.name} --scheduled",
         )
     actions = {named.name: named.job.action for named in jobs if named.job.action.changes}
     draining = [name for name, action in actions.items() if isinstance(action, Reboot | Apply)]
     if draining and not settings.remote:
-        yield f"job {draining[0]} cannot drain the node that its own pod is on: run it elsewhere with --remote"
+        message = f"job {draining[0]} cannot drain the node that its own pod is on"
+        yield Finding.action("drains-own-node", message, fix="run it elsewhere with --remote")
     if version and not reached(version, _TIME_ZONES):
-        yield f"Kubernetes {version} reads schedules in the time zone of kube-controller-manager, which must be UTC"
+        message = f"Kubernetes {version} reads schedules in the time zone of kube-controller-manager"
+        yield Finding.action("schedule-time-zone", message, fix="make sure that this is UTC")
     if known.jobs.metrics:
-        yield "a pod cannot write metrics for node_exporter: alert on the CronJobs with kube-state-metrics"
+        message = "a pod cannot write metrics for node_exporter"
+        yield Finding.action("no-metrics", message, fix="alert on the CronJobs with kube-state-metrics")
     if delayed := [named.name for named in jobs if named.job.random_delay]:
-        yield f"a CronJob has no random_delay: {', '.join(delayed)}"
+        yield Finding.note("no-random-delay", f"a CronJob has no random_delay: {', '.join(delayed)}")
 
 
-def _missing_in_pods(known: ClusterJobs, settings: pod.PodSettings) -> Iterator[str]:
+def _missing_in_pods(known: ClusterJobs, settings: pod.PodSettings) -> Iterator[Finding]:
     """Yield what this machine has, and a pod only after further steps."""
     cluster, repository, jobs = settings.cluster, settings.files.repository, known.jobs.named()
     for store in {settings.store(named.job) for named in jobs} - {""}:
-        yield (
-            f"binaries is the directory {store}: set it to a mirror, or the pods need the PersistentVolumeClaim "
-            f"{pod.STORE} with a copy of it"
-        )
-    yield from _repository_warnings(repository, cluster.settings.admin_kubeconfig) if repository else ()
+        fix = f"set it to a mirror, or create the PersistentVolumeClaim {pod.STORE} with a copy of it"
+        yield Finding.action("local-binaries", f"binaries is the directory {store}", fix=fix)
+    yield from _repository_findings(repository, cluster.settings.admin_kubeconfig) if repository else ()
     if missing := [str(path) for path in settings.files.by_key.values() if not path.is_file()]:
-        yield f"the Secret {pod.FILES} needs files that this machine lacks: {', '.join(missing)}"
+        message = f"the Secret {pod.FILES} needs files that this machine lacks: {', '.join(missing)}"
+        yield Finding.action("missing-files", message, fix="create the Secret on a machine that has them")
     targets = [target for named in jobs for target in named.notify]
     for name in sorted({each.credential for target in targets for each in target.secrets if each.credential}):
         if name not in settings.files.by_key:
-            yield f"add the credential {name} to the Secret {pod.FILES}, as the key {name}"
+            fix = f"add it to the Secret {pod.FILES}, as the key {name}"
+            yield Finding.action("missing-credential", f"the pods lack the credential {name}", fix=fix)
     if programs := list(_programs(cluster, jobs)):
-        yield f"add the programs that the jobs run to the image: {', '.join(dict.fromkeys(programs))}"
+        message = f"the jobs run other programs: {', '.join(dict.fromkeys(programs))}"
+        yield Finding.action("missing-programs", message, fix="add them to the image")
 
 
 def _programs(cluster: Cluster | CloudCluster, jobs: Sequence[NamedJob]) -> Iterator[str]:

@@ -169,7 +169,7 @@ def _removed_nodes(verbs: str) -> Iterator[Grant]:
 
 
 def _join(cluster: Cluster) -> Iterator[Grant]:
-    yield from _removed_nodes("get patch create")
+    yield from _removed_nodes("get")
     yield Grant("create", "nodes")
     yield Grant("list", "daemonsets", "apps")
     yield Grant("create watch", "certificatesigningrequests", _CERTIFICATES)

@@ -10,7 +10,14 @@ from scaler.errors import ScalerError
 from scaler.gateways import kube
 from scaler.jobs.readiness import access, files, obstacles, sizes
 from scaler.jobs.readiness.pools import ManagedPools, OwnPools
-from scaler.jobs.readiness.result import ABOUT_JOBS, PERMISSION, JobCheck, not_checked
+from scaler.jobs.readiness.result import (
+    ABOUT_JOBS,
+    PERMISSION,
+    JobCheck,
+    Passed,
+    as_action,
+    not_checked,
+)
 from scaler.model.inventory import Cluster
 
 if TYPE_CHECKING:
@@ -22,21 +29,22 @@ if TYPE_CHECKING:
     from scaler.jobs.readiness.pools import FuturePools
     from scaler.jobs.service import ClusterJobs
     from scaler.model.clouds import CloudCluster
+    from scaler.model.findings import Finding
 
 
 def check(known: ClusterJobs, jobs: Sequence[NamedJob], now: datetime) -> list[JobCheck]:
     """Check files, programs, credentials, rights, sizes, hosts and unfinished runs."""
     found = list(files.check(known, jobs))
     # The request would fail for the same reason.
-    if known.inventory is None or any(problem.check == PERMISSION for problem in found):
+    if known.inventory is None or any(problem.cause == PERMISSION for problem in found):
         return found
     try:
         with any_opened(known.inventory) as session:
             found += _check_cluster(session, known, jobs, now)
     except ScalerError as e:
         found.append(access.of_error(e))
-    if all(result.check in {*ABOUT_JOBS, "notify"} for result in found):
-        found.append(JobCheck("access", "ok", "files, programs and credentials work"))
+    if all(result.cause in {*ABOUT_JOBS, "notify"} for result in found):
+        found.append(Passed("access", "files, programs and credentials work"))
     return found
 
 
@@ -67,7 +75,7 @@ def check_offline(known: ClusterJobs, jobs: Sequence[NamedJob], now: datetime, s
     return [*found, offline_note(known.inventory)]
 
 
-def offline_note(cluster: Cluster | CloudCluster | None) -> JobCheck:
+def offline_note(cluster: Cluster | CloudCluster | None) -> Finding:
     """Return what a command cannot know about jobs if it contacts nothing."""
     limits = "the running nodes" if isinstance(cluster, Cluster) else "the pools' limits and autoscalers"
     what = f"the credentials of the jobs, and their sizes against {limits}"
@@ -75,9 +83,9 @@ def offline_note(cluster: Cluster | CloudCluster | None) -> JobCheck:
 
 
 def check_sizes(pools: FuturePools, known: ClusterJobs, jobs: Sequence[NamedJob], now: datetime) -> Iterator[JobCheck]:
-    """Yield the result of each of ``jobs`` among all enabled ones; a disabled job only gets a warning."""
+    """Yield the result of each of ``jobs`` among all enabled ones; a disabled job fails no check."""
     scheduled = [named for named in known.jobs.named() if named.job.enabled or named in jobs]
     results = sizes.check(pools, scheduled, now)
     for named in jobs:
         if result := results.get(named.name):
-            yield result if named.job.enabled else result.as_warning()
+            yield result if named.job.enabled else as_action(result)

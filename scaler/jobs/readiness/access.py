@@ -9,7 +9,11 @@ from scaler.errors import CredentialsError, InputError, ScalerError
 from scaler.gateways.kube.errors import ForbiddenError, UnauthorizedError
 from scaler.gateways.ssh import AccessError, on_each
 from scaler.jobs.actions import RemoveNode, Scale, ShowStatus, VerifyNodes
-from scaler.jobs.readiness.result import CONNECTION, JobCheck, not_checked
+from scaler.jobs.readiness.result import (
+    JobCheck,
+    not_reached,
+)
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -24,11 +28,11 @@ CREDENTIALS = "credentials"
 _LASTING = (InputError, CredentialsError, UnauthorizedError, ForbiddenError, AccessError)
 
 
-def of_error(error: ScalerError) -> JobCheck:
+def of_error(error: ScalerError) -> Finding:
     """Return what a failed request means for the jobs."""
     if isinstance(error, _LASTING):
-        return JobCheck(CREDENTIALS, "refused", error.message, error.hint)
-    return not_checked(f"the access to the cluster: {error.message}", error.hint)._replace(check=CONNECTION)
+        return Finding.unmet("credentials", error.message, fix=error.hint)
+    return not_reached("the access to the cluster", error)
 
 
 def check_logins(session: Session, jobs: Sequence[NamedJob]) -> Iterator[JobCheck]:
@@ -52,9 +56,9 @@ def check_rights(session: CloudSession, jobs: Sequence[NamedJob]) -> Iterator[Jo
     for named in jobs:
         needs = set(_needs(named.job.action))
         denied = [right for right in rights if right.state == "failed" and needs.intersection(right.needed_for)]
-        if denied:
+        if denied and (problem := denied[0].problem):
             message = f"job {named.name} needs {', '.join(right.subject for right in denied)}"
-            yield JobCheck("rights", "refused", message, denied[0].hint)
+            yield Finding.unmet("rights", message, fix=problem.fix)
 
 
 def _needs(action: Action) -> Iterator[str]:

@@ -13,7 +13,11 @@ from scaler.gateways.kube.kubeconfig_export import export
 from scaler.gateways.local.places import cache_dir
 from scaler.jobs import secrets
 from scaler.jobs.actions import Certs, Reboot, SaveSnapshot
-from scaler.jobs.readiness.result import NEW_DIRECTORY, PERMISSION, JobCheck
+from scaler.jobs.readiness.result import (
+    JobCheck,
+    as_action,
+)
+from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster
 
 if TYPE_CHECKING:
@@ -31,17 +35,17 @@ def check(known: ClusterJobs, jobs: Sequence[NamedJob], search_path: str = "") -
     search_path = search_path or os.environ.get("PATH", os.defpath)
     for path in _read_files(known):
         if _is_unreadable(path):
-            yield JobCheck(PERMISSION, "refused", f"{path} cannot be read", GIVE_ACCESS)
+            yield Finding.unmet("permission", f"{path} cannot be read", fix=GIVE_ACCESS)
     for path in dict.fromkeys(_written_directories(known, jobs)):
         yield from _check_directory(path)
     for program, purpose in programs(known, jobs).items():
         if not shutil.which(program, path=search_path):
             why = "is not executable" if "/" in program else f"is not on the PATH {search_path}"
             hint = "install it in /usr/local/bin, or name it by a full path that the user of the jobs can execute"
-            yield JobCheck("program", "refused", f"{program}, {purpose}, {why}", hint)
+            yield Finding.unmet("program", f"{program}, {purpose}, {why}", fix=hint)
     # A job also runs without its metrics and notifications.
     if known.jobs.metrics:
-        yield from map(JobCheck.as_warning, _check_directory(known.jobs.metrics))
+        yield from map(as_action, _check_directory(known.jobs.metrics))
     yield from _check_secrets(jobs)
 
 
@@ -113,9 +117,9 @@ def _check_directory(path: Path) -> Iterator[JobCheck]:
     if os.access(existing, os.W_OK | os.X_OK):
         return
     if existing != path and os.access(existing, os.X_OK):
-        yield JobCheck(NEW_DIRECTORY, "refused", f"{path} cannot be created", "create it for the user of the jobs")
+        yield Finding.unmet("new-directory", f"{path} cannot be created", fix="create it for the user of the jobs")
     else:
-        yield JobCheck("directory", "refused", f"{path} is not writable", GIVE_ACCESS)
+        yield Finding.unmet("directory", f"{path} is not writable", fix=GIVE_ACCESS)
 
 
 def _check_secrets(jobs: Sequence[NamedJob]) -> Iterator[JobCheck]:
@@ -126,4 +130,4 @@ def _check_secrets(jobs: Sequence[NamedJob]) -> Iterator[JobCheck]:
                 if not secret.credential or secrets.DIRECTORY in os.environ:
                     secrets.read(secret)
             except InputError as e:
-                yield JobCheck("notify", "warning", f"{target.display_name} cannot be notified: {e.message}", e.hint)
+                yield Finding.action("notify", f"{target.display_name} cannot be notified: {e.message}", fix=e.hint)

@@ -10,8 +10,8 @@ from scaler.engine import history
 from scaler.gateways.parallel import catch_error
 from scaler.jobs.actions import RemoveNode, Scale
 from scaler.jobs.check import unknown_hosts
-from scaler.jobs.readiness.result import JobCheck
 from scaler.jobs.running import unfinished
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -23,19 +23,21 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
 
 
-def check_hosts(known: ClusterJobs, jobs: Sequence[NamedJob], nodes: Sequence[Node]) -> Iterator[JobCheck]:
+def check_hosts(known: ClusterJobs, jobs: Sequence[NamedJob], nodes: Sequence[Node]) -> Iterator[Finding]:
     """Yield each host of a job that is neither a Node nor in the inventory."""
     names = {node.name for node in nodes}
     for named in jobs:
         action = named.job.action
         for host in unknown_hosts(action, known.inventory, names):
             message = f"job {named.name} names {host}, and the cluster has no such host"
-            problem = JobCheck("hosts", "refused", message, "correct its hosts in jobs.yaml")
-            # An earlier run of the job may have removed it.
-            yield problem.as_warning() if isinstance(action, RemoveNode) else problem
+            if isinstance(action, RemoveNode):
+                # An earlier run of the job may have removed it.
+                yield Finding.action("hosts", message, fix="correct its hosts in jobs.yaml")
+            else:
+                yield Finding.unmet("hosts", message, fix="correct its hosts in jobs.yaml")
 
 
-def check_unfinished_runs(known: ClusterJobs, jobs: Sequence[NamedJob], pools: Sequence[Pool]) -> Iterator[JobCheck]:
+def check_unfinished_runs(known: ClusterJobs, jobs: Sequence[NamedJob], pools: Sequence[Pool]) -> Iterator[Finding]:
     """Yield each job whose hosts or cloud pool a person's run blocks; the runs of jobs are closed by jobs."""
     journals = history.History(history.runs(known.cluster))
     # A run that is still going on ends by itself.
@@ -48,7 +50,7 @@ def check_unfinished_runs(known: ClusterJobs, jobs: Sequence[NamedJob], pools: S
         if isinstance(action, Scale):
             changed += [pool.id for pool in pools if action.pool in {pool.id, pool.name}]
         if refusal := find_blocking_run(known, named, journals, changed, plan={}, ignored=not_by_hand):
-            yield JobCheck("no_unfinished", "refused", f"job {named.name} is blocked: {refusal.message}", refusal.hint)
+            yield Finding.unmet("no-unfinished", f"job {named.name} is blocked: {refusal.message}", fix=refusal.hint)
 
 
 def find_blocking_run(

@@ -1,57 +1,89 @@
-"""The result of checking whether jobs can run at their times."""
+"""The result of checking whether jobs can run at their times: a finding that is unmet makes a job fail."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Literal
 
 from scaler.errors import PreflightError
+from scaler.model.findings import Finding, FindingKind, as_error
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
+
+    from scaler.errors import ScalerError
 
 # The user has no permission for a file that exists.
 PERMISSION = "permission"
 # The user cannot create a directory; an installation in systemd does that.
-NEW_DIRECTORY = "new_directory"
+NEW_DIRECTORY = "new-directory"
 # The cloud, the API or the hosts do not answer.
 CONNECTION = "connection"
-NOT_CHECKED = "not_checked"
+NOT_CHECKED = "not-checked"
 # These checks have the same result for every user.
-ABOUT_JOBS = frozenset({"sizes", "hosts", "no_unfinished"})
+ABOUT_JOBS = frozenset({"sizes", "hosts", "no-unfinished"})
+_ABOUT_TIME = frozenset({"enabled", "window", "skip-dates"})
 
 
-class JobCheck(NamedTuple):
-    """One condition of a job, like a key in its file, and what it would do to a run."""
+@dataclass(frozen=True)
+class Passed:
+    """A check that has found nothing; ``cause`` is that of its finding otherwise."""
 
-    check: str
-    result: Literal["ok", "warning", "skipped", "refused"]
+    cause: str
     message: str
-    hint: str = ""
-
-    @property
-    def with_hint(self) -> str:
-        """The message and the next step."""
-        return f"{self.message}; {self.hint}" if self.hint else self.message
-
-    def as_warning(self) -> JobCheck:
-        """Return the check with a warning in place of a refusal."""
-        return self._replace(result="warning") if self.result == "refused" else self
 
 
-def not_checked(what: str, hint: str = "") -> JobCheck:
-    """Return the note that ``what`` is unknown."""
-    return JobCheck(NOT_CHECKED, "warning", f"not checked: {what}", hint)
+JobCheck = Finding | Passed
 
 
-def refusals(checks: Iterable[JobCheck]) -> list[JobCheck]:
-    """Return the checks that would make a job fail."""
-    return [check for check in checks if check.result == "refused"]
+def result_of(check: JobCheck) -> Literal["ok", "warning", "skipped", "refused"]:
+    """Return what ``check`` would do to a run."""
+    if isinstance(check, Passed):
+        return "ok"
+    if check.kind is FindingKind.unmet:
+        return "refused"
+    return "skipped" if check.cause in _ABOUT_TIME else "warning"
 
 
-def error_of(checks: Iterable[JobCheck]) -> PreflightError | None:
-    """Return one error for all refusals; None if there is none."""
-    failed = refusals(checks)
-    if not failed:
-        return None
-    hints = dict.fromkeys(check.hint for check in failed if check.hint)
-    return PreflightError("\n".join(check.message for check in failed), hint="\n".join(hints))
+def to_json(check: JobCheck) -> dict[str, str]:
+    """Return ``check`` for programs; its name is written like a key of ``jobs.yaml``."""
+    hint = check.fix if isinstance(check, Finding) else ""
+    return {"check": check.cause.replace("-", "_"), "result": result_of(check), "message": check.message, "hint": hint}
+
+
+def from_json(fields: Mapping[str, str]) -> JobCheck:
+    """Return a check in the output of ``scaler job check``."""
+    cause = fields["check"].replace("_", "-")
+    if fields["result"] == "ok":
+        return Passed(cause, fields["message"])
+    kind = FindingKind.unmet if fields["result"] == "refused" else FindingKind.action
+    return Finding(FindingKind.note if cause == NOT_CHECKED else kind, cause, fields["message"], fields["hint"])
+
+
+def as_action(check: JobCheck) -> JobCheck:
+    """Return ``check`` so that it does not stop the command."""
+    if isinstance(check, Finding) and check.kind is FindingKind.unmet:
+        return replace(check, kind=FindingKind.action)
+    return check
+
+
+def not_checked(what: str, how: str = "") -> Finding:
+    """Return the note that ``what`` is unknown, and ``how`` to check it."""
+    return replace(Finding.note("not-checked", f"not checked: {what}"), fix=how)
+
+
+def not_reached(what: str, error: ScalerError) -> Finding:
+    """Return that ``what`` is unknown because of an outage."""
+    fix = error.hint or "repeat the checks: scaler job check"
+    return Finding.action("connection", f"not checked: {what}: {error.message}", fix=fix)
+
+
+def findings_of(checks: Iterable[JobCheck], *kinds: FindingKind) -> list[Finding]:
+    """Return those of ``checks`` that are findings of one of ``kinds``."""
+    return [check for check in checks if isinstance(check, Finding) and check.kind in kinds]
+
+
+def error_of(checks: Iterable[JobCheck]) -> ScalerError | None:
+    """Return one error for all checks that would make a job fail; None if there is none."""
+    failed = findings_of(checks, FindingKind.unmet)
+    return as_error(failed, PreflightError) if failed else None

@@ -12,7 +12,14 @@ from scaler.errors import GuardError, ScalerError
 from scaler.jobs import due, guards
 from scaler.jobs.actions import AddNode, RemoveNode, Scale
 from scaler.jobs.history import Health
-from scaler.jobs.readiness.result import JobCheck, not_checked
+from scaler.jobs.readiness.result import (
+    JobCheck,
+    Passed,
+    as_action,
+    not_checked,
+    result_of,
+)
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -38,10 +45,10 @@ def check(pools: FuturePools, jobs: Sequence[NamedJob], now: datetime) -> dict[s
     found, until = _simulate(pools, jobs, now)
     results = {}
     for named in jobs:
-        passed = JobCheck("sizes", "ok", f"the size of job {named.name} is allowed at each time until {until:%Y-%m-%d}")
+        passed = Passed("sizes", f"the size of job {named.name} is allowed at each time until {until:%Y-%m-%d}")
         unknown = not_checked(f"the size of job {named.name}, which has no known time until {until:%Y-%m-%d}")
         problems = found.get(named.name, [unknown])
-        results[named.name] = min(problems, key=lambda problem: problem.result != "refused", default=passed)
+        results[named.name] = min(problems, key=lambda problem: result_of(problem) != "refused", default=passed)
     return results
 
 
@@ -80,7 +87,7 @@ def _simulate_run(pools: FuturePools, named: NamedJob, time: datetime) -> tuple[
     try:
         after = _apply(pools, named)
     except ScalerError as e:
-        return pools, [JobCheck("sizes", "refused", f"{failure}: {e.message}", _hint(named, e))]
+        return pools, [Finding.unmet("sizes", f"{failure}: {e.message}", fix=_hint(named, e))]
     return after, list(_risks(pools, after, named, failure))
 
 
@@ -92,7 +99,8 @@ def _risks(before: FuturePools, after: FuturePools, named: NamedJob, failure: st
     size = after.size(action)
     wanted = action.allowed_sizes.closest_to(size) if action.allowed_sizes else before.size(action) + action.change
     if size != wanted:
-        yield JobCheck("sizes", "warning", f"{failure}: its hosts allow only a size of {size}, not {wanted}")
+        message = f"{failure}: its hosts allow only a size of {size}, not {wanted}"
+        yield Finding.action("sizes", message, fix="put more hosts on standby, or change the size in jobs.yaml")
     for extreme in before.extremes(action):
         try:
             _apply(extreme, named)
@@ -100,7 +108,8 @@ def _risks(before: FuturePools, after: FuturePools, named: NamedJob, failure: st
             # A job's guards are meant for unusual sizes. Other refusals come whenever the job has something to do.
             is_unusual = isinstance(e, _JobGuardError) or action.change
             message = f"{failure} if the autoscaler has left {extreme.size(action)} nodes: {e.message}"
-            yield JobCheck("sizes", "warning" if is_unusual else "refused", message, _hint(named, e))
+            problem = Finding.unmet("sizes", message, fix=_hint(named, e))
+            yield as_action(problem) if is_unusual else problem
 
 
 def _hint(named: NamedJob, error: ScalerError) -> str:

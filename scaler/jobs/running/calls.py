@@ -88,7 +88,10 @@ def _record_findings(run: JobRun, argv: Sequence[str], result: CommandResult) ->
         # They apply only if the plan runs, and then its command has them too.
         run.note()
         return
-    run.add_findings(*result.findings)
+    changed_hosts = {name for key in run.record.hosts_by_change for name in result.data.get(key) or ()}
+    # This command knows the present state of the hosts that it has changed.
+    earlier = [each for each in run.record.findings if each.subject not in changed_hosts]
+    run.set_findings([*earlier, *result.findings])
     if not result.has_failed:
         return
     has_changed = result.data.get("changed")

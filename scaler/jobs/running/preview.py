@@ -11,9 +11,10 @@ from scaler.gateways.timeouts import scaled
 from scaler.jobs import apply_guards, argv, due, guards, health, readiness
 from scaler.jobs.actions import Apply
 from scaler.jobs.readiness import obstacles
-from scaler.jobs.readiness.result import JobCheck, refusals
+from scaler.jobs.readiness.result import JobCheck, Passed, findings_of
 from scaler.jobs.running import calls, takeover
 from scaler.jobs.timers import probe
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.summaries import host_list, shown
 from scaler.plan.plan import CombinedPlan
 
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
     from scaler.gateways.local.scaler_process import Commands
     from scaler.jobs.model import NamedJob
     from scaler.jobs.service import ClusterJobs
-    from scaler.model.findings import Finding
 
 
 class Preview(NamedTuple):
@@ -54,40 +54,42 @@ def of(known: ClusterJobs, named: NamedJob, now: datetime, commands: Commands) -
         planned, findings = result.data, result.findings
     if job.action.changes:
         if short := planned.get("short"):
-            checks.append(JobCheck("action", "warning", f"a run now would miss its size by {short}, and fail"))
+            message = f"a run now would miss its size by {short}, and fail"
+            checks.append(Finding.action("action", message, fix="remove the obstacles, or change the job's size"))
         checks += _unfinished_run_checks(known, named, planned)
         size_checks = _apply_checks if isinstance(job.action, Apply) else _size_checks
         checks += size_checks(known, named, planned, commands)
     # An unfinished run that blocks the plan is reported once.
-    refused = {check.check for check in refusals(checks)}
-    checks += [check for check in readiness.check(known, [named], now) if check.check not in refused]
+    refused = {check.cause for check in findings_of(checks, FindingKind.unmet)}
+    checks += [check for check in readiness.check(known, [named], now) if check.cause not in refused]
     checks += probe.of_installed(known, [named], now)
-    refusal = next((check for check in checks if check.result == "refused"), None)
+    refusal = next(iter(findings_of(checks, FindingKind.unmet)), None)
     if refusal is None:
         return Preview(checks, planned, None, findings)
-    message = refusal.message if refusal.check == "sizes" else f"job {named.name} would be refused: {refusal.message}"
-    return Preview(checks, planned, GuardError(message, hint=refusal.hint), findings)
+    message = refusal.message if refusal.cause == "sizes" else f"job {named.name} would be refused: {refusal.message}"
+    return Preview(checks, planned, GuardError(message, hint=refusal.fix), findings)
 
 
 def _guard_check(key: str, refusal: ScalerError | str | None, otherwise: str) -> JobCheck:
     """Return the result of the guard ``key``; ``otherwise`` is its message if there is no ``refusal``."""
+    cause = key.replace("_", "-")
     if not refusal:
-        return JobCheck(key, "ok", otherwise)
+        return Passed(cause, otherwise)
     if isinstance(refusal, str):
-        return JobCheck(key, "refused", refusal, f"change the job's action or its {key} in jobs.yaml")
-    return JobCheck(key, "refused", refusal.message, refusal.hint)
+        return Finding.unmet(cause, refusal, fix=f"change the job's action or its {key} in jobs.yaml")
+    return Finding.unmet(cause, refusal.message, fix=refusal.hint)
 
 
 def _time_checks(named: NamedJob, now: datetime) -> Iterator[JobCheck]:
     job = named.job
     if not job.enabled:
-        yield JobCheck("enabled", "skipped", "the job is disabled, and runs only by hand")
+        yield Finding.note("enabled", "the job is disabled, and runs only by hand")
     if closed := guards.outside_window(job.window, now, named.time_zone):
-        yield JobCheck("window", "skipped", f"a run now would be skipped: {closed}")
+        yield Finding.note("window", f"a run now would be skipped: {closed}")
     else:
-        yield JobCheck("window", "ok", "open" if job.window else "any time")
+        yield Passed("window", "open" if job.window else "any time")
     if holiday := due.why_skipped_date(named, now):
-        yield JobCheck("skip_dates", "skipped", f"a run now would be skipped: {holiday}")
+        yield Finding.note("skip-dates", f"a run now would be skipped: {holiday}")
 
 
 def _unfinished_run_checks(known: ClusterJobs, named: NamedJob, planned: Mapping[str, Any]) -> Iterator[JobCheck]:
@@ -96,11 +98,11 @@ def _unfinished_run_checks(known: ClusterJobs, named: NamedJob, planned: Mapping
     replaced = {run.name for run in takeover.replaced_runs(named, known.jobs.named(), journals)}
     for run in journals.unfinished():
         if run.job == named.name and isinstance(named.job.action, Apply):
-            yield JobCheck("no_unfinished", "warning", f"the plan below continues run {run.name} ({run.change})")
+            yield Finding.note("no-unfinished", f"the plan below continues run {run.name} ({run.change})")
         elif run.name in replaced or run.job == named.name:
             first = _describe_closing(journals, run) if run.name in replaced else "resumed"
             message = f"run {run.name} ({run.change}) would first be {first}; the plan below does not include that"
-            yield JobCheck("no_unfinished", "warning", message)
+            yield Finding.note("no-unfinished", message)
     if not named.job.guards.no_unfinished:
         return
     hosts = {*guards.planned_hosts(planned), *named.job.action.named_hosts}

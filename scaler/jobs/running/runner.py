@@ -57,9 +57,8 @@ def begin(
     """Write the record of a new run; one by hand has no ``due_at``. The caller must hold the job's lock."""
     now = clock.now()
     argv = job_argv.command(named.job.action, str(directory))
-    record = job_history.new_record(
-        cluster, named.name, shlex.join(map(SECRETS.hide, argv)), now, scheduled=bool(due_at)
-    )
+    action = shlex.join(map(SECRETS.hide, argv))
+    record = job_history.new_record(cluster, named.name, action, now, scheduled=bool(due_at))
     job_history.write(record)
     deadline = clock.monotonic() + named.job.limit
     interrupts = ForwardedInterrupts(commands)
@@ -98,6 +97,7 @@ def _try_once(run: JobRun) -> ScalerError | None:
     try:
         earlier_runs.close_replaced_runs(run)
         earlier_runs.resume_own_runs(run)
+        run.forget_retried_findings()
         if run.relative_size and run.record.resumed and not run.has_acted:
             # The resumed run has applied the relative size.
             return None
@@ -105,7 +105,6 @@ def _try_once(run: JobRun) -> ScalerError | None:
         # After the first try, only the command can count what the job has changed already.
         if not run.has_acted or checks.blockers(run):
             checks.check_change(run, action)
-        run.forget_retried_findings()
         return run_action(run, action)
     except JobCommandError as e:
         return e.error

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Literal
 from scaler.gateways.local import units
 from scaler.jobs.targets import Mail
 from scaler.jobs.timers import calendars, install, installed
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
@@ -21,11 +22,11 @@ if TYPE_CHECKING:
     from scaler.jobs.timers.installed import JobUnit
 
 TimerState = Literal["installed", "missing", "outdated", "disabled", "unneeded"]
-_PROBLEMS: dict[TimerState, str] = {
-    "missing": "no timer on this machine starts {jobs}; unless cron or CronJobs do that",
-    "outdated": "outdated timers: {jobs}; to update them",
-    "disabled": "timers that are disabled in systemd: {jobs}; to enable them",
-    "unneeded": "timers of jobs that are disabled or deleted: {jobs}; to remove them",
+_PROBLEMS: dict[TimerState, tuple[str, str]] = {
+    "missing": ("no timer on this machine starts {jobs}", "unless cron or CronJobs do that"),
+    "outdated": ("outdated timers: {jobs}", "to update them"),
+    "disabled": ("timers that are disabled in systemd: {jobs}", "to enable them"),
+    "unneeded": ("timers of jobs that are disabled or deleted: {jobs}", "to remove them"),
 }
 # A replacement for a time that the clock skips. Which of them a timer has depends on when it was installed.
 _SINGLE_TIME = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d ")
@@ -55,11 +56,12 @@ def states(known: ClusterJobs, now: datetime, directory: Path | None = None) -> 
     return found
 
 
-def warnings(timers: Mapping[str, TimerState]) -> Iterator[str]:
-    """Yield a line for the timers that have the same problem."""
-    for problem, text in _PROBLEMS.items():
+def findings(timers: Mapping[str, TimerState]) -> Iterator[Finding]:
+    """Yield a finding for the timers that have the same problem."""
+    for problem, (text, purpose) in _PROBLEMS.items():
         if jobs := [job for job, state in timers.items() if state == problem]:
-            yield f"{text.format(jobs=shown(host_list(jobs)))}: scaler job install"
+            message = text.format(jobs=shown(host_list(jobs)))
+            yield Finding.action("timers-differ", message, fix=f"{purpose}: scaler job install")
 
 
 def _timer_matches(timer: JobUnit, named: NamedJob, expressions: Sequence[str]) -> bool:

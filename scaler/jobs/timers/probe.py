@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
@@ -19,10 +20,15 @@ from scaler.jobs.readiness.result import (
     NOT_CHECKED,
     PERMISSION,
     JobCheck,
+    Passed,
+    as_action,
+    from_json,
     not_checked,
+    not_reached,
 )
 from scaler.jobs.timers import installed, search_path
 from scaler.jobs.timers.compare import is_missing
+from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster
 
 if TYPE_CHECKING:
@@ -61,24 +67,24 @@ def of_new_units(
         change = by_name[f"{units.name(known.cluster, named.name)}.service"]
         files[named.name] = (change.path, change.text)
     if manager and _is_created(known):
-        return [check for check in _of_units(known, files, now, manager) if check.check != NEW_DIRECTORY]
+        return [check for check in _of_units(known, files, now, manager) if check.cause != NEW_DIRECTORY]
     found = _of_units(known, files, now, None, offline=True)
-    return [check if check.check == PERMISSION else check.as_warning() for check in found]
+    return [check if check.cause == PERMISSION else as_action(check) for check in found]
 
 
 def of_crontab(known: ClusterJobs, account: ServiceUser, now: datetime) -> list[JobCheck]:
-    """Check the lines of a crontab. There are only warnings: an empty output would erase the user's crontab."""
+    """Check the lines of a crontab. Nothing is refused: an empty output would erase the user's crontab."""
     services = {}
     for named in known.enabled:
         variables = {**account.settings, "PATH": search_path.of(known, named, account.user)}
         services[named.name] = parse_unit(f"[Service]\nUser={account.user}", _setting(variables))
-    return [check.as_warning() for check in _of_services(known, services, now, None, offline=not _is_created(known))]
+    return [as_action(check) for check in _of_services(known, services, now, None, offline=not _is_created(known))]
 
 
 def of_installed(known: ClusterJobs, jobs: Sequence[NamedJob], now: datetime) -> list[JobCheck]:
     """Check the installed timers of ``jobs``, without the checks that are the same for every user."""
     found, _ = of_timers(known, jobs, now)
-    return [check for check in found if check.check not in ABOUT_JOBS]
+    return [check for check in found if check.cause not in ABOUT_JOBS]
 
 
 def of_timers(
@@ -96,7 +102,7 @@ def of_timers(
                 missing.remove(unit.job)
         checks = _of_units(known, files, now, manager)
         found += checks
-        if any(check.check != NOT_CHECKED for check in checks):
+        if any(check.cause != NOT_CHECKED for check in checks):
             checked.update(files)
     if missing:
         what = f"the user, PATH and credentials of a timer, since this machine has none for {', '.join(missing)}"
@@ -152,7 +158,7 @@ def _of_services(
             user = trial_service.user_of(service)
         except KeyError:
             message = f"the timers' user {service.value('User')} does not exist"
-            return [JobCheck("user", "refused", message, "choose another one: scaler job install --as USER")]
+            return [Finding.unmet("user", message, fix="choose another one: scaler job install --as USER")]
         if os.getuid() not in {0, user.pw_uid}:
             return [not_checked(f"whether user {user.pw_name} can run the jobs", units.as_root())]
         if offline and user.pw_uid == os.getuid():
@@ -169,9 +175,7 @@ def _run_check(
 ) -> Iterator[JobCheck]:
     for program in service.command({})[:1]:
         if program.text.startswith("/") and "%" not in program.text and is_missing(program.text):
-            yield JobCheck(
-                "program", "refused", f"{program.text} does not exist", "update the units: scaler job install"
-            )
+            yield Finding.unmet("program", f"{program.text} does not exist", fix="update the units: scaler job install")
     argv = [*scaler_process.program(), "job", "check", *jobs, "--cluster", str(known.directory), "--output", "json"]
     argv.append("--offline" if offline else "--no-timers")
     inherited = parse_unit(_setting({name: os.environ[name] for name in _NO_METADATA if name in os.environ}))
@@ -182,25 +186,25 @@ def _run_check(
         else:
             yield from _read_result(trial_service.run_directly(service, argv), known, service)
     except ScalerError as e:
-        yield not_checked(f"whether the jobs can run: {e.message}")._replace(check=CONNECTION)
+        yield not_reached("whether the jobs can run", e)
 
 
 def _read_result(done: Completed, known: ClusterJobs, service: ParsedUnit) -> Iterator[JobCheck]:
     envelope = scaler_process.envelope(done.out)
     if envelope and "checks" in envelope.data:
-        yield from (JobCheck(**fields) for fields in envelope.data["checks"])
+        yield from map(from_json, envelope.data["checks"])
     elif envelope and envelope.error:
         if trial_service.run_directly(service, ["test", "-r", str(known.path)]).status:
-            yield JobCheck(PERMISSION, "refused", f"{known.path} cannot be read", GIVE_ACCESS)
+            yield Finding.unmet("permission", f"{known.path} cannot be read", fix=GIVE_ACCESS)
         else:
-            yield JobCheck("inventory", "refused", envelope.error.message, envelope.error.hint)
+            yield Finding.unmet("inventory", envelope.error.message, fix=envelope.error.hint)
     elif done.status == trial_service.NOT_EXECUTED or 0 < done.status < trial_service.FIRST_OF_SYSTEMD:
         message = f"{scaler_process.program()[0]} cannot be executed: {last_words(done.out or done.err)}"
         hint = "install scaler and its Python where that user can read them, like /opt; or choose a user with --as"
-        yield JobCheck(PERMISSION, "refused", message, hint)
+        yield Finding.unmet("permission", message, fix=hint)
     else:
         hint = "check the files that its drop-ins and credentials name; see journalctl -u 'scaler_check_*'"
-        yield JobCheck("unit", "refused", f"the service does not start: {last_words(done.err)}", hint)
+        yield Finding.unmet("unit", f"the service does not start: {last_words(done.err)}", fix=hint)
 
 
 def _is_reproduced(service: ParsedUnit, manager: units.SystemdManager | None) -> bool:
@@ -215,20 +219,20 @@ def _is_reproduced(service: ParsedUnit, manager: units.SystemdManager | None) ->
 
 def _explain(check: JobCheck, service: ParsedUnit, manager: units.SystemdManager | None) -> JobCheck:
     """Return ``check`` with the timer's user, and with what the timer lacks of this shell."""
-    if check.check in {*ABOUT_JOBS, NOT_CHECKED}:
+    if check.cause in {*ABOUT_JOBS, NOT_CHECKED}:
         return check
-    check = check._replace(message=f"as the timer's user {trial_service.user_of(service).pw_name}: {check.message}")
-    if check.check not in {CREDENTIALS, CONNECTION}:
+    check = replace(check, message=f"as the timer's user {trial_service.user_of(service).pw_name}: {check.message}")
+    if isinstance(check, Passed) or check.cause not in {CREDENTIALS, CONNECTION}:
         return check
     if not _is_reproduced(service, manager):
-        return check.as_warning()._replace(hint="a drop-in may provide that, but this check cannot apply all of it")
+        return as_action(replace(check, fix="a drop-in may provide that, but this check cannot apply all of it"))
     own = {*trial_service.environment(service), *_NO_METADATA}
     lacking = sorted(name for name in os.environ.keys() - own if name.upper().startswith(_LOGIN_VARIABLES))
     is_unit = bool(service.values("ExecStart"))
-    hints = [check.hint]
+    hints = [check.fix]
     if lacking:
         where = "in a drop-in in scaler-job-.service.d" if is_unit else "above the jobs in the crontab"
         hints.append(f"the timer lacks this shell's {', '.join(lacking)}: set what it needs {where}")
-    if manager and service.values("ProtectHome") and check.check == CREDENTIALS:
+    if manager and service.values("ProtectHome") and check.cause == CREDENTIALS:
         hints.append("the unit has its own /tmp, and writes to the home directory only with ReadWritePaths=")
-    return check._replace(hint="; ".join(filter(None, hints)))
+    return replace(check, fix="; ".join(filter(None, hints)))

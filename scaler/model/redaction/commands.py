@@ -55,6 +55,6 @@ def possible_secrets(words: Sequence[str]) -> Iterator[tuple[str, str]]:
 def _takes_password(name: str, previous: str) -> bool:
     if name:
         return forms.is_secret_name(name)
-    return previous in _PASSWORD_OPTIONS or (
-        previous.startswith("--") and "=" not in previous and forms.is_password_name(previous)
-    )
+    if previous.startswith("--") and "=" not in previous:
+        return forms.is_password_name(previous)
+    return previous in _PASSWORD_OPTIONS

@@ -5,7 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.local.scaler_process import CommandResult, Envelope
+from scaler.errors import UnmetError
+from scaler.gateways.local.scaler_process import CommandResult, Envelope, ErrorDetail
+from scaler.model.findings import Finding, FindingKind, of_kind
 from tests.fakes.clock import BEGIN, FakeClock
 
 if TYPE_CHECKING:
@@ -23,6 +25,14 @@ STATUS = {
 
 def success(**data: Any) -> CommandResult:
     return CommandResult(0, Envelope(exit_code=0, data=data))
+
+
+def with_findings(*findings: Finding, **data: Any) -> CommandResult:
+    """Return the result of a command whose steps have all succeeded."""
+    unmet = of_kind(findings, FindingKind.unmet)
+    error = ErrorDetail(kind=UnmetError.kind, message=unmet[0].problem) if unmet else None
+    code = UnmetError.exit_code if unmet else 0
+    return CommandResult(code, Envelope(exit_code=code, data=data, error=error, findings=findings))
 
 
 @dataclass

@@ -153,7 +153,7 @@ def test_finds_a_rejection_in_a_response_with_status_200(kind: str, answer: dict
 )
 def test_notifies_the_targets_that_want_the_result(result: JobRecord, notified: list[str]) -> None:
     targets = tuple(Mail.model_validate({"mail": [when], "when": [when]}) for when in ("failure", "change", "always"))
-    assert [target.mail[0] for target in messages.recipients(targets, result) if isinstance(target, Mail)] == notified
+    assert [target.mail[0] for target in targets if messages.is_wanted(result, target.when)] == notified
 
 
 def test_the_history_shows_what_is_left_for_later(capsys: pytest.CaptureFixture[str]) -> None:

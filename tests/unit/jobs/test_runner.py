@@ -3,7 +3,7 @@ from __future__ import annotations
 import json
 import os
 import signal
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, cast
 from unittest import mock
@@ -14,11 +14,12 @@ from scaler.engine import history as run_history
 from scaler.engine import journal, lock
 from scaler.errors import BusyError, UnreachableError
 from scaler.gateways.local.scaler_process import CommandResult, Commands, Envelope, ErrorDetail
-from scaler.jobs import history, service
+from scaler.jobs import history, messages, service
 from scaler.jobs.model import Jobs
+from scaler.model.findings import Finding
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.messages import naming
-from tests.unit.jobs.results import STATUS, Scaler, success
+from tests.unit.jobs.results import STATUS, Scaler, success, with_findings
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -49,6 +50,7 @@ class Bench:
     scaler: Scaler
     output: list[str] = field(default_factory=list)
     notified: list[tuple[str, str]] = field(default_factory=list)
+    sent: list[JobRecord] = field(default_factory=list)
     unreachable: bool = False
 
     def run(self, *, scheduled: bool = False, metrics: Path | None = None, **job: Any) -> JobRecord:
@@ -70,6 +72,7 @@ class Bench:
         if self.unreachable:
             raise UnreachableError("nobody listens")
         self.notified.append((target.display_name, record.result))
+        self.sent.append(record)
 
     @property
     def last(self) -> JobRecord:
@@ -160,7 +163,7 @@ def test_a_failed_notification_is_recorded_and_keeps_the_result(bench: Bench) ->
     bench.scaler.answers["scale"] = [failed(9, "no")]
     record = bench.run()
     assert (record.exit_code, record.notified) == (9, {"mail to ops": "nobody listens"})
-    assert naming("warning:", "mail to ops", "nobody listens") in bench.output
+    assert record.later == (naming("mail to ops", "nobody listens", "scaler job notify"),)
 
 
 def test_outside_its_window_a_job_is_skipped_without_a_notification(bench: Bench) -> None:
@@ -426,10 +429,14 @@ def test_expiring_certificates_fail_a_certs_job(bench: Bench) -> None:
     assert bench.scaler.commands == ["certs list", "status"] * 2
 
 
-def test_a_worker_that_is_off_is_named_and_fails_no_certs_job(bench: Bench) -> None:
-    bench.scaler.answers["certs list"] = [failed(2, "not read: n7", **listed(200, away=["n7"]))]
-    record = bench.run(action={"do": "certs"})
-    assert (record.result, record.later) == ("done", (naming("n7"),))
+@pytest.mark.parametrize("command", ["certs list", "certs renew"])
+def test_a_host_whose_certificates_are_not_read_or_renewed_fails_a_certs_job(bench: Bench, command: str) -> None:
+    unread = Finding.unmet("certificates-not-read", "no route", subject="n7")
+    bench.scaler.answers["certs list"] = [success(**listed(200))]
+    bench.scaler.answers[command] = [with_findings(unread, **listed(200, away=["n7"]))]
+    record = bench.run(action=RENEW)
+    assert (record.result, record.exit_code, record.message) == ("failed", 2, naming("n7"))
+    assert bench.notified == [("mail to ops", "failed")]
 
 
 @pytest.mark.parametrize(
@@ -443,7 +450,8 @@ def test_a_certs_job_fails_if_no_host_was_read(bench: Bench, answer: CommandResu
 
 
 def test_a_certs_job_renews_and_approves_before_it_checks(bench: Bench) -> None:
-    bench.scaler.answers["certs approve"] = [success(changed=True, later={"n2": "another address"})]
+    unapproved = Finding.action("not-approved", "another address", fix="", subject="n2")
+    bench.scaler.answers["certs approve"] = [with_findings(unapproved, changed=True)]
     bench.scaler.answers["certs list"] = [success(**listed(365))]
     record = bench.run(action=RENEW)
     assert (record.result, record.changed, record.later) == ("done", True, ("n2: another address",))
@@ -476,15 +484,104 @@ def test_a_repeated_local_time_runs_once_by_timer_and_always_by_hand(bench: Benc
     assert bench.run(**zone).result == "done"
 
 
-def test_writes_metrics_for_every_run_and_only_warns_if_that_fails(bench: Bench, tmp_path: Path) -> None:
+def test_writes_metrics_for_every_run_and_notifies_if_that_fails(bench: Bench, tmp_path: Path) -> None:
     bench.run(metrics=tmp_path / "metrics")
     path = tmp_path / "metrics" / "scaler-prod.prom"
     assert 'scaler_job_last_result{cluster="prod",job="down",name="down",result="done"} 1' in path.read_text()
     assert path.stat().st_mode & 0o777 == 0o644
     assert [each.name for each in path.parent.iterdir()] == [path.name]
     (tmp_path / "file").write_text("")
-    assert bench.run(metrics=tmp_path / "file" / "x").result == "done"
-    assert naming("warning:", tmp_path / "file" / "x") in bench.output
+    record = bench.run(metrics=tmp_path / "file" / "x")
+    assert (record.result, record.later) == ("done", (naming(tmp_path / "file" / "x"),))
+    assert bench.notified == [("mail to ops", "done")]
+
+
+HOOK = Finding.unmet("hook-failed", "hook lb exited with 1", fix="run it again", subject="n3")
+KEY = Finding.action("key-left", "has a CA key", fix="delete it", subject="n3")
+NOTE = Finding.note("images-kept", "keeps its images", subject="n3")
+
+
+def nights(bench: Bench, *results: CommandResult) -> list[bool]:
+    """Run the job once for each of ``results``, and return whether it has notified."""
+    notified = []
+    for result in results:
+        before = len(bench.sent)
+        bench.scaler.answers["scale"] = [result]
+        bench.run()
+        notified.append(len(bench.sent) > before)
+    return notified
+
+
+def test_a_note_is_only_recorded(bench: Bench) -> None:
+    assert nights(bench, with_findings(NOTE)) == [False]
+    assert (bench.last.result, bench.last.findings, bench.last.later) == ("done", (NOTE,), ())
+
+
+@pytest.mark.parametrize("finding", [KEY, HOOK])
+def test_a_finding_is_notified_once_until_it_goes_away_and_returns(bench: Bench, finding: Finding) -> None:
+    found, reworded = with_findings(finding), with_findings(replace(finding, message="since 2 days"))
+    elsewhere = with_findings(finding, finding.about("n4"))
+    assert nights(bench, found, reworded, elsewhere, success(), found) == [True, False, True, False, True]
+    assert finding.message in messages.text(bench.sent[0])
+
+
+def test_a_run_that_ends_early_does_not_solve_a_finding(bench: Bench) -> None:
+    assert nights(bench, with_findings(KEY), failed(7, "no API"), with_findings(KEY)) == [True, True, False]
+
+
+def test_each_change_that_leaves_something_unmet_is_notified(bench: Bench) -> None:
+    removed = with_findings(HOOK, changed=True, removed=["n3"])
+    assert nights(bench, removed, removed) == [True, True]
+
+
+def test_a_finding_that_was_not_delivered_is_sent_by_the_next_run_that_no_longer_has_it(bench: Bench) -> None:
+    bench.unreachable = True
+    assert nights(bench, with_findings(KEY)) == [False]
+    bench.unreachable = False
+    assert nights(bench, success(), success()) == [True, False]
+    assert bench.sent[0].later == (str(KEY),)
+
+
+def test_a_finished_run_with_an_unmet_finding_fails_the_job_without_a_retry(bench: Bench) -> None:
+    bench.scaler.answers["scale"] = [with_findings(HOOK, run="r1", removed=["n3"], changed=True), success()]
+    record = bench.run(on_failure={"retry": 2, "then": "roll-back"})
+    assert (record.result, record.exit_code, record.removed) == ("failed", 2, ("n3",))
+    assert bench.scaler.commands == ["scale", "status"]
+
+
+def test_the_action_follows_a_resumed_run_with_an_unmet_finding(bench: Bench) -> None:
+    unfinished("r1", job="down", change="add-node")()
+
+    def resume() -> CommandResult:
+        finished("r1")()
+        return with_findings(HOOK, run="r2")
+
+    bench.scaler.answers["runs resume"] = [resume]
+    record = bench.run(action={"do": "add-node", "hosts": ["n1"]}, on_failure={"retry": 2})
+    assert (record.result, record.message) == ("failed", HOOK.problem)
+    assert bench.scaler.commands == ["runs resume", "add-node", "status"]
+
+
+@pytest.mark.parametrize(("subject", "result"), [("n3", "failed"), ("n4", "done")])
+def test_a_retry_solves_only_what_is_unmet_on_the_hosts_that_it_repeats(
+    bench: Bench, subject: str, result: str
+) -> None:
+    first = failed(2, "n4 failed", changed=True, removed=["n3"], failed={"n4": "timeout"})
+    envelope = first.envelope.model_copy(update={"findings": (HOOK.about(subject),)})
+    bench.scaler.answers["scale"] = [first._replace(envelope=envelope), success(changed=True, removed=["n4"])]
+    assert bench.run(on_failure={"retry": 1}).result == result
+
+
+def test_a_finding_of_the_status_is_notified_and_fails_no_other_job(bench: Bench) -> None:
+    bench.scaler.answers["status"] = [with_findings(HOOK, **STATUS)]
+    assert nights(bench, success(), success()) == [True, False]
+    assert bench.last.result == "done"
+
+
+def test_the_findings_of_a_plan_that_a_guard_refuses_are_not_recorded(bench: Bench) -> None:
+    bench.scaler.answers["scale --plan"] = [with_findings(KEY, **planned("n1", "n2").data)]
+    record = bench.run(guards={"max_change": 1})
+    assert (record.result, record.findings) == ("refused", ())
 
 
 def test_deletes_the_oldest_records(bench: Bench) -> None:
