@@ -67,6 +67,13 @@ class ScalerError(Exception):
         self.message = message
         self.hint = hint
 
+    def recast(self, error_class: type[ScalerError]) -> ScalerError:
+        """Return the same error with the exit code of ``error_class``."""
+        error = error_class(self.message, hint=self.hint)
+        error.findings = self.findings
+        error.earlier_findings = self.earlier_findings
+        return error
+
     @property
     def with_hint(self) -> str:
         """Return the message and the hint as one text."""

@@ -305,7 +305,9 @@ class Change:
             return False
         # A repair may have turned to another worker.
         if following.leaving == plan.leaving:
-            rounds[-1] = plan, next_spare.as_replaced(outcome, following)
+            replaced = next_spare.as_replaced(outcome, following)
+            self.report.warn(*replaced.findings)
+            rounds[-1] = plan, replaced
         rounds.append((following, result))
         return True
 
@@ -319,6 +321,7 @@ class Change:
         plan = plan.model_copy(update={"allow_untested": self.options.allow_untested})
         plan = _with_inventory_mode(session, plan)
         installer_tracker, committer = self.check_inventory(session, plan)
+        plan = _with_findings(plan, _check_running_workers(session, plan))
         installer_update = self._check_plan(session, plan, installer_tracker)
         self._predict_admission(session, plan)
         if plan.empty:
@@ -327,12 +330,14 @@ class Change:
             proposal = Proposal(plan, run=partial(session.run, plan), installer_update=installer_update)
         return self.confirm_and_run(session, proposal, installer_tracker, committer)
 
-    def check_round(self, session: sessions.Session, plan: Plan) -> None:
-        """Check one round of a combined plan, before that is confirmed."""
+    def check_round(self, session: sessions.Session, plan: Plan) -> list[Finding]:
+        """Check one round of a combined plan, before that is confirmed; return further findings for that plan."""
         plan = plan.model_copy(update={"allow_untested": self.options.allow_untested})
+        findings = _check_running_workers(session, plan)
         if update := self._check_plan(session, plan, _installer_tracker(session, plan)):
             self._planned_findings += update.findings
         self._predict_admission(session, plan)
+        return findings
 
     def run_round(self, session: sessions.Session, plan: Plan, committer: Committer | None) -> Outcome:
         """Run one round of the combined plan that was confirmed; the caller commits after the last round."""
@@ -382,7 +387,6 @@ class Change:
         ``installer_tracker`` maintains the inventory of the installer that built the cluster.
         If the plan is not going to run, an InputError is only a finding.
         """
-        self._check_running_workers(session, plan)
         try:
             session.check(plan)
             if installer_tracker and not plan.empty:
@@ -394,13 +398,9 @@ class Change:
             self.report.warn(Finding.action("plan-cannot-run", e.message, fix=e.hint))
         return None
 
-    def _check_running_workers(self, session: Runner, plan: AnyPlan) -> None:
-        if isinstance(session, sessions.Session) and isinstance(plan, Plan):
-            self.report.warn(*plan_check.check(session, plan), *running_pods.check(session, plan))
-
     def resume(self, session: Runner, plan: AnyPlan) -> Outcome | None:
         """Check, confirm and run the rest of an earlier run; an empty ``plan`` records that the run is complete."""
-        self._check_running_workers(session, plan)
+        plan = _with_findings(plan, _check_running_workers(session, plan))
         plan = _with_inventory_mode(session, plan)
         if isinstance(session, sessions.Session) and is_round_of_apply(plan):
             plan = InventoryReview(session).annotate(plan, is_reviewed=self.options.is_reviewed)
@@ -636,6 +636,17 @@ def _warn_of_shared_journals(report: ChangeReport, session: Runner) -> None:
     """Report a problem with the journals that machines share through the cluster."""
     if shared_journals := session.shared_journals:
         report.warn(*shared_journals.findings)
+
+
+def _check_running_workers(session: Runner, plan: AnyPlan) -> list[Finding]:
+    """Return what ``plan`` means for the traffic and the pods of running workers, or refuse it."""
+    if not (isinstance(session, sessions.Session) and isinstance(plan, Plan)):
+        return []
+    return [*plan_check.check(session, plan), *running_pods.check(session, plan)]
+
+
+def _with_findings(plan: AnyPlan, findings: Sequence[Finding]) -> AnyPlan:
+    return plan.model_copy(update={"warnings": (*plan.warnings, *findings)})
 
 
 def _installer_tracker(session: sessions.Session, plan: Plan) -> Tracker | None:

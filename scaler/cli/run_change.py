@@ -104,7 +104,7 @@ class ChangeCommand:
         # The exit code of a refusal would say that nothing was changed.
         is_refused_late = has_run and isinstance(error, PreflightError | GuardError | InputError)
         if error and (data["removed"] or data["rebooted"] or is_refused_late) and not isinstance(error, AbortedError):
-            error = PartialError(error.message, hint=error.hint)
+            error = error.recast(PartialError)
 
         def show() -> None:
             for _, run in rounds:
@@ -182,12 +182,8 @@ class ChangeCommand:
         data = outcome.data(plan, run, refused)
         if earliest_expiry:
             data["renew_before"] = earliest_expiry.isoformat()
-
-        def show() -> None:
-            outcome.show(run, verbose=self.flags.verbose, lost=hosts_lost_in_maintenance(plan))
-            if earliest_expiry:
-                renewal_notice.show(cluster, earliest_expiry)
-
+            self.report.warn(renewal_notice.finding(cluster, earliest_expiry))
+        show = partial(outcome.show, run, verbose=self.flags.verbose, lost=hosts_lost_in_maintenance(plan))
         # The output format decides: ``data`` is for programs, ``show`` prints text for people.
         self.report.result(data, show, error)
 
@@ -234,7 +230,6 @@ def _combine_rounds(rounds: Sequence[Round]) -> dict[str, Any]:
     from scaler.plan.standby import FAILED_JOINS
 
     first_plan, _ = rounds[0]
-    last_plan, _ = rounds[-1]
     results = [outcome.data(plan, run, {}) for plan, run in rounds if run]
     data = _merge_results(results or [outcome.data(first_plan, None, {})])
     failed_joins: list[str] = []
@@ -244,9 +239,6 @@ def _combine_rounds(rounds: Sequence[Round]) -> dict[str, Any]:
         data["measures"] = {**data["measures"], FAILED_JOINS: failed_joins}
     if first_plan.candidates:
         data["plan"] |= first_plan.model_dump(mode="json", include={"candidates"})
-    if last_plan.empty:
-        # An empty last plan names the hosts that are left as they are.
-        data["later"] |= last_plan.skipped
     return data
 
 

@@ -165,21 +165,18 @@ def _resume_run(command: ChangeCommand, name: str, session: Session | CloudSessi
     if isinstance(session, Session) and session.cluster.listed:
         fix = "for the others, with --prune if hosts are to leave: scaler apply"
         report.warn(Finding.action("rounds-left", "only this round is resumed", fix=fix))
-    _report_resumed(report, plan, new_run, plan_only=command.flags.plan)
+    _report_resumed(report, plan, new_run)
 
 
-def _report_resumed(report: Report, plan: Plan | PoolPlan, run: Outcome | None, *, plan_only: bool) -> None:
+def _report_resumed(report: Report, plan: Plan | PoolPlan, run: Outcome | None) -> None:
     """Print the result of a resumed change of hosts, or of pools."""
-    from scaler.cli.output import apply_view, outcome, pool_outcome
+    from scaler.cli.output import outcome, pool_outcome
     from scaler.plan.plan import Plan
 
     lost = hosts_lost_in_maintenance(plan) if isinstance(plan, Plan) else []
     show = partial(outcome.show, run, lost=lost)
     if isinstance(plan, Plan):
-        error = outcome.error(run, {})
-        if plan.applies_settings and not plan_only:
-            error = error or apply_view.left_out_error(plan, run)
-        report.result(outcome.data(plan, run, {}), show, error)
+        report.result(outcome.data(plan, run, {}), show, outcome.error(run, {}))
     else:
         report.result(pool_outcome.data(plan, run), show, pool_outcome.error_of(plan, run))
 

@@ -103,11 +103,9 @@ class Finding:
         """Return the whole finding as one text."""
         return _joined([self.problem, self.next_step])
 
-    def to_json(self) -> dict[str, str]:
+    def to_json(self) -> dict[str, str | bool]:
         """Return the finding as programs get it."""
-        fields = asdict(self)
-        del fields["is_impact"]
-        return {name: str(value) for name, value in fields.items()}
+        return asdict(self)
 
 
 # TRANSITION: text that has no kind yet.

@@ -66,7 +66,7 @@ def envelope(result: Result) -> dict[str, Any]:
     expected = TYPES if output["ok"] else {**TYPES, "error": dict}
     assert {key: type(value) for key, value in output.items() if key != "findings"} == expected
     for finding in output.get("findings", ()):
-        assert finding.keys() == {"kind", "cause", "message", "fix", "subject", "option"}
+        assert finding.keys() == {"kind", "cause", "message", "fix", "subject", "option", "is_impact"}
     assert output["schema"] == "scaler/v1"
     assert output["command"] == "add-node"
     assert output["exit_code"] == result.exit_code

@@ -115,8 +115,6 @@ def _show_measures(measures: Mapping[str, Any]) -> None:
     seconds = measures.get("two_voters_seconds")
     if seconds is not None:
         out().print(f"etcd had two voting members, and tolerated no failure, for {seconds:.1f} s")
-    if snapshot := measures.get("snapshot"):
-        out().print(f"this run's snapshot of etcd is {snapshot}")
     # The key "sets" holds the table of control-plane membership.
     if "sets" in measures:
         membership = MembershipTable.model_validate(measures["sets"])
