@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 from scaler.app.worker_backends.survey import SECONDS
 from scaler.drivers.worker_backends import edits
 from scaler.drivers.worker_backends.edits import SectionEdit
+from scaler.drivers.worker_backends.sections import is_down
 from scaler.errors import PreflightError, StepError
 from scaler.gateways.kube import nodes
-from scaler.gateways.silence import is_silent
 from scaler.model.findings import Finding, refuse
 from scaler.model.summaries import host_list, without_name
 from scaler.steps.base import hosts_except
@@ -100,7 +100,7 @@ def _must_control_running_balancers(session: Session, stopping: Sequence[Host]) 
     concerned = balancers_for(session.cluster, stopping)
     reasons = []
     for name, error in session.planning.worker_sections.down.items():
-        if name in concerned and not is_silent(error):
+        if name in concerned and not is_down(error):
             message = f"this load balancer would keep sending requests to {_names(stopping)}"
             message += f": {without_name(name, error.message)}"
             reasons.append(Finding.unmet("balancer-refuses", message, fix=error.hint or "repair it", subject=name))

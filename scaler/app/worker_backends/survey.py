@@ -28,7 +28,7 @@ SECONDS = 15.0
 class SectionSurvey:
     """After ``finish``, it has the ``sections`` of the load balancers, and in ``down`` the error of each other one.
 
-    Only ``is_silent`` shows whether such a load balancer is really down.
+    Only ``sections.is_down`` shows whether such a load balancer is really down.
     """
 
     def __init__(self) -> None:

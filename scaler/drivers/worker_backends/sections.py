@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from pydantic import Field
 
 from scaler.drivers.lb.in_place import RunningBalancer
-from scaler.errors import StepError
+from scaler.errors import ScalerError, StepError
+from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import host_script
 from scaler.model import server_lines
 from scaler.model.base import Value
@@ -117,13 +118,22 @@ class ServerSection:
         return pool in {None, host.pool}
 
 
+class _StoppedError(StepError):
+    """The host answers, but runs no load balancer."""
+
+
+def is_down(error: ScalerError) -> bool:
+    """Return whether ``error`` shows that a load balancer serves no client, unlike a refused login, key or sudo."""
+    return is_silent(error) or isinstance(error, _StoppedError)
+
+
 def read(ssh: Ssh, cluster: Cluster, balancer: Host) -> list[ServerSection]:
     """Return the sections on ``balancer``, except those of the API and etcd; raises an error if it is down."""
     entries = [entry for entry in cluster.settings.worker_backends if balancer in cluster.balancers_of(entry)]
     request = {"paths": [entry.file for entry in entries if entry.file]}
     reading = host_script.read(ssh, balancer, "balancers.servers.read", request, _Reading, failed=_FAILED)
     if not reading.running and any(entry.managed for entry in entries):
-        raise StepError(f"{balancer.name}: no HAProxy or nginx runs there as a systemd service")
+        raise _StoppedError(f"{balancer.name}: no HAProxy or nginx runs there as a systemd service")
     control_plane_ports = {str(cluster.settings.api_server_port), _ETCD_PORT}
     sections = []
     for program in reading.running:

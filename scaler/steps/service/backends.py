@@ -11,7 +11,6 @@ from scaler.drivers.worker_backends.edits import SectionEdit
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes
-from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import Exact
 from scaler.model import traffic_signal
@@ -231,7 +230,7 @@ def _skipping_if_lost(context: StepContext, balancer: Host, must_reach: Collecti
 
 
 def _postpone(context: StepContext, balancer: Host, error: ScalerError, must_reach: Collection[str]) -> None:
-    if balancer.name in must_reach and not is_silent(error):
+    if balancer.name in must_reach and not sections.is_down(error):
         raise StepError(f"{balancer.name}: its worker backends cannot be changed: {error.message}", hint=error.hint)
     if balancer.name not in context[_POSTPONED] and balancer not in context.plan.leaving:
         context[_POSTPONED].add(balancer.name)
@@ -239,9 +238,9 @@ def _postpone(context: StepContext, balancer: Host, error: ScalerError, must_rea
 
 
 def not_updated(cluster: Cluster, plan: Plan, name: str, error: ScalerError) -> Finding:
-    """Return that the load balancer ``name`` keeps its lines; only one that does not answer at all serves no client."""
+    """Return that the load balancer ``name`` keeps its lines, which does no harm while it is down."""
     why = without_name(name, error.message)
-    if is_silent(error):
+    if sections.is_down(error):
         return Finding.action("balancer-down", why, fix=CATCH_UP, subject=name)
     message = f"its worker backends are not updated: {why}"
     fix = f"{error.hint or 'repair it'}; then: scaler apply"

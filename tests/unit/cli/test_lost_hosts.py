@@ -67,6 +67,7 @@ def lose_w4(plane: WholeCluster, *, returns_with: str, was_at: str = "") -> None
     run("add-node w4")
     plane.kube.of("Node")["w4"]["status"]["nodeInfo"] = {"systemUUID": UUID}
     plane.power_off("w4")
+    plane.kube.of("Node")["w4"]["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
     run("remove-node w4 --dead")
     plane.power_on("w4")
     plane.fakes.ssh.machines["w4"].files["/sys/class/dmi/id/product_uuid"] = returns_with

@@ -13,6 +13,7 @@ from scaler import steps
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import HostKeyError, JumpHostError, LoginError, SudoError
 from tests.fakes.ingress import FakeIngress
+from tests.fakes.ssh import returned
 from tests.fakes.whole_cluster import WholeCluster
 from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli, opened, run_json, unfinished
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.errors import UnreachableError
+    from scaler.gateways.ssh import SshResult
     from scaler.model.inventory import Host
 
 Build = Callable[..., FakeIngress]
@@ -202,6 +204,16 @@ def test_a_load_balancer_that_was_down_catches_up(build: Build) -> None:
     run(problem["next"].removeprefix("scaler "))
     assert site.texts["lb2"] == site.texts["lb1"]
     assert not problems()
+
+
+def test_a_stopped_load_balancer_is_down(build: Build) -> None:
+    site = build(*ALL)
+
+    def stopped(host: Host, argv: list[str], _stdin: str) -> SshResult | None:
+        return returned(running=[], real_paths={}) if host.name == "lb2" and "balancers.servers.read" in argv else None
+
+    site.plane.fakes.ssh.programs.insert(0, stopped)
+    assert run("remove-node w3")["later"]["lb2"] == naming("scaler apply")
 
 
 def refuse_scaler(site: FakeIngress, name: str, error: type[UnreachableError]) -> None:
