@@ -143,6 +143,7 @@ def lint(
             if component or not cluster:
                 raise InputError("use --cluster, or --file", hint="--component goes with --file" if component else "")
             known = read_cluster(cluster)
+            report.warn(*service.own_findings(known))
             chosen = service.choose(known, hosts or [])
             with opened(known) as session:
                 session.require_known_hosts()

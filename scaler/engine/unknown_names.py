@@ -24,10 +24,13 @@ def must_be_known(session: Runner, names: Sequence[str], group: str, members: Se
 
     ``members`` are the hosts that the command could remove, and ``group`` is what they are called.
     """
+    if not names:
+        return
     unknown = set(names)
-    earlier_names = _names_in_runs(session)
-    while unknown and (name := next(earlier_names, None)) is not None:
+    for name in _names_in_runs(session):
         unknown.discard(name)
+        if not unknown:
+            return
     refuse(_refusal(name, group, members) for name in names if name in unknown)
 
 
@@ -53,10 +56,3 @@ def _refusal(name: str, group: str, members: Sequence[str]) -> Finding:
         fix = f"did you mean {similar[0]}? {fix}"
     message = "unknown name: it is not in the cluster, its inventory or any journal"
     return Finding.unmet("unknown-name", message, fix=fix, subject=name)
-
-
-# TRANSITION
-def warnings(cluster: str, names: Sequence[str], group: str, members: Sequence[str]) -> list[str]:
-    """Return the refusals as text."""
-    journalled = {host for run in history.runs(cluster) for host in run.hosts}
-    return [str(_refusal(name, group, members)) for name in names if name not in journalled]

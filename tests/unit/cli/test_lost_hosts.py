@@ -64,10 +64,8 @@ def test_the_removal_of_a_lost_node_is_unfinished_until_it_is_denied(plane: Whol
 
 def lose_w4(plane: WholeCluster, *, returns_with: str, was_at: str = "") -> None:
     """Remove w4 as lost, then let a clean host answer for it; ``was_at`` is another address that the lost one had."""
-    run("add-node w4")
-    plane.kube.of("Node")["w4"]["status"]["nodeInfo"] = {"systemUUID": UUID}
+    plane.kube.add_node("w4", address=plane.host("w4").address, uuid=UUID)
     plane.power_off("w4")
-    plane.kube.of("Node")["w4"]["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
     run("remove-node w4 --dead")
     plane.power_on("w4")
     plane.fakes.ssh.machines["w4"].files["/sys/class/dmi/id/product_uuid"] = returns_with
