@@ -18,6 +18,7 @@ from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import scaled
 from scaler.install.binaries import binaries_for, etcd_binaries, kubectl_binary, master_binaries, worker_binaries
 from scaler.install.credentials import check_extra_files
+from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.recipes import init
 from scaler.preflight import NEXT_STEP, priorities
@@ -80,7 +81,9 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     warnings = [*plan.warnings, *pki.warnings(cluster.settings), *preflight.warnings_or_raise(findings)]
     if later:
         names = ", ".join(host.name for host in later)
-        warnings.append(f"init does not install {names}; afterwards, run: scaler apply")
+        warnings.append(
+            Finding.action("hosts-not-installed", f"init does not install {names}", fix="afterwards, run: scaler apply")
+        )
     return preflight.with_preparation(session, plan, findings).model_copy(update={"warnings": tuple(warnings)})
 
 
@@ -129,7 +132,7 @@ def _run_preflight(session: Session, own: Collection[str]) -> list[HostFinding]:
 
 
 def build_plan(cluster: Cluster) -> Plan:
-    """Return the plan, with a warning if the user has to apply the manifests of the network."""
+    """Return the plan, which says if the user has to apply the manifests of the network."""
     settings, driver = cluster.settings, cni.driver_for(cluster.settings.cni)
     for path in settings.network_manifests:
         manifests.read(path)
@@ -137,12 +140,12 @@ def build_plan(cluster: Cluster) -> Plan:
     plan = init.plan(cluster, network=known or driver.brought_by_scaler(settings))
     if driver.roles or settings.network_manifests:
         return plan
-    warning = (
+    message = (
         f"network_manifests is not set: apply the manifests of your network (cni: {settings.cni}) yourself, once the "
         f"step 'Wait for the API' is done. {cluster.masters[0].name} is not Ready before, and is waited for "
         f"{scaled(JOIN_SECONDS):g} s"
     )
-    return plan.model_copy(update={"warnings": (*plan.warnings, warning)})
+    return plan.model_copy(update={"warnings": (*plan.warnings, Finding.impact("network-by-hand", message))})
 
 
 def must_be_new(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> set[str]:

@@ -15,6 +15,7 @@ from scaler.gateways.parallel import Threads
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model import node_features, profiles
 from scaler.model import proxy as proxies
+from scaler.model.findings import Finding
 from scaler.model.network import ExpectedNetwork, Needs, Network
 from scaler.model.proxy import ExistingProxy
 from scaler.plan import plan
@@ -72,20 +73,18 @@ class NetworkSnapshot(NamedTuple):
         return plan.InheritedSettings(inherited_variables=inherited, needs_join_step=self.network.needs_join_step)
 
     @property
-    def warnings(self) -> tuple[str, ...]:
-        """Return the warnings about the network."""
+    def warnings(self) -> tuple[Finding, ...]:
+        """Return the actions and notes about the network."""
         warnings = list(self.network.warnings)
         if self.proxy.fails:
+            fix = "for the reason run there: journalctl -u kube-proxy.service -n 20"
             warnings.append(
-                f"kube-proxy.service fails on {self.proxy.host}; "
-                "for the reason run there: journalctl -u kube-proxy.service -n 20"
+                Finding.action("kube-proxy-fails", "kube-proxy.service fails", fix=fix, subject=self.proxy.host)
             )
         if self.unknown_features:
             names = " and ".join(self.unknown_features)
-            warnings.append(
-                f"no running node could be read, so the new node gets false for {names}; "
-                f"to choose, set {names} in the inventory"
-            )
+            message = f"no running node could be read, so the new node gets false for {names}"
+            warnings.append(Finding.action("features-unknown", message, fix=f"to choose, set {names} in the inventory"))
         return tuple(warnings)
 
 

@@ -8,6 +8,7 @@ from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import host_files, host_script, on_each
 from scaler.model import entry_lines
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from scaler.plan.plan import NodeEntries
 
 PATH = "/etc/hosts"
+_KEEP_LINES = "set manage_etc_hosts: localhost in the user data, or in /etc/cloud/cloud.cfg if it is set there"
 
 
 class _CloudInit(Value):
@@ -24,7 +26,7 @@ class _CloudInit(Value):
     template: str = ""
 
 
-def write(ssh: Ssh, host: Host, blocks: Mapping[str, str], warn: Callable[[str], None]) -> None:
+def write(ssh: Ssh, host: Host, blocks: Mapping[str, str], warn: Callable[[Finding], None]) -> None:
     """Replace the block of each node on ``host``; an empty block is deleted.
 
     The template then has the same blocks as the file, also those of earlier runs.
@@ -39,7 +41,7 @@ def write(ssh: Ssh, host: Host, blocks: Mapping[str, str], warn: Callable[[str],
         host_files.replace(ssh, host, host_files.TextChange(PATH, old, new))
 
 
-def prepare_boot(ssh: Ssh, host: Host, warn: Callable[[str], None]) -> None:
+def prepare_boot(ssh: Ssh, host: Host, warn: Callable[[Finding], None]) -> None:
     """Copy the blocks to the template, which lacks those of older releases. A failure does not prevent the boot."""
     try:
         if entry_lines.blocks_in(ssh.run(host, ["cat", PATH], timeout=15).out):
@@ -48,10 +50,11 @@ def prepare_boot(ssh: Ssh, host: Host, warn: Callable[[str], None]) -> None:
         # The reboot reports that.
         return
     except ScalerError as e:
-        warn(f"cloud-init may delete scaler's lines from {PATH} of {host.name}: {e.message}")
+        message = f"cloud-init may delete scaler's lines from {PATH}: {e.message}"
+        warn(Finding.action("cloud-init-rewrites-hosts", message, fix=_KEEP_LINES, subject=host.name))
 
 
-def warnings(ssh: Ssh, cluster: Cluster, hosts: Sequence[Host], entries: NodeEntries | None) -> Iterator[str]:
+def warnings(ssh: Ssh, cluster: Cluster, hosts: Sequence[Host], entries: NodeEntries | None) -> Iterator[Finding]:
     """Yield the plan's warnings about cloud-init, on the new ``hosts`` and on the masters that get their names."""
     if entries is None:
         return
@@ -66,7 +69,7 @@ def warnings(ssh: Ssh, cluster: Cluster, hosts: Sequence[Host], entries: NodeEnt
         yield _describe(sorted(names), template)
 
 
-def _update_template(ssh: Ssh, host: Host, blocks: str, warn: Callable[[str], None]) -> None:
+def _update_template(ssh: Ssh, host: Host, blocks: str, warn: Callable[[Finding], None]) -> None:
     cloud_init = _read_cloud_init(ssh, host)
     if not cloud_init.template:
         if cloud_init.rewrites and blocks:
@@ -85,11 +88,9 @@ def _read_cloud_init(ssh: Ssh, host: Host) -> _CloudInit:
     )
 
 
-def _describe(names: Sequence[str], template: str) -> str:
+def _describe(names: Sequence[str], template: str) -> Finding:
     cause = f"cloud-init rewrites {PATH} of {', '.join(names)} at each boot"
     if template:
-        return f"{cause}, so scaler also writes its lines to {template}"
-    return (
-        f"{cause}, and its template is missing or read-only, so a boot may delete scaler's lines; "
-        "set manage_etc_hosts: localhost in the user data, or in /etc/cloud/cloud.cfg if it is set there"
-    )
+        return Finding.note("cloud-init-template-edited", f"{cause}, so scaler also writes its lines to {template}")
+    message = f"{cause}, and its template is missing or read-only, so a boot may delete scaler's lines"
+    return Finding.action("cloud-init-rewrites-hosts", message, fix=_KEEP_LINES)

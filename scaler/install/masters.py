@@ -19,6 +19,7 @@ from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries
 from scaler.install.transfer import HostFile, from_store
 from scaler.install.workers import node_ca
 from scaler.model import edited_files, setting_lines
+from scaler.model.findings import Finding
 from scaler.pki import bundles
 from scaler.pki.certificates import LEAF_LIFE
 from scaler.plan.recipes.add_master import MasterBuild
@@ -90,8 +91,8 @@ class MasterInstaller(ABC):
     """Build the masters and etcd members of one cluster, and change the API servers that run."""
 
     playbooks: ClassVar[Mapping[str, str]]
-    # A hint about the data that the operator has to delete on a removed host that scaler did not install.
-    data_left = ""
+    # Whether another installer may have set up masters and etcd members, whose data a reset does not delete.
+    has_foreign_members = False
 
     # Methods for planning a change.
 
@@ -126,8 +127,8 @@ class MasterInstaller(ABC):
         """Return the etcd quota that the inventory sets for ``host``; 0 if the running members' quota applies."""
 
     @abstractmethod
-    def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> str:
-        """Return a warning about the credentials that a permanently lost host still has."""
+    def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> Finding:
+        """Return the action about the credentials that a permanently lost host still has."""
 
     # Methods for installing a new host.
 
@@ -249,8 +250,8 @@ class TemplateMasters(MasterInstaller):
         quota = _etcd_config(cluster, host).get(QUOTA)
         return quota if isinstance(quota, int) else 0
 
-    def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> str:
-        """Warn that the host still has valid credentials, and say when they expire.
+    def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> Finding:
+        """Report that the host still has valid credentials, and say when they expire.
 
         scaler keeps no copy of the certificates that it issued, so only their maximum lifetime is known.
         """
@@ -261,10 +262,12 @@ class TemplateMasters(MasterInstaller):
         expiries.append(f"certificates from scaler for at most {LEAF_LIFE.days} days after they were issued")
         cas = bundles.own_cas(user_files.read(settings.pki_dir / ("etcd-ca.crt" if group == "etcd" else "ca.crt")))
         keys = "" if group == "etcd" else "; and the keys of the cluster's CA and service accounts, which do not expire"
-        return (
-            f"{host.name} is not contacted and still holds certificates: {', '.join(expiries)} (none beyond "
-            f"{max(ca.not_valid_after_utc for ca in cas):%Y-%m-%d}, when their CA expires){keys}: "
-            "erase its disk, or rotate the CAs"
+        message = (
+            f"it is not contacted and still holds certificates: {', '.join(expiries)} (none beyond "
+            f"{max(ca.not_valid_after_utc for ca in cas):%Y-%m-%d}, when their CA expires){keys}"
+        )
+        return Finding.action(
+            "lost-host-has-credentials", message, fix="erase its disk, or rotate the CAs", subject=host.name
         )
 
     def describe_files(self, plan: Plan, settings: Settings) -> list[str]:

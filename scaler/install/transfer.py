@@ -23,6 +23,7 @@ from scaler.gateways.ssh import host_script, on_each
 from scaler.host.digests import digest_of
 from scaler.model.base import Value
 from scaler.model.endpoints import join_host_port
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
@@ -131,8 +132,8 @@ class Transfer:
         self._waiting: set[str] = set()
         self._faults: dict[tuple[str, str], list[str]] = {}
 
-    def run(self, hosts: Sequence[Host], worker: Host | None) -> list[str]:
-        """Bring the files to ``hosts``, from the running ``worker`` if it has them; return warnings."""
+    def run(self, hosts: Sequence[Host], worker: Host | None) -> list[Finding]:
+        """Bring the files to ``hosts``, from the running ``worker`` if it has them; return what failed on the way."""
         with self._agents:
             agents = {name: each for name, each in on_each(hosts, self._start).items() if isinstance(each, _Agent)}
             lacking = [host for host in hosts if host.name in agents and agents[host.name].missing]
@@ -145,14 +146,10 @@ class Transfer:
         if len(agents) < len(hosts) or any(agent.missing for agent in agents.values()):
             for file in self._files:
                 file.fetch()
-        return [
-            f"{cause}; scaler sent the binaries and images to {host_list(names or ['the hosts'])} itself{advice}"
-            for (cause, advice), names in self._faults.items()
-        ]
+        return [_describe_fault(cause, remedy, names) for (cause, remedy), names in self._faults.items()]
 
     def _note_fault(self, cause: str, *hosts: Host, remedy: str = "") -> None:
-        advice = f"; {remedy}, or set peer_transfer: false in the inventory" if remedy else ""
-        self._faults.setdefault((cause, advice), []).extend(host.name for host in hosts)
+        self._faults.setdefault((cause, remedy), []).extend(host.name for host in hosts)
 
     def _start(self, host: Host) -> _Agent:
         agent = _Agent(self._ssh, host, self._files, flush=self._beside_etcd)
@@ -254,3 +251,11 @@ class Transfer:
                     self.sent.add(len(block))
         if error := agent.response().error:
             raise StepError(error)
+
+
+def _describe_fault(cause: str, remedy: str, names: Sequence[str]) -> Finding:
+    """Return a failed transfer between hosts; one with a ``remedy`` would fail again."""
+    message = f"{cause}; scaler sent the binaries and images to {host_list(names or ['the hosts'])} itself"
+    if not remedy:
+        return Finding.note("transfer-failed", message)
+    return Finding.action("transfer-blocked", message, fix=f"{remedy}, or set peer_transfer: false in the inventory")

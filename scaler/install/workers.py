@@ -31,6 +31,7 @@ from scaler.install.transfer import HostFile, from_store
 from scaler.model import node_features, profiles, versions
 from scaler.model.base import Value
 from scaler.model.endpoints import first_ipv6
+from scaler.model.findings import Finding
 from scaler.model.journal_facts import BootstrapTokens, Fact, facts_of_type
 from scaler.model.node_marks import Marks
 from scaler.model.run_state import RunState, T
@@ -470,12 +471,14 @@ def roles_of(playbook: str) -> list[str]:
     return [each["name"] for each in imports if each["name"] != "cluster"]
 
 
-def route_warnings(entries: NodeEntries | None, state: ClusterState, hosts: Sequence[Host]) -> Iterator[str]:
-    """Yield a warning if the routes of some nodes cannot be updated."""
+def route_warnings(entries: NodeEntries | None, state: ClusterState, hosts: Sequence[Host]) -> Iterator[Finding]:
+    """Yield an action if the routes of some nodes cannot be updated."""
     if entries and entries.file:
         others = {node.name for node in state.nodes} - {*entries.routes_on, *(host.name for host in hosts)}
         if others:
-            yield f"update {entries.file} yourself on {', '.join(sorted(others))}: not Ready, or not in the inventory"
+            names = ", ".join(sorted(others))
+            message = f"the routes to pods are not updated on {names}: not Ready, or not in the inventory"
+            yield Finding.action("routes-not-updated", message, fix=f"update {entries.file} there yourself")
 
 
 def has_cached(ssh: Ssh, host: Host, digests: Collection[str]) -> bool:

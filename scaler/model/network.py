@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from pydantic import Field
 
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -82,7 +83,7 @@ class Network(Value):
     needs_one_subnet: bool = False
     replaces_proxy: bool = False
     reflectors: tuple[str, ...] | None = None
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Finding, ...] = ()
     refusals: tuple[str, ...] = ()
     needs_join_step: bool = False
     needs_leave_step: bool = False

@@ -12,6 +12,7 @@ from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import difference
 from scaler.gateways.local import user_files
 from scaler.gateways.ssh import AccessError, on_each
+from scaler.model.findings import Finding
 from scaler.model.roster import Roster
 from scaler.plan.recipes import member_lists
 from scaler.steps.context import Failures, FixedDescription, NoUndo, RunContext, Step
@@ -111,10 +112,8 @@ class StepContext(RunContext):
     def finish(self) -> None:
         """Finish the run, and tell the operator how to update each load balancer that was down during it."""
         super().finish()
-        advice_by_balancer = member_lists.balancer_advice(self.plan, self.cluster, self.balancers_down)
-        for name, advice in advice_by_balancer.items():
-            # The run's result lists postponed work for the operator.
-            self.postpone(name, advice)
+        for finding in member_lists.balancer_warnings(self.plan, self.cluster, self.balancers_down):
+            self.postpone(finding.subject, finding)
 
     def clock_difference(self) -> float:
         """Return the minimum clock difference, in seconds, between this machine and the first host that responds."""
@@ -279,11 +278,13 @@ def add_measure(context: StepContext, name: str, amount: int) -> None:
 
 
 def _report_notices(context: StepContext, host_runs: dict[str, HostRun]) -> None:
-    """Show the "notices" of each task as warnings."""
+    """Report the "notices" of each task, which explain what became of a file, and its "faults"."""
     for name, host_run in host_runs.items():
         for task in host_run.results.values():
             for notice in task.get("notices", ()):
-                context.warn(f"{name}: {notice}")
+                context.warn(Finding.note("file-notice", notice, subject=name))
+            for fault in task.get("faults", ()):
+                context.warn(Finding.action("host-setting-fails", fault, fix="correct that on the host", subject=name))
 
 
 def _record_leftovers(context: StepContext, host_runs: dict[str, HostRun]) -> None:
@@ -293,3 +294,4 @@ def _record_leftovers(context: StepContext, host_runs: dict[str, HostRun]) -> No
             if leftovers := task.get("stays"):
                 leftovers_by_host = context.measures.setdefault("left_on_hosts", {})
                 leftovers_by_host[name] = leftovers
+                context.warn(Finding.note("left-on-host", f"it keeps {'; '.join(leftovers)}", subject=name))

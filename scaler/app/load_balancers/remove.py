@@ -14,6 +14,7 @@ from scaler.facts import balancer_host
 from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import JumpHostError, on_each
 from scaler.model.endpoints import is_loopback
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
 from scaler.plan.endpoint import find_owner, redundant_endpoint_hint, single_point_warnings
 from scaler.plan.recipes import load_balancers, member_lists
@@ -133,15 +134,20 @@ def _check_remaining(session: Session, target: Cluster, plan: Plan) -> bool:
     return own
 
 
-def _warnings(cluster: Cluster, host: Host, facts: BalancerFacts | None) -> Iterator[str]:
+def _warnings(cluster: Cluster, host: Host, facts: BalancerFacts | None) -> Iterator[Finding]:
     settings = cluster.settings
     if host in cluster.loadbalancers and not settings.vip:
-        yield f"{host.name}: first make sure that {settings.api_host} no longer leads to {host.address}"
+        message = (
+            f"clients lose the API while {settings.api_host} leads to {host.address}: first make sure that it does not"
+        )
+        yield Finding.impact("endpoint-leads-to-host", message, subject=host.name)
     if facts is None and settings.vip:
-        yield f"{host.name}: keep it off the network or reinstall it; its Keepalived would take the VIP"
+        fix = "keep it off the network or reinstall it"
+        yield Finding.action("lost-host-takes-vip", "its Keepalived would take the VIP", fix=fix, subject=host.name)
     if facts and not (settings.vip and host in cluster.loadbalancers):
         ports, names = facts.ports_of(lb.own_program(settings)), {h.address: h.name for h in cluster.hosts().values()}
         if peers := [
             names.get(peer, peer) for port, peer in facts.connections if port in ports and not is_loopback(peer)
         ]:
-            yield f"{host.name}: its load balancer still has clients: {shown(host_list(peers))}"
+            message = f"its load balancer still has clients: {shown(host_list(peers))}"
+            yield Finding.impact("balancer-has-clients", message, subject=host.name)

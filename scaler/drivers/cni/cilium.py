@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Literal
 from scaler.drivers.cni import Cni, CniClients, Lacking, Plain, daemonset
 from scaler.gateways.kube.resources import Resource
 from scaler.model import versions
+from scaler.model.findings import Finding
 from scaler.model.network import Needs, Network
 
 if TYPE_CHECKING:
@@ -23,6 +24,9 @@ KERNELS = {"1.0": "4.9.17", "1.14": "4.19.57", "1.16": "5.4", "1.18": "5.10"}
 REPLACING_KERNEL = "4.19.57"
 # Up to 1.13 the option had more values than true and false.
 _REPLACES = ("true", "strict")
+_KERNEL_UNCHECKED = Finding.note(
+    "kernel-not-checked", "Cilium's image tag has no version, so the host's kernel version is not checked"
+)
 
 
 class Cilium(Plain):
@@ -62,9 +66,7 @@ class Cilium(Plain):
             tunnels=tunnels,
             needs_one_subnet=direct and conf.get("direct-routing-skip-unreachable", "false") != "true",
             replaces_proxy=replaces,
-            warnings=()
-            if kernel
-            else ("Cilium's image tag has no version, so the host's kernel version is not checked",),
+            warnings=() if kernel else (_KERNEL_UNCHECKED,),
             needs_join_step=True,
         )
 

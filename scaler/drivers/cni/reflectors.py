@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler import assets
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -26,10 +27,11 @@ def last_reflectors_error(reflectors: Sequence[str], names: Sequence[str], nodes
     return f"{', '.join(going)} {last}: {len(others)} other nodes would get no routes any more"
 
 
-def mesh_warning(count: int) -> tuple[str, ...]:
-    """Return a warning if ``count`` nodes are too many for a full mesh."""
+def mesh_warning(count: int) -> tuple[Finding, ...]:
+    """Return an action if ``count`` nodes are too many for a full mesh."""
     if count <= MESH_LIMIT:
         return ()
     sessions = count * (count - 1) // 2
     page = assets.page("reference/cni.md")
-    return (f"{count} nodes in a full mesh keep {sessions} BGP sessions: see {page} for route reflectors",)
+    message = f"{count} nodes in a full mesh keep {sessions} BGP sessions"
+    return (Finding.action("bgp-mesh-too-large", message, fix=f"see {page} for route reflectors"),)

@@ -35,12 +35,12 @@ from scaler.install.reference import (
 from scaler.install.reference.build import build
 from scaler.install.transfer import HostFile
 from scaler.install.workers import route_warnings
+from scaler.model.findings import Finding
 from scaler.model.worker_model import Program
 from scaler.pki.alike import identity
 from scaler.plan.plan import FromMaster, NodeEntries
 from scaler.plan.recipes.add_master import WITHOUT_NODE, MasterBuild
 from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
-from scaler.preflight import NEXT_STEP
 from scaler.preflight.parity import planned
 
 if TYPE_CHECKING:
@@ -74,7 +74,7 @@ class ReferenceMasters(MasterInstaller):
     """
 
     playbooks = dict.fromkeys(("masters", "etcd"), "master_from_reference.yml")
-    data_left = "delete the data directory of etcd, which has all of the cluster's Secrets"
+    has_foreign_members = True
     _prepared: Reference | None = None
     _node_uses_own_server = False
 
@@ -125,8 +125,7 @@ class ReferenceMasters(MasterInstaller):
             raise preflight.error(refused)
         binaries.inspect_programs(session.ssh, source, programs)
         if errors := binaries.architecture_errors(session.ssh, hosts, programs, source.name):
-            lines = (f"{name}: refused: system: {e.message} → {e.hint}" for name, e in errors.items())
-            raise PreflightError("\n".join(lines), hint=NEXT_STEP)
+            raise preflight.error([preflight.of_error(name, "system", e) for name, e in errors.items()])
         result = MasterBuild()
         if addition.group == "masters":
             result = _prepare_node(session, state, hosts, reference.part(etcd=False), progress)
@@ -169,9 +168,10 @@ class ReferenceMasters(MasterInstaller):
         """Return 0: ``etcd_config`` is for scaler's roles."""
         return 0
 
-    def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> str:
-        """Warn without expiry dates: this machine does not have the host's certificates."""
-        return f"{host.name} is not contacted and still holds its certificates, keys and data: erase its disk"
+    def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> Finding:
+        """Report it without expiry dates: this machine does not have the host's certificates."""
+        message = "it is not contacted and still holds its certificates, keys and data"
+        return Finding.action("lost-host-has-credentials", message, fix="erase its disk", subject=host.name)
 
     def describe_files(self, plan: Plan, settings: Settings) -> list[str]:
         """List the files that are copied, and the credentials that are issued."""
@@ -310,10 +310,11 @@ def _prepare_node(
     if worker_model and UNIT_PATH in worker_model.files:
         model = route_unit.added_to(model)
     _check_kubelet_user(session.kube, part, model)
-    warnings: list[str] = []
+    warnings: list[Finding] = []
     source = workers.copy_from_node(session, model, state, original, progress, warn=warnings.append)
     if not permissions.may_renew(session.kube, hosts[0].name):
-        warnings.append("this run adds the missing RBAC binding that lets kubelets renew certificates")
+        message = "this run adds the missing RBAC binding that lets kubelets renew certificates"
+        warnings.append(Finding.impact("renewal-binding-added", message))
     source = workers.with_pod_cidrs(source, cluster, state, hosts)
     return MasterBuild(
         # The controllers may use the node's local load balancer.

@@ -23,6 +23,7 @@ from scaler.install.reference import stored, system
 from scaler.install.reference.build import with_placeholders
 from scaler.install.reference.component_files import FoundFile
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 from scaler.model.worker_model import ModelFile, NodeValues, PodFile, is_plain_path
 from scaler.pki import bundles
 from scaler.pki.alike import identity
@@ -255,7 +256,7 @@ def describe(files: Mapping[str, PodFile]) -> str:
 
 def complete(
     session: PlanningSession, state: ClusterState, hosts: Sequence[Host], source: FromModel, known: Collection[str] = ()
-) -> tuple[FromModel, list[str]]:
+) -> tuple[FromModel, list[Finding]]:
     """Add a running node's pod files to ``source``; also return warnings about uncopied files that ``hosts`` lack.
 
     The hosts get the ``known`` files in another way. Raises PreflightError if their pods would have no network.
@@ -271,7 +272,12 @@ def complete(
         try:
             needs = inspect(session.ssh, session.kube, host, node, model, known)
         except ScalerError as e:
-            warnings.append(f"no files for pods are copied from {node.name}: {e.message}")
+            message = f"no files for pods are copied from {node.name}: {e.message}"
+            warnings.append(
+                Finding.action(
+                    "pod-files-not-copied", message, fix="check that DaemonSets start on the new nodes: scaler status"
+                )
+            )
             continue
         # A master may have its own certificate at a path where all workers share one certificate.
         same = {p: file.copied for p, file in listed.items() if source.compared or not file.copied}
@@ -318,7 +324,9 @@ def _with_copies(ssh: Ssh, host: Host, model: WorkerModel, paths: Sequence[str])
     return model.model_copy(update={"files": model.files | files, "texts": model.texts | texts})
 
 
-def _check_hosts(ssh: Ssh, hosts: Sequence[Host], files: Mapping[str, PodFile], causes: Sequence[str]) -> Iterator[str]:
+def _check_hosts(
+    ssh: Ssh, hosts: Sequence[Host], files: Mapping[str, PodFile], causes: Sequence[Finding]
+) -> Iterator[Finding]:
     def find_missing(host: Host) -> dict[str, PodFile]:
         own = {NodeValues(host.name, host.address).fill(path): file for path, file in files.items()}
         found = host_script.read(ssh, host, "pod_files.missing", {"paths": list(own)}, _Missing, failed=_UNREADABLE)
@@ -326,12 +334,15 @@ def _check_hosts(ssh: Ssh, hosts: Sequence[Host], files: Mapping[str, PodFile], 
 
     for name, missing in on_each(hosts if files else (), find_missing).items():
         if isinstance(missing, ScalerError):
-            yield f"{missing.message}; it needs {describe(files)}"
+            yield Finding.action(
+                "pod-files-unchecked", missing.message, fix=f"check that it has {describe(files)}", subject=name
+            )
         elif required := {path: file for path, file in missing.items() if file.required}:
             raise PreflightError(
-                "\n".join([f"pods on {name} would have no network: it lacks {describe(required)}", *causes]),
+                "\n".join([f"pods on {name} would have no network: it lacks {describe(required)}", *map(str, causes)]),
                 hint="these files differ on each node, or no Ready node could provide them: put them "
                 f"on {name}, or list them under 'ignored' in the worker model's {stored.INDEX}; nothing was changed",
             )
         elif missing:
-            yield f"{name} lacks files that scaler does not copy: {describe(missing)}; put them there if pods need them"
+            message = f"it lacks files that scaler does not copy: {describe(missing)}"
+            yield Finding.action("pod-files-missing", message, fix="put them there if pods need them", subject=name)

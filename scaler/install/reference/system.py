@@ -1,4 +1,4 @@
-"""Warn where new hosts will differ from their reference: in the host name, and in files that scaler does not copy."""
+"""Report where new hosts will differ from their reference: in the host name, and in files that scaler does not copy."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from scaler.gateways.ssh import host_script, on_each
 from scaler.install.reference import bundle, route_keeper
 from scaler.install.reference.build import OPTIONAL
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 from scaler.model.worker_model import NodeValues
 
 if TYPE_CHECKING:
@@ -50,8 +51,8 @@ def copied_paths(model: WorkerModel, reference: Host) -> list[str]:
 
 def warnings(
     ssh: Ssh, reference: Host, hosts: Sequence[Host], known: Collection[str], *, update: str = ""
-) -> Iterator[str]:
-    """Yield warnings on how ``hosts`` will differ from ``reference``, except in the ``known`` paths and units.
+) -> Iterator[Finding]:
+    """Yield how ``hosts`` will differ from ``reference``, except in the ``known`` paths and units.
 
     ``update`` is the command that refreshes the worker model.
     """
@@ -61,29 +62,39 @@ def warnings(
     systems = {name: actual for name, actual in results.items() if isinstance(actual, System)}
     for error in results.values():
         if isinstance(error, ScalerError):
-            yield f"files that scaler does not copy are not compared: {error.message}"
+            yield Finding.note(
+                "files-not-compared", f"files that scaler does not copy are not compared: {error.message}"
+            )
     if (wanted := systems.pop(reference.name, None)) is None:
         return
     others = _paths_to_compare(wanted, known)
     hosts_by_paths = dict[tuple[str, ...], list[str]]()
     for name, actual in systems.items():
         if _has_hostname(wanted, reference.name) and not _has_hostname(actual, name):
-            yield f"{name} keeps its host name {actual.hostname}; to change it: hostnamectl set-hostname {name}"
+            message = f"it keeps its host name {actual.hostname}; to change it: hostnamectl set-hostname {name}"
+            yield Finding.note("host-name-kept", message, subject=name)
         if paths := tuple(path for path in others if actual.files.get(path) != wanted.files[path]):
             hosts_by_paths.setdefault(paths, []).append(name)
     for paths, names in hosts_by_paths.items():
-        more = f" and {len(paths) - _MAX_LISTED_PATHS} more" if len(paths) > _MAX_LISTED_PATHS else ""
-        advice = f"; to update the worker model: {update}" if update and any(map(OPTIONAL.match, paths)) else ""
-        yield (
-            f"scaler does not copy these files of {reference.name}, which are missing or differ on {', '.join(names)}: "
-            f"{', '.join(paths[:_MAX_LISTED_PATHS])}{more}; copy a file yourself only if your own tools need it"
-            + (
-                ". Do not copy a CA's private key: it can issue any certificate"
-                if any(re.search(r"\bca\b[^/]*\bkey", path) for path in paths)
-                else ""
-            )
-            + advice
-        )
+        yield Finding.note("files-not-copied", _describe_not_copied(reference, names, paths))
+        if update and (optional := list(filter(OPTIONAL.match, paths))):
+            message = f"the worker model lacks these files of {reference.name}: {_listed(optional)}"
+            yield Finding.action("model-incomplete", message, fix=f"to update the worker model: {update}")
+
+
+def _describe_not_copied(reference: Host, names: Sequence[str], paths: Sequence[str]) -> str:
+    message = (
+        f"scaler does not copy these files of {reference.name}, which are missing or differ on {', '.join(names)}: "
+        f"{_listed(paths)}; copy a file yourself only if your own tools need it"
+    )
+    if any(re.search(r"\bca\b[^/]*\bkey", path) for path in paths):
+        message += ". Do not copy a CA's private key: it can issue any certificate"
+    return message
+
+
+def _listed(paths: Sequence[str]) -> str:
+    more = f" and {len(paths) - _MAX_LISTED_PATHS} more" if len(paths) > _MAX_LISTED_PATHS else ""
+    return ", ".join(paths[:_MAX_LISTED_PATHS]) + more
 
 
 def _read(ssh: Ssh, host: Host, places: Sequence[str]) -> System:

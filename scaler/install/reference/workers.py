@@ -52,6 +52,7 @@ from scaler.install.workers import (
 )
 from scaler.model import entry_lines
 from scaler.model.endpoints import by_family, first_ipv6, split_pair
+from scaler.model.findings import Finding
 from scaler.model.names import is_address
 from scaler.model.node_marks import Marks
 from scaler.model.worker_model import ModelFile, NodeValues, is_for_peers, placeholder
@@ -155,23 +156,28 @@ class ModelWorkers(WorkerInstaller):
             ca_search = pool.submit(node_signer.find_ca, session.ssh, masters, session.cluster.settings.pki_dir, now)
             running = _read_running(session, model, state, progress)
         ca = ca_search.result()
-        warnings: list[str] = []
+        warnings: list[Finding] = []
         if running:
             warnings += self._compare(session, model, running)
-            refresh = _refresh_command(running.node.name)
-            warnings += [f"{moved}; to update the worker model: {refresh}" for moved in moved_names(model, running)]
+            fix = f"to update the worker model: {_refresh_command(running.node.name)}"
+            warnings += [
+                Finding.action("model-address-outdated", moved, fix=fix) for moved in moved_names(model, running)
+            ]
         source = copy_from_node(session, model, state, running, progress, warn=warnings.append)
         if ca:
             expires = min(now + LEAF_LIFE, signing_certificate(ca.pair).not_valid_after_utc).date()
             source = source.model_copy(update={"ca_key_from": ca.place, "expires": expires})
-            warnings.append(
+            message = (
                 f"{ca.reason}, so scaler issues the certificates with the CA's key from {ca.place}. New kubelets "
-                f"cannot renew theirs; run before {expires}: scaler certs renew"
+                "cannot renew theirs"
+            )
+            warnings.append(
+                Finding.action("kubelets-cannot-renew", message, fix=f"run before {expires}: scaler certs renew")
             )
         return NodeBuild(MODEL_STEPS, source, warnings=tuple(warnings))
 
-    def _compare(self, session: PlanningSession, model: WorkerModel, running: RunningWorker) -> Iterator[str]:
-        """Refuse a model that differs from ``running``; only warn about files that earlier releases did not collect."""
+    def _compare(self, session: PlanningSession, model: WorkerModel, running: RunningWorker) -> Iterator[Finding]:
+        """Refuse a model that differs from ``running``; only report files that earlier releases did not collect."""
         name, different = running.node.name, list(differences(model, running))
         if not different:
             return
@@ -182,7 +188,11 @@ class ModelWorkers(WorkerInstaller):
                 f"'compare: false', or list them under 'ignored', in {self._directory / stored.INDEX}; "
                 "nothing was changed",
             )
-        yield f"new nodes may not start: {'; '.join(different)}; to update the worker model: {_refresh_command(name)}"
+        yield Finding.action(
+            "model-incomplete",
+            f"new nodes may not start: {'; '.join(different)}",
+            fix=f"to update the worker model: {_refresh_command(name)}",
+        )
 
     def complete_build(
         self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], build: NodeBuild
@@ -191,7 +201,7 @@ class ModelWorkers(WorkerInstaller):
         if not (hosts and (source := build.source)):
             return NodeBuild()
         route_unit.must_know_routes(source, state, hosts)
-        cluster, left_out = session.cluster, list[str]()
+        cluster, left_out = session.cluster, list[Finding]()
         with Threads(1) as pool:
             planned = pool.submit(entries_to_add, session, source.model, state, hosts, left_out.append)
             source, warnings = pod_files.complete(session, state, hosts, source)
@@ -462,7 +472,7 @@ def copy_from_node(
     running: RunningWorker | None,
     progress: Progress,
     *,
-    warn: Callable[[str], None],
+    warn: Callable[[Finding], None],
 ) -> FromModel:
     """Copy the images of the ``running`` node and inspect its programs; without one, copy both from a master."""
     if running:
@@ -483,7 +493,8 @@ def copy_from_node(
         images |= from_offline_import(session.store, settings.for_host(reference) if reference else settings, images)
     if failed := ", ".join(image for image, digest in images.items() if not digest):
         origin = running.node.name if running else "a master"
-        warn(f"{origin} cannot export its imported images {failed}; if new nodes cannot pull them, import them there")
+        message = f"{origin} cannot export its imported images {failed}"
+        warn(Finding.action("images-not-copied", message, fix="if new nodes cannot pull them, import them there"))
     routes = running.routes if running else {}
     allocated = (by_family((node.internal_ip, node.internal_ip6), node.spec.pod_cidrs) for node in state.nodes)
     routes = {address: cidr or routes.get(address, "") for each in allocated for address, cidr in each.items()}
@@ -574,16 +585,23 @@ def with_pod_cidrs(source: FromModel, cluster: Cluster, state: ClusterState, hos
     return source.model_copy(update={"pod_cidrs": pod_cidrs.choose_pairs(masks, known, given)})
 
 
-def _model_warnings(source: FromModel, cluster: Cluster) -> Iterator[str]:
+def _model_warnings(source: FromModel, cluster: Cluster) -> Iterator[Finding]:
+    """Yield what is uncertain about the model; the smoke tests of each new node settle what is only a note."""
     model, sandbox = source.model, cluster.settings.pause_image
     if not source.compared:
-        yield "the worker model is not compared with a running node: no worker is Ready"
+        yield Finding.note(
+            "model-not-compared", "the worker model is not compared with a running node: no worker is Ready"
+        )
     if not model.verified[1:]:
-        yield f"the worker model is not verified: no second worker equals {model.reference}"
+        yield Finding.note(
+            "model-not-verified", f"the worker model is not verified: no second worker equals {model.reference}"
+        )
     if sandbox not in source.images:
-        yield f"the sandbox image {sandbox} cannot be copied from a running node: new nodes have to pull it"
+        message = f"the sandbox image {sandbox} cannot be copied from a running node: new nodes have to pull it"
+        yield Finding.note("sandbox-image-not-copied", message)
     if model.lacks_routes:
-        yield "no unit of the worker model sets routes to pods: your network has to route the pod CIDRs of new nodes"
+        message = "no unit of the worker model sets routes to pods"
+        yield Finding.action("pod-routes-missing", message, fix="your network has to route the pod CIDRs of new nodes")
 
 
 def entries_to_add(
@@ -591,7 +609,7 @@ def entries_to_add(
     model: WorkerModel,
     state: ClusterState,
     hosts: Sequence[Host],
-    warn: Callable[[str], None] | None = None,
+    warn: Callable[[Finding], None] | None = None,
 ) -> NodeEntries:
     """Return the /etc/hosts entries and routes to add for the new ``hosts``.
 
@@ -630,14 +648,16 @@ def _masters_get_routes(cluster: Cluster, model: WorkerModel) -> bool:
     return model.control_plane.needs_routes or (cluster.settings.masters_are_nodes and model.uses("peer_ip"))
 
 
-def _down_master_warning(master: str, model: WorkerModel, hosts: Sequence[Host]) -> str:
+def _down_master_warning(master: str, model: WorkerModel, hosts: Sequence[Host]) -> Finding:
     needs = []
     if model.control_plane.needs_names:
         lines = ", ".join(f"'{host.address} {host.name}'" for host in hosts)
         needs.append(f"kubectl logs and exec need {lines} in its /etc/hosts or DNS")
     if model.control_plane.needs_routes or not needs:
         needs.append("it needs routes to the pods of the new nodes")
-    return f"{master} does not answer; if it returns, {', and '.join(needs)}"
+    return Finding.action(
+        "master-down", "it does not answer", fix=f"if it returns, {', and '.join(needs)}", subject=master
+    )
 
 
 def _choose_ipv6(

@@ -53,13 +53,13 @@ class CalicoDriver(Plain):
         uses_host_names = not isinstance(store, ApiDatastore) and "NODENAME" not in found.environment
         if store is None:
             description = f"calico {found.version}, datastore etcd at {found.environment.get('ETCD_ENDPOINTS', '?')}"
-            warning = "Calico uses a separate etcd: its IPPools and BGP settings were not read"
+            message = "Calico uses a separate etcd: its IPPools and BGP settings were not read"
             return Calico(
                 description=f"{description}, not read",
                 uses_node_cidrs=uses_node_cidrs,
                 datastore="etcd",
                 uses_host_names=uses_host_names,
-                warnings=(warning,),
+                warnings=(Finding.note("calico-not-read", message),),
                 needs_join_step=True,
                 needs_leave_step=True,
             )
@@ -190,7 +190,7 @@ class CalicoDriver(Plain):
         if isinstance(_store(clients, found.environment), ApiDatastore):
             clients.kube.delete(release.BGP_PEERS, release.created_peers(clients.kube, host.name))
 
-    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
+    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> list[Finding]:
         """Delete BGPPeers and address blocks; if the datastore is etcd, return what to delete with calicoctl."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
         store = _store(clients, found.environment)
@@ -199,11 +199,12 @@ class CalicoDriver(Plain):
             release.delete_peers(clients.kube, hosts)
             return release.release_addresses(clients.kube, names)
         known = _node_names(store) if store else {name: name for name in names}
-        return {
-            name: f"Calico's etcd may still have its node: calicoctl delete node {own}"
+        message = "Calico's etcd may still have its node"
+        return [
+            Finding.action("calico-node-left", message, fix=f"calicoctl delete node {own}", subject=name)
             for own, name in known.items()
             if name in names
-        }
+        ]
 
     def etcd_list(self, clients: CniClients) -> EtcdList | None:
         """Return calico-node's list of members, if its datastore is the cluster's etcd."""

@@ -8,6 +8,7 @@ from scaler.drivers.cni.calico.objects import GROUP, ApiDatastore, peers
 from scaler.drivers.cni.calico.peering import NODE_LABEL
 from scaler.gateways.kube import ObjectChangedError
 from scaler.gateways.kube.resources import Resource
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -39,35 +40,33 @@ def created_peers(kube: Kube, name: str) -> list[str]:
     return [peer.name for peer in peers(ApiDatastore(kube)) if peer.labels.get(NODE_LABEL) == name]
 
 
-def release_addresses(kube: Kube, names: Sequence[str]) -> dict[str, str]:
-    """Delete the address blocks that only the removed nodes used; return why others stay, by node.
+def release_addresses(kube: Kube, names: Sequence[str]) -> list[Finding]:
+    """Delete the address blocks that only the removed nodes used; return why others stay.
 
     calico-kube-controllers does the same while it runs, so a block may be deleted already. A block that another node
     has taken since then has another uid or resourceVersion, and stays.
     """
     affinities = [item for item in kube.get(_AFFINITIES) if item["spec"].get("node") in names]
     if not affinities:
-        return {}
+        return []
     blocks = {item["spec"]["cidr"]: item for item in kube.get(_BLOCKS)}
-    kept: dict[str, list[str]] = {}
+    kept = []
     for affinity in affinities:
         node, cidr = affinity["spec"]["node"], affinity["spec"]["cidr"]
         block = blocks.get(cidr)
         if block is not None and block["spec"].get("affinity") == f"host:{node}":
             others = sorted(_users(block) - {node})
             if others:
-                kept.setdefault(node, []).append(
-                    f"Calico's block {cidr} stays, since {', '.join(others)} has addresses out of it"
-                )
+                message = f"Calico's block {cidr} stays, since {', '.join(others)} has addresses out of it"
+                kept.append(Finding.note("calico-block-in-use", message, subject=node))
                 continue
             if not _delete_unchanged(kube, _BLOCKS, block):
-                kept.setdefault(node, []).append(
-                    f"Calico's block {cidr} changed meanwhile and stays: calicoctl ipam check"
-                )
+                message = f"Calico's block {cidr} changed meanwhile and stays"
+                kept.append(Finding.action("calico-block-left", message, fix="calicoctl ipam check", subject=node))
                 continue
             _delete_handles(kube, block)
         _delete_unchanged(kube, _AFFINITIES, affinity)
-    return {node: "; ".join(reasons) for node, reasons in kept.items()}
+    return kept
 
 
 def _attributes(block: JsonObject) -> list[dict[str, Any]]:
