@@ -72,6 +72,7 @@ changed_files: {description: Files that were, or would be, written, returned: su
 missing: {description: Digests the host needs and has not got, returned: when something is missing, type: list}
 edits: {description: Files that were changed by hand and have no C(edit), returned: when nothing was done for them,
         type: list, elements: dict}
+faults: {description: Settings and services that do not work on the host, returned: success, type: list, elements: str}
 notices: {description: What became of files that were changed by hand, returned: success, type: list, elements: str}
 stays: {description: What stays of a node on its host, returned: with absent, type: list, elements: str}
 zstd: {description: Whether the archive may have Zstandard files besides gzip files, returned: with missing, type: bool}
@@ -209,10 +210,10 @@ class Bundle(Staging):
         written.record(self.files, names)
         remove(self.intent)
         restart = {unit for file in changed for unit in file["units"]}
-        self.notices += run_loaders(self.running, [file["dest"] for file in self.files], self.fail)
-        self.notices += override_warnings(names)
+        self.faults += run_loaders(self.running, [file["dest"] for file in self.files], self.fail)
+        self.faults += override_warnings(names)
         started = run_units(self.units, services, restart, names, self.fail, previous)
-        answer["notices"] = self.notices
+        answer.update(notices=self.notices, faults=self.faults)
         self.module.exit_json(changed=bool(changed or started), units=started, **{**answer, "missing": []})
 
     def recover_join(self) -> bool:
@@ -360,12 +361,14 @@ class Bundle(Staging):
         restore_files(files, self.kept, receipt["directories"])
         systemctl("daemon-reload")
         systemctl("reset-failed", *units)
-        notices += start_again(own_units, foreign)
+        faults = start_again(own_units, foreign)
         remove_accounts(receipt.get("users", []), receipt.get("groups", []))
         # Without the receipt, nothing could remove what a power cut brings back.
         disk.flush_file_systems([*filled, *map(os.path.dirname, (*filled, *files))])
         self.remove_records(written, sorted(files))
-        self.module.exit_json(changed=True, changed_files=sorted(files), units=units, notices=notices, stays=stays)
+        self.module.exit_json(
+            changed=True, changed_files=sorted(files), units=units, notices=notices, faults=faults, stays=stays
+        )
 
     def remove_records(self, written: Written, names: List[str]) -> None:
         """Remove the receipt, and all else that is recorded about the bundle and its files ``names``."""

@@ -46,6 +46,7 @@ class Staging:
         self.new_users: List[str] = []
         self.new_groups: List[str] = []
         self.notices: List[str] = []
+        self.faults: List[str] = []
 
     def fail(self, message: str, **more: object) -> NoReturn:
         """Remove the staged files with their new directories and accounts, and fail with ``message``."""
@@ -58,7 +59,7 @@ class Staging:
                 Path(directory).rmdir()
         if self.staged:
             remove_accounts(self.new_users, self.new_groups)
-        self.module.fail_json(msg="\n".join([message, *self.notices]), **more)
+        self.module.fail_json(msg="\n".join([message, *self.notices, *self.faults]), **more)
         raise SystemExit(1)
 
     def members(self) -> Dict[str, Member]:

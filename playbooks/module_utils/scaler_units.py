@@ -122,7 +122,7 @@ def stop_units(units: List[Dict[str, Any]], *, pods: bool) -> Set[str]:
 
 
 def start_again(units: List[Dict[str, Any]], foreign: List[str]) -> List[str]:
-    """Start the ``units`` that ran before the bundle, and restart the running ``foreign`` ones; return notices."""
+    """Start the ``units`` that ran before the bundle, and restart the running ``foreign`` ones; return what fails."""
     for unit in units:
         if unit["active"]:
             run_job("start", unit["name"])
@@ -131,11 +131,11 @@ def start_again(units: List[Dict[str, Any]], foreign: List[str]) -> List[str]:
 
 
 def run_loaders(units: List[Dict[str, Any]], paths: List[str], fail: Callable[..., NoReturn]) -> List[str]:
-    """Load the kernel modules and sysctls in the files ``paths``, if ``units`` has their loader; return notices.
+    """Load the kernel modules and sysctls in the files ``paths``, if ``units`` has their loader; return faults.
 
     Unchanged files are loaded too, since an earlier run may have ended after it wrote them.
     """
-    notices = []
+    faults = []
     for unit in units:
         error = load(unit["name"], paths) if unit["name"] in LOADERS else ""
         if not error:
@@ -143,8 +143,8 @@ def run_loaders(units: List[Dict[str, Any]], paths: List[str], fail: Callable[..
         message = f"{unit['name']} cannot load the node's settings: {' '.join(error.splitlines())}"
         if not unit.get("may_fail"):
             fail(message)
-        notices.append(message)
-    return notices
+        faults.append(message)
+    return faults
 
 
 def without_loaders(units: List[Dict[str, Any]]) -> List[Dict[str, Any]]:

@@ -108,7 +108,9 @@ def test_logs_and_pid_files_get_no_warning(tmp_path: Path, name: str) -> None:
     write(tmp_path / "n1/etc", {"hostname": "n1", f"kube-lb/{name}": "1", "rsyslog.d/kube.log.conf": "x"})
     write(tmp_path / "new/etc", {"hostname": "new"})
     (warning,) = compared(tmp_path)
-    assert warning.endswith(": /etc/rsyslog.d/kube.log.conf; copy a file yourself only if your own tools need it")
+    assert warning.message.endswith(
+        ": /etc/rsyslog.d/kube.log.conf; copy a file yourself only if your own tools need it"
+    )
 
 
 def test_a_node_that_kubeasz_installed_gets_no_advice_about_certificate_rotation(live: FakeSession) -> None:
