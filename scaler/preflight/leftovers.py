@@ -141,7 +141,7 @@ def _is_installed_by_scaler(subject: NewHost, listener: Listener) -> bool:
 
 
 def _check_former_roles(subject: NewHost) -> Iterator[Finding]:
-    """Warn of a future worker that serves a control plane; refuse one that waits on standby for ``apply --prune``."""
+    """Report a future worker that serves a control plane; refuse one that waits on standby for ``apply --prune``."""
     settings = subject.cluster.settings
     is_spare = not subject.cluster.listed and any(host.name == subject.host.name for host in subject.cluster.waiting())
     services = {(2380, "etcd"), (settings.api_server_port, "kube-apiserver")}
@@ -149,9 +149,10 @@ def _check_former_roles(subject: NewHost) -> Iterator[Finding]:
         services |= {(settings.api_port, "haproxy"), (settings.api_port, "nginx")}
     for listener in subject.facts.listeners:
         if (listener.port, listener.process) in services:
+            # The check "balancer" reads whose load balancer it is.
+            is_balancer = listener.process in {"haproxy", "nginx"}
             yield Finding(
-                # The check "balancer" reads whose load balancer it is.
-                unmet_unless(not is_spare or listener.process in {"haproxy", "nginx"}, FindingKind.action),
+                FindingKind.note if is_balancer else unmet_unless(not is_spare, FindingKind.action),
                 "former-role",
                 f"{listener.process} listens at port {listener.port}",
                 "if the host is still in the control plane, remove it first: scaler apply --prune --plan",
