@@ -11,6 +11,7 @@ from scaler.drivers.installer.compare import differences, unknown_balancers
 from scaler.drivers.installer.update import Update, manual_edit_message, usual_lines
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
+from scaler.model.findings import Finding
 from scaler.plan.catalog.steps import STEPS, has_tag
 from scaler.plan.plan import Plan
 
@@ -142,8 +143,8 @@ class Tracker:
         self._last_edit = _Edit(changes, file, lines, content)
         return self._last_edit
 
-    def _other_differences(self, file: inventory.Inventory, changes: Sequence[RoleChange]) -> Iterator[str]:
-        """Yield a warning if ``file`` was out of date before this change."""
+    def _other_differences(self, file: inventory.Inventory, changes: Sequence[RoleChange]) -> Iterator[Finding]:
+        """Yield an action if ``file`` was out of date before this change."""
         changed_hosts = [change.host for change in changes]
         changed_names = {host.name for host in changed_hosts}
         expected = {}
@@ -151,9 +152,10 @@ class Tracker:
             expected[role] = [host for host in getattr(self._cluster, role) if host.name not in changed_names]
         ignored = dict.fromkeys(inventory.ROLES, changed_hosts)
         if any(differences(file, expected, ignored)):
-            yield (
-                f"the file differs from scaler's inventory in other hosts. Before you run {self._installer.commands}, "
-                "compare it with the cluster: scaler status"
+            yield Finding.action(
+                "installer-differs",
+                "the file differs from scaler's inventory in other hosts",
+                fix=f"before you run {self._installer.commands}, compare it with the cluster: scaler status",
             )
 
     def _manual_update(self, state: State, reason: str, changes: Sequence[RoleChange]) -> Update:
@@ -197,7 +199,7 @@ class Tracker:
         notes = list(self._installer.notes(changes, self._path))
         changes_masters = any("masters" in change.roles for change in changes)
         if changes_masters and self._last_edit and (unknown := unknown_balancers(self._last_edit.file, self._cluster)):
-            notes.append(str(unknown))
+            notes.append(unknown)
         return Update(
             name=self._installer.name,
             state=state,

@@ -145,7 +145,7 @@ def hand_over_kubeaszs_inventory(cluster: Foreign, added: Any) -> None:
     printed = [(each["action"], each["group"], each["line"]) for each in added["installer"]["lines"]]
     assert printed == [("add", "kube_node", line) for line in lines]
     assert "Do not run ezctl" in added["later"]["kubeasz"]
-    assert "rotateCertificates" in added["later"]["kubeasz"]
+    assert "rotateCertificates" in added["installer"]["notes"][0]
     # An earlier adopt has recorded no installer.
     variables, path = cluster.home / "prod/group_vars/all.yml", cluster.copy_kubeasz_inventory()
     variables.write_text(re.sub(r"(?m)^installer:.*\n", "", variables.read_text()))

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
     from pathlib import Path
 
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Host, Settings
 
     Variables = Mapping[str, str | int]
@@ -77,8 +78,8 @@ class ClusterTool:
         """Return the name of the Node for the value of ``name_variable``."""
         return written.lower()
 
-    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[str]:
-        """Yield what else the operator has to know after ``changes``; ``path`` is the inventory, if it is known."""
+    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[Finding]:
+        """Yield what else the operator has to do or know after ``changes``; ``path`` is the inventory, if it is known."""
         raise NotImplementedError
 
 

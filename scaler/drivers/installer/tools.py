@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 from scaler.drivers.installer.base import ClusterTool, changed_hosts, host_names
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
@@ -71,24 +72,28 @@ class Kubeasz(ClusterTool):
         """Return the name as kubeasz registers it."""
         return written.replace("_", "-").lower()
 
-    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[str]:
+    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[Finding]:
         """Yield how to repair its kubeconfig, and that it turns certificate renewal off."""
         if left := changed_hosts(changes, "masters", joins=False):
             yield from _kubeconfig_notes(left, path)
         if joined := [each.host for each in changes if each.joins and each.new_kubelet]:
-            yield (
+            yield Finding.note(
+                "rotation-may-be-removed",
                 f"kubeasz's node restart step removes rotateCertificates on {host_names(joined)}, and the kubelet's "
-                "client certificate is then no longer renewed. After that step, check: scaler lint"
+                "client certificate is then no longer renewed. After that step, check: scaler lint",
             )
 
 
-def _kubeconfig_notes(masters: Sequence[Host], inventory: Path | None) -> Iterator[str]:
+def _kubeconfig_notes(masters: Sequence[Host], inventory: Path | None) -> Iterator[Finding]:
     """Yield how to generate kubeasz's kubeconfig again, unless its server is none of the leaving ``masters``."""
-    why = f"names the first master. If that was {' or '.join(host.address for host in masters)},"
+    addresses = " or ".join(host.address for host in masters)
+    named, when = "the first master", f"if that was {addresses}"
     if inventory is None:
-        yield (
-            f"kubeasz's kubectl.kubeconfig {why} generate it again; in the directory of the corrected inventory: "
-            "ansible-playbook -i hosts /etc/kubeasz/roles/deploy/deploy.yml -t create_kctl_cfg -e @config.yml"
+        yield Finding.action(
+            "installer-kubeconfig-outdated",
+            f"kubeasz's kubectl.kubeconfig names {named}",
+            fix=f"{when}, generate it again; in the directory of the corrected inventory: "
+            "ansible-playbook -i hosts /etc/kubeasz/roles/deploy/deploy.yml -t create_kctl_cfg -e @config.yml",
         )
         return
     path = inventory.with_name("kubectl.kubeconfig")
@@ -96,11 +101,12 @@ def _kubeconfig_notes(masters: Sequence[Host], inventory: Path | None) -> Iterat
         server = urlsplit(kubeconfig.read(path).server).hostname
         if not any(server in host.aliases for host in masters):
             return
-        why = f"names {server}. After the removal,"
+        named, when = str(server), "after the removal"
     base = inventory.parents[2] if inventory.parent.parent.name == "clusters" else Path("/etc/kubeasz")
     command = ["ansible-playbook", "-i", str(inventory), f"{base}/roles/deploy/deploy.yml", "-t", "create_kctl_cfg"]
     command += ["-e", f"@{inventory.parent}/config.yml"]
-    yield f"kubeasz's kubeconfig {path} {why} generate it again from the corrected inventory: {shlex.join(command)}"
+    fix = f"{when}, generate it again from the corrected inventory: {shlex.join(command)}"
+    yield Finding.action("installer-kubeconfig-outdated", f"kubeasz's kubeconfig {path} names {named}", fix=fix)
 
 
 class Kubespray(ClusterTool):
@@ -136,28 +142,35 @@ class Kubespray(ClusterTool):
         addresses = {"ansible_host": host.connection.address, "ip6" if ":" in host.address else "ip": host.address}
         return name, {**addresses, **({"etcd_member_name": change.member} if change.member else {}), **login}
 
-    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[str]:
+    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[Finding]:
         """Yield how the lines look in other inventories, and what depends on the order of hosts."""
         if path is None:
-            yield "older inventories have the groups kube-master and kube-node"
-            for name, variables in (self.entry(each) for each in changes if each.joins):
-                values = ", ".join(f"{key}: {value}" for key, value in variables.items())
-                yield f"in YAML, below 'hosts' of the group: {name}: {{{values}}}"
-            if not all(each.joins for each in changes):
-                yield "delete a host that has no group left from [all] too"
-            if changed_hosts(changes, "masters", joins=True):
-                yield "add a master at the end of its group: kubespray fails if a new one is the first"
+            yield from self._notes_on_lines(changes)
         for host in changed_hosts(changes, "masters", joins=False):
-            yield (
-                f"if {host.name} was the first control-plane host, the next one takes its place. Replace "
-                f"{host.address} in the server of cluster-info: scaler kubectl -- -n kube-public edit configmap "
-                "cluster-info"
+            yield Finding.action(
+                "cluster-info-outdated",
+                f"if {host.name} was the first control-plane host, the next one takes its place",
+                fix=f"replace {host.address} in the server of cluster-info: scaler kubectl -- -n kube-public edit "
+                "configmap cluster-info",
             )
         if changed_hosts(changes, "etcd", joins=False):
-            yield (
-                "kubespray names etcd members by their position (etcd1, etcd2): give each one that stays its present "
-                "name as etcd_member_name"
+            yield Finding.action(
+                "member-names-shift",
+                "kubespray names etcd members by their position (etcd1, etcd2)",
+                fix="give each one that stays its present name as etcd_member_name",
             )
+
+    def _notes_on_lines(self, changes: Sequence[RoleChange]) -> Iterator[Finding]:
+        """Yield what the operator needs to know to edit an inventory that scaler has not read."""
+        yield Finding.note("older-group-names", "older inventories have the groups kube-master and kube-node")
+        for name, variables in (self.entry(each) for each in changes if each.joins):
+            values = ", ".join(f"{key}: {value}" for key, value in variables.items())
+            yield Finding.note("line-in-yaml", f"in YAML, below 'hosts' of the group: {name}: {{{values}}}")
+        if not all(each.joins for each in changes):
+            yield Finding.action("host-left-in-all", "a host may have no group left", fix="delete it from [all] too")
+        if changed_hosts(changes, "masters", joins=True):
+            message = "kubespray fails if a new master is the first"
+            yield Finding.action("order-of-masters", message, fix="add it at the end of its group")
 
 
 class Kubeadm(ClusterTool):
@@ -176,16 +189,22 @@ class Kubeadm(ClusterTool):
         "name to apiServer.certSANs: scaler kubectl -- -n kube-system edit configmap kubeadm-config"
     )
 
-    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[str]:
+    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[Finding]:
         """Yield which commands of kubeadm the hosts need later."""
         del path
         if joined := changed_hosts(changes, "masters", "workers", joins=True):
-            names = host_names(joined)
-            yield f"do not run kubeadm join on {names}; at the next upgrade, run kubeadm upgrade node there too"
+            yield Finding.action(
+                "joined-without-kubeadm",
+                f"do not run kubeadm join on {host_names(joined)}",
+                fix="at the next upgrade, run kubeadm upgrade node there too",
+            )
         if left := changed_hosts((each for each in changes if not each.dead), "masters", "workers", joins=False):
-            yield f"before you run kubeadm join on {host_names(left)} again, run kubeadm reset there"
+            message = f"before you run kubeadm join on {host_names(left)} again, run kubeadm reset there"
+            yield Finding.note("kubeadm-files-stay", message)
         if any({"masters", "etcd"} & set(each.roles) for each in changes):
-            yield (
-                "before kubeadm upgrade, correct controlPlaneEndpoint, certSANs and etcd.external.endpoints: "
-                "scaler kubectl -- -n kube-system edit configmap kubeadm-config"
+            yield Finding.action(
+                "kubeadm-config-outdated",
+                "kubeadm-config has the former control plane",
+                fix="before kubeadm upgrade, correct controlPlaneEndpoint, certSANs and etcd.external.endpoints: "
+                "scaler kubectl -- -n kube-system edit configmap kubeadm-config",
             )

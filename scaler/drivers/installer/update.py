@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal
 
+from pydantic import field_serializer
+
 from scaler.model.base import Value
 from scaler.model.findings import Finding
 
@@ -40,7 +42,11 @@ class Update(Value):
     backup: str = ""
     message: str
     lines: tuple[InventoryLine, ...] = ()
-    notes: tuple[str, ...] = ()
+    notes: tuple[Finding, ...] = ()
+
+    @field_serializer("notes")
+    def _as_texts(self, notes: tuple[Finding, ...]) -> list[str]:
+        return [str(note) for note in notes]
 
     @property
     def edit_text(self) -> str:
@@ -51,12 +57,12 @@ class Update(Value):
     @property
     def text(self) -> str:
         """The message, with the lines and the notes below it."""
-        return "\n  ".join([self.edit_text, *self.notes])
+        return "\n  ".join([self.edit_text, *map(str, self.notes)])
 
     @property
     def findings(self) -> list[Finding]:
-        """What the operator has to do; each text has its own next step."""
-        findings = [Finding.action("installer-differs", note, fix="") for note in self.notes]
+        """What the operator has to do, and the notes on it."""
+        findings = list(self.notes)
         if self.state != "done":
             findings.insert(0, Finding.action("installer-inventory", self.edit_text, fix=""))
         return [each.about(self.name) for each in findings]
