@@ -79,7 +79,7 @@ class ClusterTool:
         return written.lower()
 
     def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[Finding]:
-        """Yield what else the operator has to do or know after ``changes``; ``path`` is the inventory, if it is known."""
+        """Yield the further actions and notes after ``changes``; ``path`` is the inventory, if it is known."""
         raise NotImplementedError
 
 
