@@ -151,12 +151,12 @@ def test_in_a_mesh_a_join_creates_nothing_and_a_removal_deletes_the_nodes_blocks
     assert (violations(kube, N1), DRIVER.join(clients(kube), [N1]), peers(kube)) == ([], {}, set())
     kube.create([*manifests.block("n1", "10.244.5.0/26", "n1", "n1"), *manifests.block("w1", "10.244.6.0/26", "w1")])
     kube.delete(resources.NODES, ["n1"])
-    assert DRIVER.leave(clients(kube), [N1]) == []
+    assert DRIVER.leave(clients(kube), [N1]) == {}
     assert names(kube, "ipamblocks") == {"10-244-6-0-26"}
     assert names(kube, "blockaffinities") == {"w1-10-244-6-0-26"}
     assert names(kube, "ipamhandles") == {"k8s-pod-network.0w1"}
     # Said twice.
-    assert DRIVER.leave(clients(kube), [N1]) == []
+    assert DRIVER.leave(clients(kube), [N1]) == {}
 
 
 @pytest.mark.parametrize(
@@ -177,7 +177,7 @@ def test_each_tunnel_is_read_joined_and_left(kube: Kube, pool: JsonObject, way: 
     assert DRIVER.join(clients(kube), [N1]) == {}
     kube.create(manifests.block("n1", "10.244.5.0/26", "n1"))
     kube.delete(resources.NODES, ["n1"])
-    assert DRIVER.leave(clients(kube), [N1]) == []
+    assert DRIVER.leave(clients(kube), [N1]) == {}
     assert names(kube, "ipamblocks") | names(kube, "blockaffinities") | names(kube, "bgppeers") == set()
 
 
@@ -191,7 +191,7 @@ def test_vxlan_without_bgp_has_no_peers(kube: Kube) -> None:
 def test_policy_only_needs_no_objects(kube: Kube) -> None:
     kube.create([manifests.daemonset(), manifests.config("none"), node("n1", 31)])
     assert read(kube).description.endswith("policy only, on top of another network")
-    assert (DRIVER.join(clients(kube), [N1]), DRIVER.leave(clients(kube), [N1])) == ({}, [])
+    assert (DRIVER.join(clients(kube), [N1]), DRIVER.leave(clients(kube), [N1])) == ({}, {})
 
 
 def test_a_client_of_selected_reflectors_needs_no_peer_of_its_own(kube: Kube) -> None:
@@ -215,7 +215,7 @@ def test_a_reflector_may_be_removed_after_a_new_one_has_joined(kube: Kube) -> No
     assert DRIVER.may_leave(read(kube), ["r1"], nodes(kube)) == ""
     DRIVER.join(clients(kube), [joining])
     kube.delete(resources.NODES, ["n1"])
-    assert DRIVER.leave(clients(kube), [joining]) == []
+    assert DRIVER.leave(clients(kube), [joining]) == {}
     assert read(kube).reflectors == ("r1",)
 
 
@@ -254,13 +254,13 @@ def test_a_rollback_deletes_only_the_peers_of_its_node(kube: Kube) -> None:
 def test_a_removal_also_deletes_peers_that_scaler_did_not_create(kube: Kube) -> None:
     kube.create(EXPLICIT)
     kube.delete(resources.NODES, ["w1"])
-    assert DRIVER.leave(clients(kube), [host("w1", 21)]) == []
+    assert DRIVER.leave(clients(kube), [host("w1", 21)]) == {}
     assert peers(kube) == set()
 
 
 def test_a_block_that_another_node_uses_stays_and_is_reported(kube: Kube) -> None:
     kube.create([*MESH, *manifests.block("n1", "10.244.5.0/26", "n1", "w1")])
-    assert DRIVER.leave(clients(kube), [N1]) == [naming("n1", "10.244.5.0/26", "w1")]
+    assert DRIVER.leave(clients(kube), [N1]) == {"n1": naming("10.244.5.0/26", "w1")}
     assert names(kube, "ipamblocks") == {"10-244-5-0-26"}
 
 
@@ -274,5 +274,5 @@ def test_a_block_that_changed_after_it_was_read_stays(kube: Kube, monkeypatch: p
         delete(resource, *more, **options)
 
     monkeypatch.setattr(kube, "delete", delete_late)
-    assert DRIVER.leave(clients(kube), [N1]) == [naming("n1", "calicoctl ipam check")]
+    assert "changed meanwhile" in DRIVER.leave(clients(kube), [N1])["n1"].message
     assert kube.get(blocks)[0]["spec"]["affinity"] == "host:w1"

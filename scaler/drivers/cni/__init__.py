@@ -82,8 +82,8 @@ class Cni(Protocol):
     def unjoin(self, clients: CniClients, host: Host) -> None:
         """Delete what ``join`` created for ``host``."""
 
-    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> list[Finding]:
-        """Delete what the network keeps for removed nodes; return what stays, with its node as the subject."""
+    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, Finding]:
+        """Delete what the network keeps for removed nodes; return what the operator has to delete or check, by node."""
 
     def etcd_list(self, clients: CniClients) -> EtcdList | None:
         """Return the network's list of etcd members; None unless the network is a client of the cluster's etcd."""
@@ -141,10 +141,10 @@ class Plain:
     def unjoin(self, clients: CniClients, host: Host) -> None:
         """Do nothing: ``join`` has created nothing."""
 
-    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> list[Finding]:
+    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, Finding]:
         """Delete nothing: the network keeps nothing for a node."""
         del clients, hosts
-        return []
+        return {}
 
     def etcd_list(self, clients: CniClients) -> EtcdList | None:
         """Return None: the network is no client of etcd."""

@@ -190,7 +190,7 @@ class CalicoDriver(Plain):
         if isinstance(_store(clients, found.environment), ApiDatastore):
             clients.kube.delete(release.BGP_PEERS, release.created_peers(clients.kube, host.name))
 
-    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> list[Finding]:
+    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, Finding]:
         """Delete BGPPeers and address blocks; if the datastore is etcd, return what to delete with calicoctl."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
         store = _store(clients, found.environment)
@@ -200,11 +200,11 @@ class CalicoDriver(Plain):
             return release.release_addresses(clients.kube, names)
         known = _node_names(store) if store else {name: name for name in names}
         message = "Calico's etcd may still have its node"
-        return [
-            Finding.action("calico-node-left", message, fix=f"calicoctl delete node {own}", subject=name)
+        return {
+            name: Finding.action("calico-node-left", message, fix=f"calicoctl delete node {own}")
             for own, name in known.items()
             if name in names
-        ]
+        }
 
     def etcd_list(self, clients: CniClients) -> EtcdList | None:
         """Return calico-node's list of members, if its datastore is the cluster's etcd."""

@@ -40,33 +40,36 @@ def created_peers(kube: Kube, name: str) -> list[str]:
     return [peer.name for peer in peers(ApiDatastore(kube)) if peer.labels.get(NODE_LABEL) == name]
 
 
-def release_addresses(kube: Kube, names: Sequence[str]) -> list[Finding]:
-    """Delete the address blocks that only the removed nodes used; return why others stay.
+def release_addresses(kube: Kube, names: Sequence[str]) -> dict[str, Finding]:
+    """Delete the address blocks that only the removed nodes used; return why others stay, by node.
 
     calico-kube-controllers does the same while it runs, so a block may be deleted already. A block that another node
     has taken since then has another uid or resourceVersion, and stays.
     """
     affinities = [item for item in kube.get(_AFFINITIES) if item["spec"].get("node") in names]
     if not affinities:
-        return []
+        return {}
     blocks = {item["spec"]["cidr"]: item for item in kube.get(_BLOCKS)}
-    kept = []
+    kept: dict[str, list[str]] = {}
     for affinity in affinities:
         node, cidr = affinity["spec"]["node"], affinity["spec"]["cidr"]
         block = blocks.get(cidr)
         if block is not None and block["spec"].get("affinity") == f"host:{node}":
             others = sorted(_users(block) - {node})
             if others:
-                message = f"Calico's block {cidr} stays, since {', '.join(others)} has addresses out of it"
-                kept.append(Finding.note("calico-block-in-use", message, subject=node))
+                kept.setdefault(node, []).append(
+                    f"Calico's block {cidr} stays, since {', '.join(others)} has addresses out of it"
+                )
                 continue
             if not _delete_unchanged(kube, _BLOCKS, block):
-                message = f"Calico's block {cidr} changed meanwhile and stays"
-                kept.append(Finding.action("calico-block-left", message, fix="calicoctl ipam check", subject=node))
+                kept.setdefault(node, []).append(f"Calico's block {cidr} changed meanwhile and stays")
                 continue
             _delete_handles(kube, block)
         _delete_unchanged(kube, _AFFINITIES, affinity)
-    return kept
+    return {
+        node: Finding.action("calico-block-left", "; ".join(reasons), fix="check it: calicoctl ipam check")
+        for node, reasons in kept.items()
+    }
 
 
 def _attributes(block: JsonObject) -> list[dict[str, Any]]:

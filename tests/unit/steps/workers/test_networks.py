@@ -30,7 +30,7 @@ class Own(cni.Plain):
         self.looks: list[dict[str, Lacking]] = []
         self.joined: list[str] = []
         self.refused: dict[str, str] = {}
-        self.kept: list[Finding] = []
+        self.kept: dict[str, Finding] = {}
 
     def join(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
         del clients
@@ -45,7 +45,7 @@ class Own(cni.Plain):
         del clients
         self.joined.remove(host.name)
 
-    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> list[Finding]:
+    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, Finding]:
         del clients, hosts
         return self.kept
 
@@ -131,7 +131,7 @@ def test_undo_deletes_the_created_objects(tmp_path: Path, own: Own) -> None:
 def test_objects_that_stay_of_a_removed_node_are_reported_at_the_end(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
     fakes.context.postpone("n1", Finding.unmet("lost", "it is dead"))
-    own.kept = [Finding.action("left", "a block stays", fix="", subject="n1")]
+    own.kept = {"n1": Finding.action("left", "a block stays", fix="")}
     assert network.LEAVE_NETWORK.apply(fakes.context, fakes.hosts) == {}
     assert later_of(fakes.context.findings)["n1"] == "it is dead; a block stays"
 

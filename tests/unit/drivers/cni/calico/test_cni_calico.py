@@ -138,7 +138,7 @@ def test_a_datastore_in_another_etcd_is_not_guessed() -> None:
 def test_a_node_in_calicos_etcd_is_reported_and_not_deleted() -> None:
     api = ObjectsApi([manifests.daemonset(ETCD_ENDPOINTS=ETCD), manifests.config()])
     left = DRIVER.leave(clients(api, etcd=etcd()), [N1])
-    assert left == [naming("n1", "calicoctl delete node n1")]
+    assert left == {"n1": naming("calicoctl delete node n1")}
 
 
 def test_a_node_has_joined_when_calico_node_is_ready_and_has_published_its_addresses() -> None:
