@@ -87,3 +87,10 @@ def save_snapshot(cluster: Cluster) -> str:
     done = cluster.scaler("snapshot", "--cluster", cluster.where.name, "--output", "json")
     assert done.status == 0, done.out
     return str(json.loads(done.out)["data"]["snapshot"])
+
+
+def work_left(data: dict[str, Any]) -> dict[str, str]:
+    """Return a result's ``later``, except the advice that is only about a member's old data."""
+    with_old_data = data["measures"].get("old_data", {})
+    later = data["later"].items()
+    return {name: text for name, text in later if name not in with_old_data or "scaler " in text}

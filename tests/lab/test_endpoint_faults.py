@@ -75,9 +75,9 @@ def kill_at(cluster: MovingCluster, kind: str, step: str, *argv: str) -> str:
     return str(unfinished["run"])
 
 
-def follow(cluster: MovingCluster, advice: str) -> None:
+def follow(cluster: MovingCluster, advice: str, code: int = 0) -> None:
     """Run the command at the end of ``advice``."""
-    cluster.does(*shlex.split(advice.rpartition(": scaler ")[2]), "--yes")
+    cluster.does(*shlex.split(advice.rpartition(": scaler ")[2]), "--yes", code=code)
 
 
 def test_an_address_of_another_cluster_is_refused_before_any_change(cluster: MovingCluster, tmp_path: Path) -> None:
@@ -126,7 +126,7 @@ def test_a_killed_run_is_resumed_and_loses_no_write(cluster: MovingCluster) -> N
 def test_a_worker_that_was_off_is_moved_by_the_second_run(cluster: MovingCluster) -> None:
     cluster.hosts["n2"].kill()
     try:
-        later = cluster.does("set-endpoint", "--loadbalancers", "lb1", "--yes")["later"]
+        later = cluster.does("set-endpoint", "--loadbalancers", "lb1", "--yes", code=2)["later"]
     finally:
         cluster.hosts["n2"].power_on()
     cluster.must_renew_leases("n2")
@@ -191,13 +191,13 @@ def test_status_answers_without_the_endpoints_master_and_its_command_ends_the_ou
     status = cluster.envelope("status")
     assert (status["exit_code"] != 0, status["data"]["told_by"] in {"m2", "m3"}) == (True, True), status
     (advice,) = (each["next"] for each in status["data"]["problems"] if "set-endpoint" in each["next"])
-    follow(cluster, advice)
+    follow(cluster, advice, code=2)
     must_use(cluster, cluster.server(status["data"]["told_by"]))
 
 
 def test_the_other_masters_get_a_vip_and_the_lost_master_is_removed(cluster: MovingCluster) -> None:
     vip = str(cluster.hosts["m1"].subnet[-4])
-    assert "m1" in cluster.does("set-endpoint", "--vip", vip, "--yes")["later"]
+    assert "m1" in cluster.does("set-endpoint", "--vip", vip, "--yes", code=2)["later"]
     must_use(cluster, f"{vip}:8443")
     cluster.wait_until_lost("m1")
     assert cluster.does("remove-master", "m1", "--dead", "--allow-even", "--yes")["removed"] == ["m1"]

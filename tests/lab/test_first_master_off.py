@@ -55,7 +55,9 @@ def test_an_ex_lb_on_standby_is_no_spare_and_refresh_takes_it_back(cluster: Fore
 
 
 def test_the_ex_lb_gets_backends_after_set_endpoint(cluster: Foreign) -> None:
-    cluster.does("set-endpoint", f"--address={cluster.hosts['m2'].address}:6443", "--yes")
+    address = f"--address={cluster.hosts['m2'].address}:6443"
+    code, result = cluster.json("set-endpoint", address, "--yes", "--cluster=prod")
+    assert (code, result["error"]["message"]) == (2, naming("m1", "left out"))
     assert balancers(cluster) == ["lb1"]
     cluster.does("remove-master", "m1", "--dead", "--allow-even", "--yes")
     assert f"{cluster.hosts['m1'].address}:6443" not in cluster.shell("lb1", "cat /etc/l4lb/conf/l4lb.conf")

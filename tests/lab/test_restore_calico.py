@@ -11,7 +11,7 @@ from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import within
 from tests.lab.foreign import Foreign, adopted
 from tests.lab.judge import IMAGE, assert_cluster_works, is_ready
-from tests.lab.restores import allow_etcdutl
+from tests.lab.restores import allow_etcdutl, work_left
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -57,7 +57,7 @@ def test_a_service_reaches_its_pod_whose_address_has_changed_since_the_snapshot(
     cluster.hosts["n1"].exec(["sh", "-c", KILL_SANDBOX, uid])
     assert within(90, lambda: addresses(cluster).get("shop") not in {None, before["shop"]}, every=1)
 
-    assert cluster.does("restore", f"--snapshot={snapshot}", "--yes")["later"] == {}
+    assert work_left(cluster.does("restore", f"--snapshot={snapshot}", "--yes")) == {}
 
     for name in ("first", "second"):
         start_pod(cluster, name)

@@ -12,7 +12,7 @@ import pytest
 
 from tests.lab.conftest import keep_labs, running_cluster
 from tests.lab.judge import assert_cluster_works
-from tests.lab.restores import save_snapshot
+from tests.lab.restores import save_snapshot, work_left
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ def test_workers_that_left_joined_or_returned_since_the_snapshot_work(cluster: C
     on_hosts = pod_cidrs(cluster)
     assert on_hosts["n2"] != in_snapshot["n2"]
 
-    assert cluster.does("restore", f"--snapshot={snapshot}")["later"] == {}
+    assert work_left(cluster.does("restore", f"--snapshot={snapshot}")) == {}
 
     assert pod_cidrs(cluster) == on_hosts
     assert cluster.nodes()["n2"]["metadata"]["labels"]["disk"] == "ssd"
@@ -62,9 +62,10 @@ def test_workers_that_are_off_stay_cordoned_until_the_named_command(cluster: Clu
     for host in off:
         host.kill()
 
-    later = cluster.does("restore", f"--snapshot={snapshot}")["later"]
+    code, envelope = cluster.change("restore", f"--snapshot={snapshot}")
 
-    assert later == {"n1": naming("scaler add-node n1"), "n2": naming("scaler add-node n2")}
+    assert code == 2, envelope
+    assert work_left(envelope["data"]) == {"n1": naming("scaler add-node n1"), "n2": naming("scaler add-node n2")}
     for host in off:
         host.power_on()
         assert cluster.nodes()[host.name]["spec"]["unschedulable"]
@@ -80,7 +81,7 @@ def test_a_worker_whose_pod_cidr_another_node_had_for_a_moment_reaches_its_pods(
     snapshot = save_snapshot(cluster)
     for command in (["restore", f"--snapshot={snapshot}"], ["add-node", "n3"]):
         cluster.hosts["n3"].exec(lose_route)
-        assert cluster.does(*command)["later"] == {}
+        assert work_left(cluster.does(*command)) == {}
         assert_cluster_works(cluster)
 
 
@@ -93,7 +94,7 @@ def test_new_and_promoted_masters_get_their_nodes_although_all_data_is_damaged(c
     for name in ("m1", "m2", "n3"):
         cluster.hosts[name].exec(["sh", "-ec", damage])
 
-    assert cluster.does("restore", f"--snapshot={snapshot}")["later"] == {}
+    assert work_left(cluster.does("restore", f"--snapshot={snapshot}")) == {}
 
     assert pod_cidrs(cluster) == on_hosts
     assert_cluster_works(cluster)

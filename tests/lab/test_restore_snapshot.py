@@ -63,7 +63,7 @@ def test_a_deleted_namespace_returns(cluster: MovingCluster, snapshot: Path, tmp
     before, old = restores.revision(cluster), {name: restores.databases(cluster, name) for name in MASTERS}
     # The copy has no record.
     done = cluster.does("restore", f"--snapshot={shutil.copy(snapshot, tmp_path)}", "--yes")
-    assert (naming("lost", "later") in done["plan"]["warnings"], done["later"]) == (True, {})
+    assert (naming("lost", "later") in done["plan"]["warnings"], restores.work_left(done)) == (True, {})
     assert restores.namespaces(cluster) & {"shop", "later"} == {"shop"}
     assert cluster.kubectl("get", "--namespace=shop", "secret/kept", "--output=jsonpath={.data.key}") == "dmFsdWU="
     assert restores.revision(cluster) > before

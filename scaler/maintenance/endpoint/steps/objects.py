@@ -85,10 +85,10 @@ class _Search:
 
 def find_objects(
     kube: Kube, cluster: Cluster, change: EndpointChange
-) -> tuple[tuple[str, ...], tuple[str, ...], list[Finding]]:
+) -> tuple[tuple[str, ...], tuple[str, ...], tuple[Finding, ...]]:
     """Return the objects that change, the workloads whose pods restart, and what is left to people."""
     found = _Search(kube, references.former_servers(cluster, change), change)
-    return tuple(map(str, found.objects)), tuple(map(str, found.workloads)), found.findings
+    return tuple(map(str, found.objects)), tuple(map(str, found.workloads)), tuple(found.findings)
 
 
 def _system_objects(kube: Kube) -> Iterator[tuple[_Object, JsonObject]]:

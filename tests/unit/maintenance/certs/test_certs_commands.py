@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.engine.journal import Journal
+from scaler.facts import certificates as certificate_facts
 from scaler.gateways.kube import Kube, NoAnswerError
+from scaler.gateways.ssh import AccessError
 from scaler.model.certificates import HERE
 from scaler.pki import bundles
 from scaler.pki.names import names_in
@@ -156,12 +158,31 @@ def test_a_worker_that_is_off_is_named_and_gets_the_new_ca_later(build: Build) -
     cluster = build()
     cluster.end_in(20, cas=True)
     cluster.fakes.ssh.machines["w1"].unreachable = True
-    data = renew("--ca")
-    assert (list(data["away"]), list(data["later"])) == (["w1"], ["CA"])
+    data = renew("--ca", code=2)
+    assert (list(data["away"]), list(data["later"])) == (["w1"], ["w1", "CA"])
     assert [host for host, name in cluster.restarts if name == "etcd"] == ["m1", "m2", "m3"]
     cluster.fakes.ssh.machines["w1"].unreachable = False
     assert {each["host"] for each in renew()["renewed"]} == {"w1"}
     must_be_renewed(cluster)
+
+
+@pytest.mark.parametrize("days", [3, 300])
+@pytest.mark.parametrize("argv", [("renew", "--yes"), ("list",)])
+def test_a_worker_that_refuses_the_login_is_not_done(
+    build: Build, monkeypatch: pytest.MonkeyPatch, argv: tuple[str, ...], days: int
+) -> None:
+    build(masters=1).end_in(days)
+    inspect = certificate_facts.inspect
+
+    def refuse_w1(ssh: Any, host: Any, settings: Any) -> Any:
+        if host.name == "w1":
+            raise AccessError("w1: the login is refused")
+        return inspect(ssh, host, settings)
+
+    monkeypatch.setattr(certificate_facts, "inspect", refuse_w1)
+    result = run_json("certs", *argv)
+    unmet = [each["subject"] for each in result["findings"] if each["kind"] == "unmet"]
+    assert (result["exit_code"], unmet) == (2, ["w1"])
 
 
 def test_a_named_worker_that_is_off_is_no_success(build: Build) -> None:
@@ -175,7 +196,7 @@ def test_a_worker_that_is_lost_during_the_run_blocks_nothing(build: Build) -> No
     cluster.end_in(7)
     lost = cluster.fakes.ssh.machines["w1"]
     cluster.heard.append(lambda _: setattr(lost, "unreachable", "replace w1" in cluster.events))
-    data = renew()
+    data = renew(code=2)
     assert (list(data["later"]), "w1" in {each["host"] for each in data["renewed"]}) == (["w1"], False)
     cluster.heard.clear()
     lost.unreachable = False

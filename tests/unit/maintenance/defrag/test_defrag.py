@@ -132,7 +132,8 @@ def test_an_unsafe_version_is_refused_or_skipped(build: Build) -> None:
     refused = defrag()
     assert (refused["exit_code"], refused["error"]["message"]) == (4, naming("m1", "3.5.9", "3.5.23"))
     plane.etcd.all[2].version = "3.5.23"
-    assert naming("m1", "upgraded") in defrag()["data"]["plan"]["warnings"]
+    partial = defrag()
+    assert (partial["exit_code"], partial["data"]["later"]) == (2, dict.fromkeys(["m1", "m2"], naming("upgrade etcd")))
     assert plane.etcd.defragmented == ["m3"]
 
 
@@ -215,7 +216,8 @@ def test_advises_to_remove_a_learner_that_keeps_etcd_full(build: Build) -> None:
     assert refused["error"]["hint"].splitlines() == [naming("m2"), naming("member remove abc"), naming("scaler defrag")]
     assert (refused["exit_code"], plane.etcd.defragmented) == (5, [])
     plane.etcd.remove(learner.listed)
-    assert (defrag()["exit_code"], plane.etcd.alarms) == (0, ())
+    freed = defrag()
+    assert (freed["exit_code"], list(freed["data"]["later"]), plane.etcd.alarms) == (2, ["m1"], ())
 
 
 def test_a_learner_below_its_quota_does_not_keep_etcd_full(build: Build) -> None:

@@ -141,7 +141,9 @@ def test_hosts_that_were_off_are_moved_by_the_same_command(build: Build) -> None
     cluster = build(masters=3)
     for name in ("m1", "w1"):
         cluster.power(name, on=False)
-    later = move()["later"]
+    result = run("set-endpoint", "--vip", VIP, "--yes")
+    later = result["data"]["later"]
+    assert result["exit_code"] == 2
     assert [later["w1"], later["m1"]] == [naming(f"set-endpoint --vip {VIP}")] * 2
     for name in ("m1", "w1"):
         cluster.power(name, on=True)
@@ -211,7 +213,7 @@ def test_another_machine_continues_from_the_shared_journal(
 def test_a_client_that_still_connects_directly_is_named(build: Build) -> None:
     cluster = build()
     cluster.machines["w2"].kubeconfigs["backup"] = ("/etc/backup.conf", f"https://{OLD}")
-    assert move()["later"]["clients"].splitlines()[1:] == [naming("w2", "backup", "m1")]
+    assert move()["later"]["clients"] == naming("w2", "backup", "m1")
 
 
 @pytest.mark.parametrize("lasting", [[], ["10.0.0.201"]])
@@ -226,8 +228,8 @@ def test_a_single_request_of_scaler_is_no_client_and_hides_none(
         return found.model_copy(update={"incoming": (*found.incoming, *more)})
 
     monkeypatch.setattr(api_clients, "inspect", with_request)
-    lines = move()["later"].get("clients", "").splitlines()[1:]
-    assert [line.split(":")[0].strip() for line in lines] == lasting
+    findings = run("set-endpoint", "--vip", VIP, "--yes")["findings"]
+    assert [each["message"] for each in findings if each["cause"] == "direct-api-client"] == [*map(naming, lasting)]
 
 
 def test_status_names_the_command_for_a_node_that_was_left_out_and_is_not_ready(build: Build) -> None:
@@ -240,7 +242,8 @@ def test_status_names_the_command_for_a_node_that_was_left_out_and_is_not_ready(
         return [each["message"] for each in run("status")["data"]["problems"] if f"--address {NEW}" in each["next"]]
 
     cluster.power("w1", on=False)
-    move()
+    move(ok=False)
+    assert move(ok=False)["message"] == naming("w1", "left out")
     assert [each for each in nodes_to_move() if "Ready" in each] == [naming("w1")]
     cluster.power("w1", on=True)
     move()

@@ -11,6 +11,7 @@ import pytest
 from scaler.engine import lock
 from scaler.engine.journal import Journal
 from scaler.gateways.kube import lease
+from scaler.model.findings import Finding, FindingKind, later_of
 from tests.fakes.control_plane import CONTROLLERS
 from tests.unit.cli.commands import run_json, unfinished
 from tests.unit.engine.faults import KilledError
@@ -27,6 +28,14 @@ def run(*argv: object, code: int = 0) -> dict[str, Any]:
     result = run_json(*map(str, argv), "--yes")
     assert result["exit_code"] == code, json.dumps(result.get("error"))
     return dict(result["error"] if code else result["data"])
+
+
+def work_left(*argv: object, code: int = 0) -> dict[str, str]:
+    """Run a restore that ends with ``code``; return the advice by subject, except that on each member's old data."""
+    result = run_json("restore", *map(str, argv), "--yes")
+    assert result["exit_code"] == code, json.dumps(result.get("error"))
+    findings = [Finding(**each | {"kind": FindingKind(each["kind"])}) for each in result["findings"]]
+    return later_of(each for each in findings if each.cause != "old-etcd-data")
 
 
 def save(cluster: RestorableCluster) -> str:

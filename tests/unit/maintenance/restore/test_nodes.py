@@ -10,7 +10,8 @@ from scaler.install.node_access import KUBELET_API_BINDING
 from tests.fakes.control_plane import CONTROLLERS
 from tests.fakes.node_hosts import NodeHosts
 from tests.messages import naming
-from tests.unit.maintenance.restore.commands import run, save
+from tests.unit.cli.commands import run_json
+from tests.unit.maintenance.restore.commands import run, save, work_left
 
 if TYPE_CHECKING:
     from tests.fakes.kube import Request
@@ -32,9 +33,9 @@ def hosts(cluster: RestorableCluster) -> NodeHosts:
     return NodeHosts(cluster)
 
 
-def restore(cluster: RestorableCluster, snapshot: str) -> dict[str, str]:
+def restore(cluster: RestorableCluster, snapshot: str, code: int = 0) -> dict[str, str]:
     cluster.fakes.clock.sleep(60)
-    return dict(run("restore", "--snapshot", snapshot)["later"])
+    return work_left("--snapshot", snapshot, code=code)
 
 
 def node(cluster: RestorableCluster, name: str) -> dict[str, Any]:
@@ -73,7 +74,10 @@ def test_the_plan_and_the_result_name_the_nodes_that_have_changed(cluster: Resto
     run("remove-node", "w2", "w4")
     run("add-node", "w4", "w5")
     cluster.power_off("w3")
-    result = run("restore", "--snapshot", snapshot)
+    envelope = run_json("restore", "--snapshot", snapshot, "--yes")
+    result = envelope["data"]
+    repaired = [each["subject"] for each in envelope["findings"] if each["cause"] == "node-repaired"]
+    assert (envelope["exit_code"], sorted(repaired)) == (2, ["w2", "w4", "w5"])
     assert result["plan"]["warnings"] == [
         naming("joined", "w5"),
         naming("left", "w2"),
@@ -145,7 +149,8 @@ def test_a_worker_that_is_off_is_cordoned_until_its_command(cluster: RestorableC
     run("add-node", "w4")
     hosts.cidrs["w1"] = hosts.cidrs["w2"]
     cluster.power_off("w2", "w3", "w4")
-    assert restore(cluster, snapshot) == {name: naming(f"scaler add-node {name}") for name in ("w2", "w3", "w4")}
+    later = restore(cluster, snapshot, code=2)
+    assert later == {name: naming(f"scaler add-node {name}") for name in ("w2", "w3", "w4")}
     assert cordoned(cluster) == {"w2", "w3", "w4"}
     assert hosts.node_cidrs()["w2"] != hosts.node_cidrs()["w1"] == hosts.cidrs["w1"]
     cluster.off.remove("w4")
@@ -158,7 +163,7 @@ def test_running_nodes_without_ssh_or_inventory_entry_are_only_named(cluster: Re
     cluster.kube.add_node("w9", address="10.0.0.49")
     cluster.kube.kubelet_fails = lambda _: ""
     cluster.fakes.ssh.machines["w1"].unreachable = True
-    later = restore(cluster, save(cluster))
+    later = restore(cluster, save(cluster), code=2)
     assert later == {"w1": naming("add-node w1"), "w9": naming("add-node 10.0.0.49 --name w9")}
     assert cordoned(cluster) == set()
 
@@ -168,14 +173,14 @@ def test_a_node_that_admission_protects_keeps_its_cidr_alone(cluster: Restorable
     before = hosts.node_cidrs()
     hosts.cidrs |= {"w1": before["w2"], "w2": before["w1"]}
     cluster.kube.refuse = lambda request: "protected" if request[:3] == ("delete", "Node", "w2") else None
-    assert restore(cluster, snapshot) == {"w1": naming("add-node w1"), "w2": naming("add-node w2")}
+    assert restore(cluster, snapshot, code=2) == {"w1": naming("add-node w1"), "w2": naming("add-node w2")}
     assert (hosts.node_cidrs(), cordoned(cluster)) == (before, {"w1", "w2"})
 
 
 def test_a_repaired_node_without_traffic_stays_cordoned(cluster: RestorableCluster, hosts: NodeHosts) -> None:
     hosts.cidrs["w2"] = "10.244.77.0/24"
     hosts.broken.add("w2")
-    assert restore(cluster, save(cluster)) == {"w2": naming("timed out", "add-node w2")}
+    assert restore(cluster, save(cluster), code=2) == {"w2": naming("timed out", "add-node w2")}
     assert cordoned(cluster) == {"w2"}
 
 
@@ -191,10 +196,9 @@ def test_a_restore_fails_without_any_traffic_and_is_finished_later(
     assert (hosts.node_cidrs(), cordoned(cluster)) == (hosts.cidrs, set())
 
 
-def test_a_pod_that_a_restarted_kubelet_rejects_is_only_a_warning(cluster: RestorableCluster, hosts: NodeHosts) -> None:
+def test_a_pod_that_a_restarted_kubelet_rejects_is_named(cluster: RestorableCluster, hosts: NodeHosts) -> None:
     cluster.kube.add_pod("cart", "w1", namespace="shop", nodeSelector={"tier": "shop"})
     snapshot = save(cluster)
     hosts.cidrs["w1"] = "10.244.77.0/24"
-    cluster.fakes.clock.sleep(60)
-    assert naming("w1", "would kill shop/cart") in run("restore", "--snapshot", snapshot)["warnings"]
+    assert restore(cluster, snapshot) == {"w1": naming("would kill shop/cart")}
     assert hosts.restarted == ["w1"]

@@ -14,7 +14,7 @@ from tests.fakes.control_plane import APISERVER, ETCD
 from tests.fakes.restore import FIRST_CLUSTER
 from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli, unfinished
-from tests.unit.maintenance.restore.commands import ON_MASTERS, assert_serves, hold_lease, run, save
+from tests.unit.maintenance.restore.commands import ON_MASTERS, assert_serves, hold_lease, run, save, work_left
 
 if TYPE_CHECKING:
     from tests.unit.maintenance.restore.conftest import Build
@@ -34,7 +34,7 @@ def test_a_start_leaves_a_lost_member_and_one_without_data_to_their_commands(bui
     cluster.power_off("m5")
     cluster.stop("m3", "m4")
     shutil.rmtree(cluster.data("m4"))
-    later = run("restore", "--dead", "m5")["later"]
+    later = work_left("--dead", "m5", code=2)
     assert [each.name for each in cluster.etcd.all if each.runs] == ["m1", "m2", "m3"]
     assert (later["m4"], later["m5"]) == (naming("remove-master m4"), naming("remove-master m5", "--dead"))
     assert (cluster.harm, unfinished()) == ([], [])
@@ -101,7 +101,9 @@ def test_a_snapshot_returns_deleted_objects_and_the_differences_are_listed(build
     assert naming("by hand", "scaler apply") in data["warnings"]
     assert_serves(cluster, ["m1", "m2", "m3"], members)
     assert {"shop", "newer"} & set(cluster.kube.of("Namespace")) == {"shop"}
-    assert later == {"w2": naming("add-node w2"), "w9": naming("delete node w9")}
+    old_data = {name: naming("rm -r", path) for name, (path,) in data["measures"]["old_data"].items()}
+    assert sorted(old_data) == (members or ["m1", "m2", "m3"])
+    assert later == {"w2": naming("add-node w2"), "w9": naming("delete node w9"), **old_data}
 
 
 def test_a_second_restore_keeps_the_old_data_of_both(build: Build) -> None:
@@ -152,7 +154,7 @@ def test_the_revision_rises_when_an_old_snapshot_follows_one_of_restored_data(bu
         ({}, "m1,m2,m3", ["m4"], []),
         (ON_MASTERS, "m1,m2,m3", ["m4"], []),
         ({"masters": 1, "etcd": 1}, "m1,e1", ["m4"], ["e4"]),
-        ({"masters": 1, "etcd": 1, "vip": False}, "e1", ["m1"], ["m4"]),
+        ({"masters": 1, "etcd": 1, "vip": False, "api_endpoint": "10.0.0.1:6443"}, "e1", ["m1"], ["m4"]),
         ({"masters": 1, "etcd": 1}, "m1", ["m4"], ["e1"]),
     ],
 )
@@ -201,7 +203,7 @@ def test_the_lease_and_the_journals_of_a_snapshot_block_nothing(build: Build) ->
     del cluster.kube.objects["Lease", "kube-system", "scaler"]
     run("remove-node", "w4")
     cluster.fakes.clock.sleep(5)
-    assert run("restore", "--snapshot", snapshot)["later"] == {}
+    assert work_left("--snapshot", snapshot) == {}
     assert "w4" not in cluster.kube.of("Node")
     assert old not in journals.list_stored(cluster.kube)
     assert_serves(cluster, ["m1", "m2", "m3"])
@@ -221,6 +223,17 @@ def test_a_new_master_at_a_fenced_address_lifts_that_fence(build: Build) -> None
     assert list(fenced.read(cluster.context.cluster).values()) == ["m2", "m3"]
     run("remove-master", "m4")
     assert cluster.fences["m4"] == []
+
+
+def test_a_restore_that_leaves_the_workers_without_an_endpoint_is_not_done(build: Build) -> None:
+    build(balancers=0, vip=False, api_endpoint="10.0.0.1:6443").power_off("m1", "m2")
+    assert work_left("--dead", "m1,m2", code=2)["api_endpoint"] == naming("set-endpoint --address 10.0.0.3:6443")
+
+
+def test_a_host_on_standby_that_is_off_leaves_nothing_undone(build: Build) -> None:
+    cluster = build("w9", masters=1)
+    cluster.power_off("w9")
+    assert work_left("--snapshot", save(cluster)) == {}
 
 
 def test_the_lost_hosts_are_not_listed_as_done(build: Build) -> None:

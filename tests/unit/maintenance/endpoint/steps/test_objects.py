@@ -73,7 +73,7 @@ class System(Fakes):
             available = sum(map(self.kube.pod_starts, NODES))
             each["status"] = {"replicas": 3, "updatedReplicas": 3, "availableReplicas": available}
 
-    def plan(self) -> tuple[tuple[str, ...], ...]:
+    def plan(self) -> tuple[tuple[object, ...], ...]:
         found = find_objects(self.kube, self.context.cluster, EndpointChange(old=OLD, new=NEW))
         change = EndpointChange(old=OLD, new=NEW, objects=found[0], workloads=found[1])
         self.context.plan = self.context.plan.model_copy(update={"endpoint": change})
