@@ -11,6 +11,7 @@ from scaler.drivers.cni import CniClients, Lacking
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.timeouts import limit_text, scaled
+from scaler.model.findings import Finding
 from scaler.steps.base import NoUndo, hosts_except
 
 if TYPE_CHECKING:
@@ -65,7 +66,7 @@ class JoinNetwork:
             if problem.fatal:
                 failures[name] = f"timed out after {limit_text(READY_SECONDS)}: {problem.why}"
             else:
-                context.say(f"{name}: {problem.why}")
+                context.warn(Finding.action("cni-peer-fault", problem.why, fix="see: scaler status", subject=name))
         return failures
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -112,8 +113,8 @@ class LeaveNetwork(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Delete the objects; those that cannot be deleted safely stay, and are reported at the end."""
         left = cni.driver_for(context.cluster.settings.cni).leave(_clients(context), hosts)
-        for name, why in left.items():
-            context.postpone(name, why)
+        for name, finding in left.items():
+            context.postpone(name, finding)
         return {}
 
 

@@ -124,7 +124,7 @@ class ResetHosts(NoUndo):
 
 def has_foreign_hosts(chosen: Installer, group: str) -> bool:
     """Return whether a host of ``group`` without scaler's receipt was set up by another installer."""
-    return group in chosen.workers.detached_groups or bool(chosen.masters.data_left)
+    return group in chosen.workers.detached_groups or chosen.masters.has_foreign_members
 
 
 def _foreign_hosts(chosen: Installer, plan: Plan, hosts: Sequence[Host]) -> list[Host]:
@@ -190,7 +190,7 @@ def _refusal(context: StepContext, host: Host) -> str:
     if found.machine_id != known:
         return f"it is another machine than was planned for (machine-id {found.machine_id}, not {known})"
     wrong = other_owner(found, host, context.cluster.name)
-    is_foreign_member = group != "workers" and context.installer.masters.data_left
+    is_foreign_member = group != "workers" and context.installer.masters.has_foreign_members
     if not wrong and found.claim is None and (found.files or is_foreign_member):
         message = f"scaler did not install it and does not know which files to remove: they stay, with {_HOLDS[group]}"
         fix = "delete them, or reinstall the host; its units are stopped and disabled"

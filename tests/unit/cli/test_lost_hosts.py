@@ -98,7 +98,7 @@ def test_another_machine_gets_the_name_only_once_the_denial_is_deleted(plane: Wh
     assert add_w4(plane) == (4, {"lost-name-reused"})
     assert denials(plane) == {"scaler-removed-w4"}
     for kind in (resources.WEBHOOKS, resources.ADMISSION_POLICIES):
-        plane.kube.of(kind.kind).clear()
+        plane.kube.delete(kind, ["scaler-removed-w4"])
     assert add_w4(plane) == (0, set())
 
 

@@ -21,6 +21,8 @@ from tests.messages import naming
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from scaler.model.findings import Finding
+
 WEB = {"labels": {"disk": "ssd", "tier": "a"}, "taints": ["web:PreferNoSchedule"]}
 IN_WEB = "scaler.dev/pool=web"
 JOINED = {IN_WEB, "disk=ssd", "tier=a", "web:PreferNoSchedule", "team=x"}
@@ -70,7 +72,7 @@ def words(machines: Controllers, name: str = "n1") -> set[str]:
     return {word for word in all_marks(node).words if not word.startswith("kubernetes.io/")}
 
 
-def forecast(machines: Controllers, *, allow_pending: bool = False) -> list[str]:
+def forecast(machines: Controllers, *, allow_pending: bool = False) -> list[Finding]:
     workload = pods.workload(machines.kube, kube.nodes(machines.kube))
     return new_marks.check(workload, planned(machines), allow_pending=allow_pending)
 
@@ -104,7 +106,7 @@ def test_without_a_record_only_the_marks_of_the_former_pool_are_removed(
     set_pools(machines, web={**WEB, "labels": {"tier": "a"}}, db={})
     set_hosts(machines, pool="db")
     warnings = pool_marks.origin_warnings(machines.connect().cluster, kube.inspect(machines.kube), ["n1"])
-    assert warnings == [naming("n1", "disk=ssd")]
+    assert list(warnings) == [naming("n1", "disk=ssd")]
     follow(machines)
     assert words(machines) == {"scaler.dev/pool=db", "disk=ssd", "team=x"}
 
