@@ -130,8 +130,8 @@ def _must_allow_etcd_restart(session: Session, hosts: Sequence[Host], renewal: R
     state = session.etcd.inspect()
     if refusal := may_stop.refuse_stop_at(state, peer_url(first), may_stop.RESTART):
         raise GuardError(
-            f"{first.name}: etcd cannot restart for the new CA: {refusal.text}",
-            hint=f"nothing was changed; {refusal.hint}",
+            f"{first.name}: etcd cannot restart for the new CA: {refusal.message}",
+            hint=f"nothing was changed; {refusal.fix}",
         )
 
 

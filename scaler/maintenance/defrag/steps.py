@@ -39,10 +39,10 @@ class _Disk(Value):
 def must_allow(state: EtcdState, members: Sequence[Member] = ()) -> None:
     """Raise GuardError if etcd cannot be defragmented at all, or if one of ``members`` may not stop answering."""
     if refusal := may_stop.refuse_stop(state, None, may_stop.DEFRAG):
-        raise GuardError(f"cannot defragment etcd: {refusal.text}", hint=refusal.hint)
+        raise GuardError(f"cannot defragment etcd: {refusal.message}", hint=refusal.fix)
     for member in members:
         if refusal := may_stop.refuse_stop(state, member, may_stop.DEFRAG):
-            raise GuardError(f"cannot defragment {member.called}: {refusal.text}", hint=refusal.hint)
+            raise GuardError(f"cannot defragment {member.called}: {refusal.message}", hint=refusal.fix)
 
 
 def must_have_room(ssh: Ssh, host: Host, used_bytes: int) -> None:
