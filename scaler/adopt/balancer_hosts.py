@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
+import shlex
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.adopt import hosts
 from scaler.adopt.variables import node_local_server
 from scaler.drivers.lb import in_place
 from scaler.errors import InputError, ScalerError
+from scaler.model.findings import Finding
 from scaler.model.names import canonical, is_address
 
 if TYPE_CHECKING:
@@ -42,13 +44,13 @@ def reach(
     names: Mapping[str, str],
     known_hosts: Path,
     accept: Accept,
-) -> tuple[list[Host], dict[str, str]]:
+) -> tuple[list[Host], dict[str, Finding]]:
     """Return the hosts that run a load balancer of the API, and a warning for each other one, by its address.
 
     ``names`` has the hosts that are known already, by their addresses.
     """
     found: dict[str, Host] = {}
-    warnings: dict[str, str] = {}
+    warnings: dict[str, Finding] = {}
     for balancer in named:
         address = balancer.address or canonical(balancer.target)
         try:
@@ -77,11 +79,16 @@ def reach(
     return list(found.values()), warnings
 
 
-def _warning(balancer: NamedBalancer, error: ScalerError) -> str:
+def _warning(balancer: NamedBalancer, error: ScalerError) -> Finding:
     """Return why a listed host is skipped; raises ``error`` for a host of --loadbalancer."""
     if not balancer.listed_in:
         raise error
-    return f"skipped a host of [{balancer.listed_in}]: {error.message}"
+    return Finding.action(
+        "balancer-skipped",
+        f"skipped a host of [{balancer.listed_in}]: {error.message}",
+        fix="if it is a load balancer of the API, start it, then run: scaler adopt --refresh --loadbalancer "
+        + shlex.quote(balancer.target),
+    )
 
 
 def _must_serve(ssh: Ssh, host: Host, snapshot: ClusterReading, balancer: NamedBalancer) -> None:

@@ -6,7 +6,7 @@ import shutil
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.adopt.commands import CONTROL_PLANE, CommandObstacle
+from scaler.adopt.commands import CONTROL_PLANE
 from scaler.app import networks
 from scaler.app.control_plane import endpoint, parity
 from scaler.drivers import lb
@@ -19,6 +19,7 @@ from scaler.install.binaries import kubectl_binary
 from scaler.install.reference import master, master_credentials, node_signer, pod_files
 from scaler.install.reference.workers import with_pod_cidrs
 from scaler.model import backend_lines
+from scaler.model.findings import Finding
 from scaler.plan import etcd_versions
 from scaler.plan.plan import FromModel
 
@@ -53,7 +54,7 @@ def with_obstacles(session: Session, commands: Sequence[Command], workers: Worke
     for key, check in checks.items():
         if isinstance(error := results[key], ScalerError):
             hint = error.hint.removesuffix("nothing was changed").rstrip("; ")
-            obstacle = CommandObstacle(message=error.message, next=hint or "scaler status")
+            obstacle = Finding.action("command-obstacle", error.message, fix=hint or "scaler status")
             for name in check.commands:
                 found[name] = found[name].with_obstacle(obstacle, refuses=isinstance(error, _RefusalError))
     return tuple(found.values())

@@ -11,6 +11,7 @@ from scaler.adopt.variables import API_PORT, api_server_port, has_plain_etcd, no
 from scaler.install.reference import node_signer
 from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -22,56 +23,53 @@ CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "repl
 USE_INSTALLER = "change masters and etcd members with the cluster's own installer"
 
 
-class CommandObstacle(Value):
-    """Why a command would fail, and the operator's next step."""
-
-    message: str
-    next: str = ""
-
-    def __str__(self) -> str:
-        """Return both in one line."""
-        return "; ".join(filter(None, [*self.message.splitlines(), self.next]))
-
-
 class Command(Value):
     """Whether a command can run on this cluster; a supported command may have ``obstacles`` to remove first."""
 
     name: str
     supported: bool = True
     note: str = ""
-    obstacles: tuple[CommandObstacle, ...] = ()
+    obstacles: tuple[Finding, ...] = ()
 
     @property
     def why(self) -> str:
         """The obstacles as text, or else the note."""
-        return "; ".join(map(str, self.obstacles)) or self.note
+        return "; ".join(map(_one_line, self.obstacles)) or self.note
 
     @property
     def refusal(self) -> str:
         """The text for ``refused_commands``, with a line for each obstacle."""
-        return "\n".join(map(str, self.obstacles))
+        return "\n".join(map(_one_line, self.obstacles))
 
     @property
     def is_stored(self) -> bool:
         """Whether a refusal belongs in ``refused_commands``; restore and defrag do not read that variable."""
         return self.name not in {"restore", "defrag"}
 
-    def with_obstacle(self, obstacle: CommandObstacle, *, refuses: bool) -> Command:
+    def with_obstacle(self, obstacle: Finding, *, refuses: bool) -> Command:
         """Return the command with one more obstacle."""
         return self.model_copy(
             update={"supported": self.supported and not refuses, "obstacles": (*self.obstacles, obstacle)}
         )
 
 
+def _one_line(obstacle: Finding) -> str:
+    return "; ".join(str(obstacle).splitlines())
+
+
 def judge(
-    snapshot: ClusterReading, *, etcd: bool, model: WorkerModel | None = None, front: CommandObstacle | None = None
+    snapshot: ClusterReading, *, etcd: bool, model: WorkerModel | None = None, front: Finding | None = None
 ) -> tuple[Command, ...]:
     """Return the commands with the obstacles that only ``adopt`` finds, for ``refused_commands``.
 
     With ``etcd``, its members can be queried. ``front`` is why the load balancers cannot be changed.
     """
     unknown = "" if etcd else "etcd's certificates were not found, so its state is unknown"
-    no_tls = [CommandObstacle(message=unknown, next="run etcd with TLS, and set etcd_client")] if unknown else []
+    no_tls = (
+        [Finding.action("etcd-certificates-unknown", unknown, fix="run etcd with TLS, and set etcd_client")]
+        if unknown
+        else []
+    )
     unreadable = list(no_tls)
     if plain := next(filter(has_plain_etcd, snapshot.etcd), None):
         no_tls = [_plain_etcd_obstacle(plain)]
@@ -99,46 +97,49 @@ def judge(
     )
 
 
-def _command(name: str, obstacles: list[CommandObstacle], note: str = "") -> Command:
+def _command(name: str, obstacles: list[Finding], note: str = "") -> Command:
     return Command(name=name, supported=not obstacles, note=note, obstacles=tuple(obstacles))
 
 
-def _plain_etcd_obstacle(member: HostReading) -> CommandObstacle:
-    return CommandObstacle(
-        message=f"etcd on {member.name} runs without TLS",
-        next="give each member --cert-file, --key-file, --trusted-ca-file and the same for peers; let it listen at and "
+def _plain_etcd_obstacle(member: HostReading) -> Finding:
+    return Finding.action(
+        "etcd-without-tls",
+        f"etcd on {member.name} runs without TLS",
+        fix="give each member --cert-file, --key-file, --trusted-ca-file and the same for peers; let it listen at and "
         f"advertise URLs like https://{member.address}:2379 and :2380 (etcdctl member update); set --etcd-servers, "
         "--etcd-cafile, --etcd-certfile and --etcd-keyfile of kube-apiserver; then adopt the cluster again",
     )
 
 
-def _restore_obstacles(snapshot: ClusterReading) -> list[CommandObstacle]:
+def _restore_obstacles(snapshot: ClusterReading) -> list[Finding]:
     """Return an obstacle for the first etcd member or API server that lacks its usual unit."""
     for component, hosts in (("etcd", snapshot.etcd), ("kube-apiserver", snapshot.masters)):
         for host in hosts:
             unit = host.unit(component)
             if not (unit and unit.files and unit.files[0].path.endswith(f"/{component}.service")):
                 message = f"{host.name} has no {component}.service"
-                return [CommandObstacle(message=message, next="restore etcd with the cluster's own installer")]
+                return [Finding.action("unit-missing", message, fix="restore etcd with the cluster's own installer")]
     return []
 
 
-def _control_plane_obstacles(snapshot: ClusterReading, others: Iterable[CommandObstacle]) -> Iterator[CommandObstacle]:
+def _control_plane_obstacles(snapshot: ClusterReading, others: Iterable[Finding]) -> Iterator[Finding]:
     installer, first = recognise(snapshot), snapshot.masters[0]
     if installer and installer.control_plane:
-        yield CommandObstacle(message=installer.control_plane)
+        yield Finding.action("control-plane-of-installer", installer.control_plane, fix="")
     elif any("kube-apiserver" in master.facts.contained for master in snapshot.masters):
-        yield CommandObstacle(
-            message="the control plane runs in containers, not as systemd services", next=USE_INSTALLER
+        yield Finding.action(
+            "control-plane-in-containers",
+            "the control plane runs in containers, not as systemd services",
+            fix=USE_INSTALLER,
         )
     else:
         if (port := api_server_port(first)) != API_PORT:
             message = f"the API server on {first.name} listens on port {port}, not {API_PORT}"
-            yield CommandObstacle(message=message, next=USE_INSTALLER)
+            yield Finding.action("api-port-unusual", message, fix=USE_INSTALLER)
         yield from (*_join_obstacles(snapshot), *others)
 
 
-def _api_obstacles(snapshot: ClusterReading, model: WorkerModel) -> Iterator[CommandObstacle]:
+def _api_obstacles(snapshot: ClusterReading, model: WorkerModel) -> Iterator[Finding]:
     """Yield an obstacle if each node provides the API's address itself, and a node with the ``model`` would not."""
     host = next(each for each in snapshot.workers if each.name == model.reference)
     if not (server := node_local_server(snapshot, host)):
@@ -149,13 +150,14 @@ def _api_obstacles(snapshot: ClusterReading, model: WorkerModel) -> Iterator[Com
     by_pod = is_loopback(address) and model.has_static_pods
     pattern = rf"\b{port}\b" if is_loopback(address) else rf"\b{re.escape(address)}\b"
     if not (by_unit or by_pod or any(re.search(pattern, text) for text in model.texts.values())):
-        yield CommandObstacle(
-            message=f"{host.name} provides the API at {address}:{port} itself, but the worker model does not",
-            next="add the unit or the static pod that does it to the worker model",
+        yield Finding.action(
+            "local-api-not-in-model",
+            f"{host.name} provides the API at {address}:{port} itself, but the worker model does not",
+            fix="add the unit or the static pod that does it to the worker model",
         )
 
 
-def _template_obstacles(snapshot: ClusterReading) -> Iterator[CommandObstacle]:
+def _template_obstacles(snapshot: ClusterReading) -> Iterator[Finding]:
     """Yield why a new node with scaler's own files would not be Ready."""
     if snapshot.api.kubeadm:
         return
@@ -165,36 +167,39 @@ def _template_obstacles(snapshot: ClusterReading) -> Iterator[CommandObstacle]:
         tokens = server.flag("enable-bootstrap-token-auth") if server else None
         if server and (tokens is None or tokens.value.lower() == "false"):
             message = f"the API server on {master.name} accepts no bootstrap tokens (--enable-bootstrap-token-auth)"
-            yield CommandObstacle(message=message, next=f"set that flag on each master, or {remedy}")
+            yield Finding.action("no-bootstrap-tokens", message, fix=f"set that flag on each master, or {remedy}")
             break
     if not snapshot.api.daemonsets:
-        yield CommandObstacle(
-            message="the cluster has no DaemonSet that sets up the pod network on a new node", next=remedy
+        yield Finding.action(
+            "no-network-daemonset",
+            "the cluster has no DaemonSet that sets up the pod network on a new node",
+            fix=remedy,
         )
 
 
-def _join_obstacles(snapshot: ClusterReading) -> list[CommandObstacle]:
+def _join_obstacles(snapshot: ClusterReading) -> list[Finding]:
     """Return why no master, and no worker without a model, can join, for the first master that has an obstacle."""
     found = (list(_master_obstacles(master)) for master in snapshot.masters if not snapshot.api.kubeadm)
     return next(filter(None, found), [])
 
 
-def _master_obstacles(master: HostReading) -> Iterator[CommandObstacle]:
+def _master_obstacles(master: HostReading) -> Iterator[Finding]:
     if lacks_address(master):
         yield _address_obstacle(master)
     commands = {unit.component: unit.argv for unit in master.set_up.units}
     if reason := node_signer.MasterSigning(master.name, commands, master.facts.certificates).obstacle():
-        yield CommandObstacle(message=reason, next=node_signer.REMEDY)
+        yield Finding.action("no-node-signer", reason, fix=node_signer.REMEDY)
 
 
-def _name_obstacles(snapshot: ClusterReading) -> Iterator[CommandObstacle]:
+def _name_obstacles(snapshot: ClusterReading) -> Iterator[Finding]:
     """Yield the API servers that can be verified neither by their address nor by a name that all of them have."""
     if not server_name(snapshot.masters):
         yield from map(_address_obstacle, filter(lacks_address, snapshot.masters))
 
 
-def _address_obstacle(master: HostReading) -> CommandObstacle:
-    return CommandObstacle(
-        message=f"the certificate of the API server on {master.name} lacks its address",
-        next=f"issue that certificate again with {master.address}, and restart kube-apiserver",
+def _address_obstacle(master: HostReading) -> Finding:
+    return Finding.action(
+        "certificate-lacks-address",
+        f"the certificate of the API server on {master.name} lacks its address",
+        fix=f"issue that certificate again with {master.address}, and restart kube-apiserver",
     )

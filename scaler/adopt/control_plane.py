@@ -5,12 +5,13 @@ from __future__ import annotations
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.adopt.commands import USE_INSTALLER, CommandObstacle
+from scaler.adopt.commands import USE_INSTALLER
 from scaler.adopt.kubeconfigs import endpoint_of
 from scaler.adopt.model import Variable
 from scaler.adopt.variables import api_server_port, node_local_server
 from scaler.drivers.lb import in_place
 from scaler.errors import ScalerError
+from scaler.gateways.local import git_ignore
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
@@ -18,11 +19,12 @@ from scaler.install.reference import master, master_credentials
 from scaler.install.reference.component_files import find
 from scaler.model import entry_lines
 from scaler.model.endpoints import is_loopback, join_host_port
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.pki.alike import key_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
     from scaler.adopt.hosts import Login
@@ -39,7 +41,7 @@ class FoundBalancers(NamedTuple):
 
     variables: tuple[Variable, ...]
     hosts: dict[str, str]
-    refusal: CommandObstacle | None = None
+    refusal: Finding | None = None
 
 
 def inspect(
@@ -85,10 +87,11 @@ def inspect(
     if local:
         variables.append(Variable(name="local_api_port", value=local[0][1], source="the kubelets' kubeconfig"))
         if without:
-            refusal = CommandObstacle(
-                message=f"the nodes use local load balancers at {join_host_port(*local[0])}, but no HAProxy or nginx "
+            refusal = Finding.action(
+                "local-balancers-unknown",
+                f"the nodes use local load balancers at {join_host_port(*local[0])}, but no HAProxy or nginx "
                 f"with the masters runs as a service on {host_list(without)}",
-                next=f"{USE_INSTALLER}, or {_EXTERNAL}",
+                fix=f"{USE_INSTALLER}, or {_EXTERNAL}",
             )
         elif direct:
             variables.append(Variable(name="local_balancer_on_masters", value=False, source="the masters' kubeconfigs"))
@@ -100,18 +103,20 @@ def inspect(
     return FoundBalancers(tuple(variables), balancers, refusal)
 
 
-def _endpoint_obstacle(endpoint: str, masters: Mapping[str, str], model: WorkerModel | None) -> CommandObstacle:
+def _endpoint_obstacle(endpoint: str, masters: Mapping[str, str], model: WorkerModel | None) -> Finding:
     """Return why ``masters``, which are addresses by name, cannot change behind an endpoint without known hosts."""
     addresses_by_name = entry_lines.addresses_by_name(model.hosts if model else ())
     addresses = addresses_by_name.get(endpoint.rpartition(":")[0].lower(), ())
     if holders := [name for name, address in masters.items() if address in addresses]:
-        return CommandObstacle(
-            message=f"the workers reach the API at {endpoint}, which is a name of {host_list(holders)} in /etc/hosts",
-            next=USE_INSTALLER,
+        return Finding.action(
+            "endpoint-names-master",
+            f"the workers reach the API at {endpoint}, which is a name of {host_list(holders)} in /etc/hosts",
+            fix=USE_INSTALLER,
         )
-    return CommandObstacle(
-        message=f"the load balancers at {endpoint} are unknown",
-        next=f"name each HAProxy or nginx: scaler adopt --refresh --loadbalancer ADDRESS; or {_EXTERNAL}",
+    return Finding.action(
+        "balancers-unknown",
+        f"the load balancers at {endpoint} are unknown",
+        fix=f"name each HAProxy or nginx: scaler adopt --refresh --loadbalancer ADDRESS; or {_EXTERNAL}",
     )
 
 
@@ -133,8 +138,10 @@ def _uses_own_server(host: HostReading) -> bool:
     return port == api_server_port(host) and (server == host.address or is_loopback(server))
 
 
-def fetch_keys(ssh: Ssh, cluster: Cluster) -> Iterator[str]:
-    """Copy the CA keys that lie beside their certificates to pki_dir; yield a line about each CA."""
+def fetch_keys(ssh: Ssh, cluster: Cluster, progress: Callable[[str], None]) -> list[Finding]:
+    """Copy the CA keys that lie beside their certificates to pki_dir; return a finding for each that no host has."""
+    git_ignore.ignore_credentials(cluster)
+    missing = []
     parts = [
         master.read(ssh, cluster.etcd[0], [master.ETCD]),
         master.read(ssh, cluster.masters[0], master.CONTROL_PLANE),
@@ -144,13 +151,15 @@ def fetch_keys(ssh: Ssh, cluster: Cluster) -> Iterator[str]:
         hosts = {host.name: host for host in (*cluster.masters, *cluster.etcd)}.values()
         found = (find(ssh, host, (), paths=[beside], secrets=True) for host in hosts)
         if target.exists():
-            yield f"{_short(target)} exists, and stays"
+            progress(f"{_short(target)} exists, and stays")
         elif key := key_of(ca.certificate, (each.text(path) for each in found for path in each.files)):
             target.parent.mkdir(mode=0o700, exist_ok=True)
             write_atomically(target, key.encode("latin-1"), mode=0o600)
-            yield f"copied the key of the CA {ca.path} to {_short(target)}"
+            progress(f"copied the key of the CA {ca.path} to {_short(target)}")
         else:
-            yield f"no master has the key of the CA {ca.path}: to add masters, provide it as {_short(target)}"
+            fix = f"to add masters, provide it as {_short(target)}"
+            missing.append(Finding.unmet("ca-key-not-found", f"no master has the key of the CA {ca.path}", fix=fix))
+    return missing
 
 
 def _short(path: Path) -> str:

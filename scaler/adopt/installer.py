@@ -13,6 +13,7 @@ from scaler.drivers import installer
 from scaler.drivers.installer import inventory
 from scaler.drivers.installer.compare import differences, summary, unknown_balancers
 from scaler.errors import InputError
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
@@ -57,29 +58,34 @@ def load_balancers(name: str, path: Path, members: Sequence[Host]) -> Iterator[N
         yield NamedBalancer(file.target(host), file.address(host), file.group("loadbalancers"))
 
 
-def warnings(cluster: Cluster) -> Iterator[str]:
+def warnings(cluster: Cluster) -> Iterator[Finding]:
     """Yield what to know about the installer's inventory; raises InputError if it is not that of ``cluster``."""
     found = installer.tool_of(cluster)
     if found is None or not found.groups or installer.is_shared(cluster, found):
         return
     path = cluster.settings.installer_inventory
     if path is None:
-        yield (
-            f"each change by scaler makes {found.name}'s inventory out of date, and prints the lines to change. To let "
-            "scaler edit the file, set installer_inventory to its path"
+        yield Finding.action(
+            "installer-inventory-unknown",
+            f"each change by scaler makes {found.name}'s inventory out of date, and prints the lines to change",
+            fix="to let scaler edit the file, set installer_inventory to its path",
         )
         return
     members = {role: getattr(cluster, role) for role in inventory.ROLES}
     file = read_tool_inventory(cluster, found, path)
     if lines := tuple(differences(file, members, {})):
-        yield f"{path} does not match the cluster: {summary(lines)}"
+        message = f"{path} does not match the cluster: {summary(lines)}"
+        yield Finding.action("installer-inventory-differs", message, fix=f"correct it before {found.name} runs again")
     if unknown := unknown_balancers(file, cluster):
-        yield f"{unknown.message}; {unknown.next}"
+        yield unknown
     if others := [f"[{group}] with {host_list(names)}" for group, names in file.other_groups().items()]:
-        yield f"scaler does not use these groups of {path}, and adds no host to them: {'; '.join(others)}"
+        message = f"scaler does not use these groups of {path}, and adds no host to them: {'; '.join(others)}"
+        yield Finding.note("installer-groups-unused", message)
 
 
-def record(cluster: Cluster, found: Sequence[Variable], progress: Callable[[str], None]) -> Cluster:
+def record(
+    cluster: Cluster, found: Sequence[Variable], progress: Callable[[str], None], warn: Callable[[Finding], None]
+) -> Cluster:
     """Write an installer that the inventory lacks, or the path that the operator gave; return the changed cluster."""
     new = {each.name: each for each in found if each.name in {"installer", "installer_inventory"}}
     path = Path(str(new["installer_inventory"].value)) if "installer_inventory" in new else None
@@ -97,6 +103,6 @@ def record(cluster: Cluster, found: Sequence[Variable], progress: Callable[[str]
         if path:
             raise InputError(e.message, hint=f"set {values} by hand") from e
         # A comparison must also work with an inventory that is read-only.
-        progress(f"warning: {e.message}; set {values} by hand")
+        warn(Finding.action("installer-not-recorded", e.message, fix=f"set {values} by hand"))
     settings = cluster.settings.model_copy(update={"installer": name, "installer_inventory": path})
     return cluster.model_copy(update={"settings": settings})

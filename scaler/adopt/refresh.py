@@ -24,11 +24,13 @@ from scaler.errors import InputError, UnreachableError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import connections
 from scaler.gateways.kube.endpoint import reporting_file_errors
+from scaler.gateways.local import git_ignore
 from scaler.gateways.local.files import private_directory
 from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh.known_hosts import copy_other_hosts
 from scaler.install.reference import stored
 from scaler.model.base import input_error
+from scaler.model.findings import Finding
 from scaler.model.inventory import Connection
 
 if TYPE_CHECKING:
@@ -59,13 +61,14 @@ def refresh(
     accept: Accept,
     progress: Callable[[str], None],
     choices: Choices,
-) -> tuple[Cluster, tuple[InventoryDifference, ...], list[str]]:
+) -> tuple[Cluster, tuple[InventoryDifference, ...], list[Finding]]:
     """Read the cluster of an existing inventory again; return the inventory, its differences, and warnings.
 
-    Nothing is changed, except for an installer that the inventory lacks, and what the ``choices`` ask for.
+    Nothing is changed, except for .gitignore, an installer that the inventory lacks, and what the ``choices`` ask for.
     """
     place = directory or directory_of(name)
     written = inventory.read(place)
+    warnings = _ignore_secrets(written)
     fields = _login_fields(written, options)
     readdressed = updates.readdressed_hosts(written, hosts.parse_ssh_addresses(choices.ssh_addresses))
     choices = choices._replace(existing=written)
@@ -82,17 +85,27 @@ def refresh(
                 copy_other_hosts(private / "known_hosts", written.settings.known_hosts)
             for message in _apply_choices(written, found, readdressed, choices):
                 progress(message)
-    cluster = installer.record(inventory.read(place), found.variables, progress)
-    fetch_keys(with_login(_without(cluster, found.skipped), fields), choices, progress)
-    warnings = list(found.skipped.values())
+    cluster = installer.record(inventory.read(place), found.variables, progress, warnings.append)
+    warnings += fetch_keys(with_login(_without(cluster, found.skipped), fields), choices, progress)
+    warnings += found.skipped.values()
     if choices.installer_inventory or cluster.settings.installer != written.settings.installer:
         warnings += installer.warnings(cluster)
     if with_login(cluster, fields) != with_login(cluster, options.passwords):
-        warnings.append(
-            f"the login options were used, but not saved: other commands log in as {cluster.directory} says"
-        )
+        fix = f"if other commands need them, set them in {cluster.directory}"
+        warnings.append(Finding.action("login-not-saved", "the login options were used, but not saved", fix=fix))
     different = differences(cluster, found.variables, found.groups, found.commands, found.skipped)
     return cluster, (*different, *of_workers(cluster, found.workers.read)), warnings
+
+
+def _ignore_secrets(cluster: Cluster) -> list[Finding]:
+    """Make git ignore the secrets that the inventory has already; a comparison also works if that is read-only."""
+    try:
+        git_ignore.ignore_credentials(cluster)
+        for directory in stored.versions(cluster.settings):
+            stored.ignore_secrets(directory)
+    except InputError as e:
+        return [Finding.action("gitignore-not-written", e.message, fix=e.hint)]
+    return []
 
 
 def _login_fields(cluster: Cluster, options: LoginOptions) -> dict[str, Any]:
@@ -146,14 +159,15 @@ def _apply_choices(cluster: Cluster, found: Adopted, readdressed: Sequence[Host]
     addresses = dict(ChainMap(*found.groups.values()))
     for host in readdressed:
         if host.name not in addresses or addresses[host.name] in found.skipped:
-            why = found.skipped.get(host.address, "it is no host of the running cluster")
+            skipped = found.skipped.get(host.address)
+            why = skipped.message if skipped else "it is no host of the running cluster"
             raise InputError(f"--ssh-address {host.name}: {why}", hint="correct the option, or set its ansible_host")
     if found.named_balancers and (choices.loadbalancers or choices.installer_inventory):
         yield from updates.add_load_balancers(cluster, found.named_balancers, found.variables, found.commands)
     if readdressed:
         yield updates.set_ssh_addresses(cluster, readdressed, addresses)
     if choices.administrator:
-        yield updates.replace_kubeconfig(cluster.settings, (found.directory / "admin.kubeconfig").read_bytes())
+        yield updates.replace_kubeconfig(cluster, (found.directory / "admin.kubeconfig").read_bytes())
     if choices.reference and found.workers.model:
         yield stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model)
         if cluster.settings.adopted and not cluster.settings.worker_model:

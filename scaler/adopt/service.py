@@ -34,6 +34,7 @@ from scaler.gateways import inventory
 from scaler.gateways.inventory import connections
 from scaler.gateways.kube import Kube, SilentServerError
 from scaler.gateways.kube.errors import TunnelError
+from scaler.gateways.local import git_ignore
 from scaler.gateways.local.files import new_directory, sha256, write_atomically
 from scaler.gateways.local.places import roots
 from scaler.gateways.local.store import Binary, cache_dir
@@ -50,6 +51,7 @@ from scaler.install.reference import stored
 from scaler.model import versions
 from scaler.model.base import input_error
 from scaler.model.endpoints import is_loopback, join_host_port
+from scaler.model.findings import Finding
 from scaler.model.names import ARCHITECTURES, NodeName, canonical, is_address
 
 if TYPE_CHECKING:
@@ -101,11 +103,11 @@ class Adopted(NamedTuple):
     groups: dict[str, dict[str, str]]
     variables: tuple[Variable, ...]
     commands: tuple[Command, ...]
-    warnings: tuple[str, ...]
+    warnings: tuple[Finding, ...]
     workers: Workers = Workers()
     named_balancers: Sequence[Host] = ()
     # A warning for each host that could not be read, by its address.
-    skipped: Mapping[str, str] = MappingProxyType({})
+    skipped: Mapping[str, Finding] = MappingProxyType({})
 
 
 def new_inventory_path(name: str, directory: Path | None) -> Path:
@@ -140,13 +142,14 @@ def adopt(
     missing = [parent for parent in target.parents if not parent.exists()]
     try:
         with new_directory(target) as partial:
+            git_ignore.ignore(partial, git_ignore.USUAL_CREDENTIALS)
             found = read_cluster(address, name, partial, login, accept, progress, choices)
             if choices.known_hosts and choices.known_hosts.is_file():
                 copy_host_keys(choices.known_hosts, partial / "known_hosts", progress)
             progress("checking the new inventory")
             cluster = inventory.read(partial)
-            found = found._replace(warnings=(*found.warnings, *installer.warnings(cluster), *_unsaved(login, target)))
-            fetch_keys(with_login(cluster, login.passwords), choices, progress)
+            warnings = [*found.warnings, *installer.warnings(cluster), *_unsaved(login, target)]
+            warnings += fetch_keys(with_login(cluster, login.passwords), choices, progress)
     finally:
         for parent in missing:
             # After an error the directories above are empty.
@@ -155,8 +158,8 @@ def adopt(
     progress("checking what the commands need")
     with opened(with_login(inventory.read(target), login.passwords)) as session:
         session.planning.worker_sections.finish(session.ssh, session.cluster)
-        sections = session.planning.worker_sections.describe_unnamed(session.cluster, session.cluster.nodes)
-        found = found._replace(warnings=(*found.warnings, *map("; ".join, sections)))
+        warnings += session.planning.worker_sections.describe_unnamed(session.cluster, session.cluster.nodes)
+        found = found._replace(warnings=tuple(warnings))
         return found._replace(directory=target, commands=checks.with_obstacles(session, found.commands, found.workers))
 
 
@@ -223,7 +226,7 @@ def read_cluster(
         names = {host.address: host.name for host in (*listed, *members)}
         wanted = list(_named_load_balancers(choices, str(values.get("installer")), members))
         named, skipped = balancer_hosts.reach(ssh, login, snapshot, wanted, names, known_hosts, accept)
-        skipped |= {addresses[name]: f"{name} could not be read: {why}" for name, why in snapshot.away.items()}
+        skipped |= {addresses[name]: _unread_host(name, why) for name, why in snapshot.away.items()}
         login = login.with_targets({host.address: host.connection.address for host in named})
         endpoint = str(values["api_endpoint"])
         balancers = control_plane.inspect(ssh, login, snapshot, endpoint, named, choices.settings, built.model)
@@ -232,8 +235,13 @@ def read_cluster(
         judged = commands.judge(snapshot, etcd="etcd_client" in values, model=built.model, front=balancers.refusal)
         slow = [Variable(name="timeout_factor", value=factor(), source=VARIABLE)] if factor() > 1 else []
         _write_inventory(directory, snapshot, groups, (*found, *slow), judged, login, kubectl)
-        warnings = (*skipped.values(), *_warnings(snapshot, found), *built.errors)
+        warnings = (*skipped.values(), *_warnings(snapshot, found), *built.findings)
         return Adopted(directory, version, groups, found, judged, warnings, built, named, skipped)
+
+
+def _unread_host(name: str, reason: str) -> Finding:
+    fix = f"when it answers, add its SSH host key if that is missing: scaler trust {name}"
+    return Finding.action("host-not-read", f"{name} could not be read: {reason}", fix=fix)
 
 
 def _read_first(ssh: ParamikoSsh, host: Host) -> HostReading:
@@ -250,12 +258,13 @@ def _read_first(ssh: ParamikoSsh, host: Host) -> HostReading:
         raise LoginError(e.message, hint=f"enter the user's password with --ask-pass{other}") from e
 
 
-def _unsaved(login: Login, directory: Path) -> Iterator[str]:
+def _unsaved(login: Login, directory: Path) -> Iterator[Finding]:
     """Yield how other commands get the passwords that the operator typed."""
     if names := " and ".join(connections.VARIABLES[field][0] for field in login.passwords):
-        yield (
-            f"no password was saved. Other commands need {names} in {directory}/group_vars/all.yml; "
-            "encrypt each value: ansible-vault encrypt_string --prompt"
+        yield Finding.action(
+            "password-not-saved",
+            f"no password was saved. Other commands need {names} in {directory}/group_vars/all.yml",
+            fix="encrypt each value: ansible-vault encrypt_string --prompt",
         )
 
 
@@ -288,13 +297,13 @@ def with_login(cluster: Cluster, fields: Mapping[str, Any]) -> Cluster:
     )
 
 
-def fetch_keys(cluster: Cluster, choices: Choices, progress: Callable[[str], None]) -> None:
-    """Copy the keys of the CAs and the workers' secret files, if the ``choices`` ask for them."""
+def fetch_keys(cluster: Cluster, choices: Choices, progress: Callable[[str], None]) -> list[Finding]:
+    """Copy the keys of the CAs and the workers' secret files, as the ``choices`` say; return what is missing."""
     with closing(ParamikoSsh(cluster.settings.known_hosts)) as ssh:
-        for line in control_plane.fetch_keys(ssh, cluster) if choices.with_keys else ():
-            progress(line)
+        missing = control_plane.fetch_keys(ssh, cluster, progress) if choices.with_keys else []
         for line in stored.copy_secrets(ssh, cluster) if choices.with_secrets else ():
             progress(line)
+    return missing
 
 
 def _named_load_balancers(choices: Choices, tool: str, members: Sequence[Host]) -> Iterator[NamedBalancer]:
@@ -527,7 +536,7 @@ def _write_inventory(
     write_atomically(directory / "hosts.yml", files.hosts_file(groups, snapshot, login).encode())
 
 
-def _warnings(snapshot: ClusterReading, found: tuple[Variable, ...]) -> Iterator[str]:
+def _warnings(snapshot: ClusterReading, found: tuple[Variable, ...]) -> Iterator[Finding]:
     """Yield what the operator should know: units that differ from what runs, and notes on variables."""
     for host in snapshot.hosts:
         for unit in host.set_up.units:
@@ -538,8 +547,14 @@ def _warnings(snapshot: ClusterReading, found: tuple[Variable, ...]) -> Iterator
             changed = sorted(name for name in now.keys() | later.keys() if now.get(name) != later.get(name))
             if changed:
                 flags = ", ".join(f"--{name}" for name in changed)
-                yield f"{unit.component} on {host.name}: a restart would change {flags}"
-    yield from (f"{each.name}: {each.note}" for each in found if each.note and each.name in _NOTED)
-
-
-_NOTED = {"service_cidr", "pod_cidr", "cluster_dns"}
+                yield Finding.action(
+                    "restart-changes-flags",
+                    f"{unit.component} on {host.name}: a restart would change {flags}",
+                    fix="restart it, or correct the files of its unit",
+                )
+    for each in (each for each in found if each.note):
+        message = f"{each.name}: {each.note}"
+        if each.name in {"service_cidr", "pod_cidr"}:
+            yield Finding.action("network-doubtful", message, fix="check that value in group_vars/all.yml")
+        elif each.name == "cluster_dns":
+            yield Finding.note("dns-unusual", message)

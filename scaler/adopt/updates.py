@@ -12,6 +12,7 @@ from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.inventory.sources import SourceKind, Sources, kind_of
 from scaler.gateways.inventory.yaml_file import YamlFile
+from scaler.gateways.local import git_ignore
 from scaler.gateways.local.files import replace, write_atomically
 from scaler.host import disk
 from scaler.model.summaries import host_list
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.adopt.commands import Command
-    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.inventory import Cluster, Host
 
 
 def readdressed_hosts(cluster: Cluster, given: Mapping[str, str]) -> list[Host]:
@@ -74,9 +75,12 @@ def add_load_balancers(
         yield f"wrote {' and '.join(each.name for each in changed)} to {path}"
 
 
-def replace_kubeconfig(settings: Settings, content: bytes) -> str:
+def replace_kubeconfig(cluster: Cluster, content: bytes) -> str:
     """Write the administrator's kubeconfig, keep a copy of the old one, and return a message."""
+    settings = cluster.settings
     path = settings.admin_kubeconfig
+    git_ignore.ignore_credentials(cluster)
+    git_ignore.must_be_untracked(path)
     if not path.exists():
         write_atomically(path, content, mode=0o600)
         return f"wrote {path}"

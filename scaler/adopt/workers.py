@@ -12,6 +12,7 @@ from scaler.install.reference.build import build
 from scaler.install.reference.control_plane import from_flags
 from scaler.install.reference.master import CONTROL_PLANE
 from scaler.model import entry_lines
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from scaler.adopt.hosts import Login
@@ -27,7 +28,7 @@ class Workers(NamedTuple):
 
     read: tuple[RunningWorker, ...] = ()
     model: WorkerModel | None = None
-    errors: tuple[str, ...] = ()
+    findings: tuple[Finding, ...] = ()
 
 
 def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, pod_network: str, reference: str) -> Workers:
@@ -42,21 +43,27 @@ def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, pod_network: str, 
 
     results = run_each(nodes, read_worker).values()
     read = tuple(item for item in results if not isinstance(item, ScalerError))
-    errors = tuple(item.message for item in results if isinstance(item, ScalerError))
+    findings = tuple(_incomplete_model(item) for item in results if isinstance(item, ScalerError))
     # A model has the programs of one architecture.
     archs = {item.node.name: item.node.arch for item in read}
     arch = archs.get(reference) or mode(archs.values() or [""])
     alike = [item for item in read if item.node.arch == arch]
     if others := ", ".join(name for name, other in archs.items() if other != arch):
-        errors += (f"the worker model is for {arch}; not compared, since their architecture differs: {others}",)
+        message = f"the worker model is for {arch}; not compared, since their architecture differs: {others}"
+        findings += (Finding.note("other-architecture", message),)
     try:
         model = build(alike, control_plane(snapshot), reference) if read or reference else None
     except PreflightError as e:
         if reference:
             raise
-        return Workers(read, None, (*errors, e.message))
+        return Workers(read, None, (*findings, _incomplete_model(e)))
     names = [node.name for node in snapshot.api.nodes] + [host.name for host in snapshot.hosts]
-    return Workers(read, model and _with_routes(model.with_nodes(names), snapshot, pod_network), errors)
+    return Workers(read, model and _with_routes(model.with_nodes(names), snapshot, pod_network), findings)
+
+
+def _incomplete_model(error: ScalerError) -> Finding:
+    fix = "correct that, then write the worker model again: scaler adopt --refresh --reference NODE"
+    return Finding.action("worker-model-incomplete", error.message, fix=fix)
 
 
 def _with_routes(model: WorkerModel, snapshot: ClusterReading, pod_network: str) -> WorkerModel:
@@ -82,12 +89,13 @@ def with_pod_files(ssh: Ssh, kube: Kube, login: Login, workers: Workers) -> Work
     )
     reference = results.pop(model.reference)
     if isinstance(reference, ScalerError):
-        return workers._replace(errors=(*workers.errors, reference.message))
+        return workers._replace(findings=(*workers.findings, _incomplete_model(reference)))
     files = pod_files.compare(reference, [each for each in results.values() if not isinstance(each, ScalerError)])
-    errors = workers.errors
+    findings = workers.findings
     if named := pod_files.describe({path: file for path, file in files.items() if not file.copied}):
-        errors += (f"new nodes do not get these files of {model.reference}; put them on each new host: {named}",)
-    return Workers(workers.read, model.model_copy(update={"pod_files": files}), errors)
+        message = f"new nodes do not get these files of {model.reference}: {named}"
+        findings += (Finding.action("pod-files-not-copied", message, fix="put them on each new host"),)
+    return Workers(workers.read, model.model_copy(update={"pod_files": files}), findings)
 
 
 def control_plane(snapshot: ClusterReading) -> ControlPlane:

@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways.kube import node_rows
-from scaler.model.summaries import FEW, by_host
+from scaler.model.findings import Finding
+from scaler.model.summaries import by_host
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
 
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Cluster, Host
@@ -32,23 +33,30 @@ def from_nodes(cluster: Cluster, kube: Kube) -> Cluster:
     return cluster.with_hosts(host.at(node_addresses[host.name]) for host in members)
 
 
-def warnings(by_dns: Cluster, by_nodes: Cluster) -> list[str]:
-    """Return a warning for each member whose name resolves to another address than its Node has.
+def warnings(by_dns: Cluster, by_nodes: Cluster) -> Iterator[Finding]:
+    """Yield a finding for each member whose name resolves to another address than its Node has.
 
-    ``by_dns`` and ``by_nodes`` are the same cluster with addresses from either source. Many warnings are merged.
+    ``by_dns`` and ``by_nodes`` are the same cluster with addresses from either source.
     """
     resolved_hosts = by_dns.hosts()
-    messages = {}
     for host in by_nodes.hosts().values():
         dns_address = resolved_hosts[host.name].resolved_ip
         if dns_address is not None and dns_address != host.address:
-            messages[host.name] = (
-                f"{host.name}: {host.connection.address} resolves to {dns_address}, but the node keeps its address "
-                f"{host.address}; if both are right, set node_ip: {host.address} for it"
+            yield Finding.action(
+                "dns-differs",
+                f"{host.connection.address} resolves to {dns_address}, but the node keeps its address {host.address}",
+                fix=f"if both are right, set node_ip: {host.address} for it",
+                subject=host.name,
             )
-    if len(messages) > FEW:
-        return [by_host(messages.items())]
-    return list(messages.values())
+
+
+def unresolved(hosts: Iterable[Host]) -> list[Finding]:
+    """Return a finding for each of ``hosts`` whose address in the cluster is unknown."""
+    return [
+        Finding.action("address-unknown", f"{host.name}: {host.unresolved}", fix="correct DNS, or set its node_ip")
+        for host in hosts
+        if host.unresolved
+    ]
 
 
 def needed_by(plan: Plan, cluster: Cluster) -> list[Host]:

@@ -10,11 +10,13 @@ import yaml
 from scaler.app.inventories import argument
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig, kubeconfig_export
-from scaler.gateways.local import files
+from scaler.gateways.local import files, git_ignore
 from scaler.gateways.tunnel.origins import SiteHosts
 from scaler.model.clouds import CloudCluster
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
     from pathlib import Path
 
     from scaler.gateways.kube.kubeconfig_export import Exported
@@ -34,24 +36,30 @@ def path_of(cluster: Cluster | CloudCluster) -> Path:
     return path
 
 
-def export(cluster: Cluster | CloudCluster) -> tuple[Exported, list[str]]:
+def export(cluster: Cluster | CloudCluster) -> tuple[Exported, list[Finding]]:
     """Return the kubeconfig of ``cluster`` with its certificates and keys in it, and warnings about it."""
     path = path_of(cluster)
     found = kubeconfig_export.export(path, cluster.name)
-    plugin = found.plugin and f"this kubeconfig gets its credentials from {found.plugin}, which must be installed"
-    warnings = (kubeconfig.expiry_message(path), plugin, _tunnel_warning(cluster, found))
-    return found, [warning for warning in warnings if warning]
+    warnings = list(_tunnel_warnings(cluster, found))
+    if expired := kubeconfig.expiry_message(path):
+        warnings.append(Finding.action("kubeconfig-expired", expired, fix="scaler certs renew"))
+    if found.plugin:
+        message = f"this kubeconfig gets its credentials from {found.plugin}"
+        warnings.append(Finding.action("kubeconfig-plugin", message, fix="install that where the file is used"))
+    return found, warnings
 
 
-def _tunnel_warning(cluster: Cluster | CloudCluster, exported: Exported) -> str:
-    """Return how to use the kubeconfig if the cluster may be reachable only by SSH; no host is contacted."""
+def _tunnel_warnings(cluster: Cluster | CloudCluster, exported: Exported) -> Iterator[Finding]:
+    """Yield how to use the kubeconfig if the cluster may be reachable only by SSH; no host is contacted."""
     if isinstance(cluster, CloudCluster) or exported.cluster.get("proxy-url") or cluster.settings.api_tunnel == "never":
-        return ""
+        return
     if cluster.settings.api_tunnel == "auto" and not SiteHosts(cluster.masters).is_proxied():
-        return ""
-    return (
-        f"this kubeconfig has no SSH tunnel. If {exported.cluster.get('server')} does not answer directly, add the "
-        f"proxy-url of your own ssh -D, or use: scaler kubectl --cluster {shlex.quote(argument(cluster))} -- get nodes"
+        return
+    yield Finding.action(
+        "kubeconfig-without-tunnel",
+        "this kubeconfig has no SSH tunnel",
+        fix=f"if {exported.cluster.get('server')} does not answer directly, add the proxy-url of your own ssh -D, "
+        f"or use: scaler kubectl --cluster {shlex.quote(argument(cluster))} -- get nodes",
     )
 
 
@@ -72,6 +80,7 @@ def write(exported: Exported, path: Path) -> bool:
                 f"{path} exists already, and was not changed",
                 hint="choose another file; kubectl reads all files in $KUBECONFIG, separated by ':'",
             )
+        git_ignore.ignore_file(path)
         files.create_private(path, content)
     except OSError as e:
         raise InputError(f"{path} cannot be written: {e.strerror}", hint="choose another file") from e

@@ -135,8 +135,7 @@ def kubeconfig(
         from scaler.app.session import read_any
 
         found, warnings = use_case.export(read_any(flags.cluster))
-        for warning in warnings:
-            report.say(f"warning: {warning}")
+        report.warn(*warnings)
         path = None if file is None or file == Path("-") else file.expanduser().absolute()
         changed = path is not None and use_case.write(found, path)
         data = {
@@ -145,7 +144,7 @@ def kubeconfig(
             "file": path and str(path),
             "changed": changed,
             "kubeconfig": None if path else found.document(),
-            "warnings": warnings,
+            "warnings": [],
         }
         text = use_case.as_text(found)
         if path:
@@ -239,9 +238,11 @@ def adopt(
             help="The inventory file of kubeasz or kubespray; scaler uses its load balancers, and keeps it up to date.",
         ),
     ] = None,
+    trust_host_keys: Annotated[
+        bool, typer.Option("--trust-host-keys", help="Trust every unknown SSH host key without a prompt.")
+    ] = False,
     yes: Annotated[
-        bool,
-        typer.Option("--trust-host-keys", "--yes", "-y", help="Trust every unknown SSH host key without a prompt."),
+        bool, typer.Option("--yes", "-y", help="Do not prompt: an unknown SSH host key is then an error.")
     ] = False,
     output: Format = Output.text,
 ) -> None:
@@ -251,8 +252,8 @@ def adopt(
     has the hosts, the variables with the place where each was read, SSH host keys, an administrator's kubeconfig, the
     digests of the binaries in use, and the model from which add-node builds workers.
 
-    Exit code 0: written, or no difference. 3: the directory exists. 4: differences, or the cluster cannot
-    be adopted.
+    Exit code 0: written, or no difference. 2: written, but --with-keys did not find a key. 3: the directory exists.
+    4: differences, or the cluster cannot be adopted.
     """
     with reporting("adopt", output) as report:
         from scaler.adopt import kubeconfigs, service
@@ -278,13 +279,11 @@ def adopt(
         passwords |= {"sudo_password": _password("sudo", "--ask-become-pass")} if ask_become_pass else {}
         given: dict[str, Any] = {field: value for field, value in (("user", user), ("port", port)) if value is not None}
         given |= {"key": key.expanduser().absolute()} if key else {}
+        accept = _accept(report, trusts_all=trust_host_keys, may_prompt=not yes)
         if refresh:
             options = refreshing.LoginOptions(given, passwords, partial(way_of_options, ssh_config, jump, jump_key))
-            cluster, different, warnings = refreshing.refresh(
-                name, directory, options, _accept(report, yes=yes), report.say, choices
-            )
-            for warning in warnings:
-                report.warn(warning)
+            cluster, different, warnings = refreshing.refresh(name, directory, options, accept, report.say, choices)
+            report.warn(*warnings)
             error = PreflightError(
                 f"the inventory differs from the cluster: {', '.join(dict.fromkeys(each.what for each in different))}",
                 hint=f"correct {cluster.directory}/group_vars/all.yml and hosts.yml, where the cluster is right; "
@@ -302,7 +301,8 @@ def adopt(
         way = way_of_options(ssh_config, jump, jump_key, login.user)
         login = login._replace(more=way_fields(way, given) if way else {}, passwords=passwords)
         target = service.new_inventory_path(name, directory)
-        found = service.adopt(address, name, target, login, _accept(report, yes=yes), report.say, choices)
+        found = service.adopt(address, name, target, login, accept, report.say, choices)
+        report.warn(*found.warnings)
         report.result(adopt_view.data(found), lambda: adopt_view.show(found))
 
 
@@ -320,17 +320,18 @@ def _password(kind: str, option: str) -> SecretStr:
     )
 
 
-def _accept(report: Report, *, yes: bool) -> Callable[[Mapping[str, str]], None]:
+def _accept(report: Report, *, trusts_all: bool, may_prompt: bool) -> Callable[[Mapping[str, str]], None]:
     """Return a function that shows fingerprints of hosts, and raises an error unless the operator accepts them."""
 
     def accept(keys: Mapping[str, str]) -> None:
         for host, fingerprint in keys.items():
             report.say(f"{host} has the SSH host key {fingerprint}")
-        if yes:
+        if trusts_all:
             return
-        if not sys.stdin.isatty() or report.output is not Output.text:
+        why = "not a terminal" if may_prompt else "--yes does not trust them"
+        if not may_prompt or not sys.stdin.isatty() or report.output is not Output.text:
             raise InputError(
-                "cannot prompt for confirmation of SSH host keys: not a terminal",
+                f"cannot prompt for confirmation of SSH host keys: {why}",
                 hint="compare them with the hosts' own (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then use "
                 "--trust-host-keys, or --known-hosts with a file that has them",
             )

@@ -35,6 +35,10 @@ def apply(
     ] = False,
     max_unavailable: Annotated[int, typer.Option(min=1, help="Workers to change or to drain at a time.")] = 1,
     allow_even: AllowEven = False,
+    allow_outdated: Annotated[
+        bool,
+        typer.Option("--allow-outdated", help="Apply an inventory that may lack a colleague's change, and undo that."),
+    ] = False,
     drain_flags: BasicDrainFlags,
     flags: ChangeFlags,
 ) -> None:
@@ -45,8 +49,8 @@ def apply(
     masters and workers, then with --prune the removals. A Node that the inventory does not have is never removed. After
     a failure or an interruption, the same command continues.
 
-    If the inventory may lack a change that a colleague has applied, the plan names it. --yes alone is then refused with
-    exit code 3: pull, or confirm the plan at the prompt or with --expect.
+    If the inventory may lack a change that a colleague has applied, the plan names it. --yes is then refused with
+    exit code 3, also with --expect: pull, confirm the plan at the prompt, or use --allow-outdated.
 
     Exit code 0: done, or nothing to do. 2: some hosts have failed, or were left out, for example because they are down
     or a file was changed by hand. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
@@ -63,6 +67,7 @@ def apply(
         options = ApplyOptions(prune, allow_even, max_unavailable, drain_flags.to_drain())
         act = partial(_check, command) if check else partial(_apply, command, options)
         command.change.applies_edits = True
+        command.change.options = command.change.options._replace(allow_outdated=allow_outdated)
         command.change.on_hosts(flags.cluster, "apply", act, must_have_cluster)
 
 

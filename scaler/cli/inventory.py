@@ -23,6 +23,7 @@ from scaler.cli.options import (
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import confirm
 from scaler.errors import InputError, all_mistakes
+from scaler.model.findings import Finding, FindingKind, of_kind
 from scaler.model.summaries import shown
 
 if TYPE_CHECKING:
@@ -101,7 +102,6 @@ def new(
     with reporting("inventory new", output) as report:
         from scaler.app.inventory import existing
         from scaler.app.inventory import new as use_case
-        from scaler.cli.output import inventory_view
 
         directory = use_case.place(name)
         own = _variables(variables) | ({"vip": vip} if vip else {})
@@ -141,14 +141,14 @@ def new(
         if asks:
             answers = {each: typer.prompt(f"{each} (not reported by the API)") for each in draft.missing}
             draft = draft.with_variables(answers)
-        warnings = use_case.warnings(use_case.write(directory, draft), draft, given)
+        report.warn(*use_case.warnings(use_case.write(directory, draft), draft, given))
         steps = [f"scaler {step}" for step in use_case.next_steps(draft, given, name)]
         data = {
             "directory": str(directory),
             "groups": draft.groups,
             "chosen": chosen,
             "next": steps,
-            "warnings": warnings,
+            "warnings": [],
         }
 
         def show() -> None:
@@ -161,7 +161,6 @@ def new(
             if chosen:
                 typer.echo(f"defaults for Kubernetes {versions['kubernetes_version']}, in group_vars/all.yml:")
                 typer.echo("\n".join(f"  {each}: {versions[each]}" for each in chosen))
-            inventory_view.warn(warnings)
             typer.echo("next:\n" + "\n".join(f"  {step}" for step in steps))
 
         report.result(data, show)
@@ -256,6 +255,7 @@ def show(flags: ClusterFlags) -> None:
             report.result(data, partial(inventory_view.show, data, managed.settings))
             return
         found = inspect(flags.cluster)
+        report.warn(*use_case.findings(found))
         data, settings = use_case.data(found), found.cluster.settings if found.cluster else None
         error = all_mistakes(found.mistakes) if found.mistakes else None
         report.result(data, partial(inventory_view.show, data, settings), error)
@@ -280,23 +280,25 @@ def check(
 ) -> None:
     """Report all mistakes in an inventory.
 
-    This includes its jobs and the files that it names. Hosts are contacted only with --offline, to read their packages.
+    This includes its jobs, the files that it names, and keys that git tracks. Hosts are contacted only with --offline,
+    to read their packages.
+
     Exit code 0: no mistakes. 3: mistakes. 4: with --offline, something is missing or a host cannot be read.
     """
     with reporting("inventory check", flags.output) as report:
         from scaler.app.inventory import check as use_case
-        from scaler.cli.output import inventory_view
 
         if skip_image and not offline:
             raise InputError("--skip-image goes with --offline", hint="add --offline")
         checked = use_case.check(flags.cluster, _check_jobs, offline=offline, skip_images=skip_image or ())
+        report.warn(*checked.warnings)
         incomplete = checked.offline.error if offline and checked.offline else None
         error = checked.error or incomplete
         not_checked = _not_checked(checked.cluster) if checked.cluster and not error else []
         data = {
             "mistakes": [{"message": each.message, "hint": each.hint} for each in checked.mistakes],
-            "todo": [each._asdict() for each in checked.todo],
-            "warnings": list(checked.warnings),
+            "todo": [{"what": each.message, "next": each.fix} for each in checked.todo],
+            "warnings": [],
             "not_checked": not_checked,
             "ignored_hosts": [each._asdict() for each in checked.ignored],
             "offline": checked.offline.data if checked.offline else None,
@@ -304,12 +306,12 @@ def check(
 
         def show() -> None:
             if checked.cluster and not error:
-                count = len(checked.warnings)
+                count = len(of_kind(checked.warnings, FindingKind.action))
                 state = f"{count} warning{'s' * (count > 1)}" if count else "no mistakes"
                 typer.echo(f"cluster {checked.cluster.name}, {checked.cluster.directory}: {state}")
-            inventory_view.warn(checked.warnings)
             missing = checked.offline.describe(flags.cluster) if checked.offline else ()
-            for what, step in (*missing, *checked.todo):
+            todo = [(each.message, each.fix) for each in checked.todo]
+            for what, step in (*missing, *todo):
                 typer.echo(f"{shown(what)}\n  next: {step}")
             if checked.offline and checked.offline.is_complete:
                 typer.echo("no binary, image or system package is missing offline")
@@ -327,7 +329,7 @@ def _not_checked(cluster: SelfManaged | CloudCluster) -> list[str]:
     return [note] if config_file.find(cluster.directory) else []
 
 
-def _check_jobs(cluster: SelfManaged | CloudCluster) -> tuple[list[InputError], list[str]]:
+def _check_jobs(cluster: SelfManaged | CloudCluster) -> tuple[list[InputError], list[Finding]]:
     from scaler.gateways.clock import SystemClock
     from scaler.jobs import check as jobs
 
@@ -368,7 +370,8 @@ def digests(*, plan: PlanOnly = False, yes: Yes = False, flags: ClusterFlags) ->
         def show() -> None:
             if added.digests:
                 typer.echo(f"{len(added.digests)} digests added")
-            for binary in wanted.others:
-                typer.echo(f"{binary.path} has no published digest: add it with sha256sum, in the store's directory")
 
+        fix = "add it with sha256sum, in the store's directory"
+        for binary in wanted.others:
+            report.warn(Finding.action("digest-not-published", f"{binary.path} has no published digest", fix=fix))
         report.result(data, show, added.error)

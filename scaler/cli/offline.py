@@ -68,7 +68,6 @@ def export(
     """
     with reporting("offline export", flags.output) as report:
         from scaler.app.offline import exporting, needs, without_vault
-        from scaler.cli.output.inventory_view import warn
         from scaler.maintenance.upgrade.offline import predict
         from scaler.model.component_versions import parse_requested
 
@@ -76,7 +75,7 @@ def export(
         upgrades = predict(cluster, to or (), parse_requested(others or ()))
         needed = needs.find(cluster, [stage.settings for stage in upgrades], image or (), map(str, arch or ()))
         needed = needs.without_images(needed, skip_image or ())
-        warnings += needed.warnings
+        report.warn(*warnings, *needed.warnings)
         done = None if plan else exporting.export(cluster, needed, file, report.say)
         images = done.images if done else needed.images
         upgrade_commands = [f"{stage.command} --cluster {shlex.quote(flags.cluster)}" for stage in upgrades]
@@ -88,7 +87,7 @@ def export(
             "binaries": [binary.path for binary in needed.binaries],
             "images": images,
             "upgrades": upgrade_commands,
-            "warnings": warnings,
+            "warnings": [],
         }
 
         def show() -> None:
@@ -99,7 +98,6 @@ def export(
                 typer.echo(f"  {name}")
             if upgrade_commands:
                 typer.echo("\n  ".join(["for these upgrades, in this order:", *upgrade_commands]))
-            warn(warnings)
             if done:
                 arguments = shlex.join([file.name, "--sha256", done.sha256, "--cluster", flags.cluster])
                 typer.echo(f"{file}: {done.size / 1e6:.0f} MB, SHA-256 {done.sha256}")

@@ -14,11 +14,10 @@ from scaler.model.runtime import Registry
 # config.toml imports this file, and so has no password itself.
 PASSWORDS_PATH = "/etc/containerd/registry-passwords.toml"
 CERTS_DIRECTORY = "/etc/containerd/certs.d"
-_EXPRESSION = re.compile(r"\{\{.*\}\}\s*", re.DOTALL)
-_ENVIRONMENT_LOOKUP = re.compile(
+ENVIRONMENT_LOOKUP = re.compile(
     r"""\{\{\s*lookup\(\s*["'](?:ansible\.builtin\.)?env["']\s*,\s*["'](\w+)["']\s*\)\s*\}\}\s*"""
 )
-_Username = Annotated[str, matches(re.compile(r"(?!\{\{)[^:\x00-\x1f]+"), "a user name without a colon and Jinja")]
+_Username = Annotated[str, matches(re.compile(r"[^:\x00-\x1f]+"), "a user name without a colon")]
 
 
 class RegistryAccess(WrittenValue):
@@ -32,18 +31,13 @@ class RegistryAccess(WrittenValue):
     @property
     def password_variable(self) -> str:
         """The environment variable that has the password; empty if the inventory has the password itself."""
-        lookup = _ENVIRONMENT_LOOKUP.fullmatch(self.password.get_secret_value()) if self.password else None
+        lookup = ENVIRONMENT_LOOKUP.fullmatch(self.password.get_secret_value()) if self.password else None
         return lookup[1] if lookup else ""
 
     @model_validator(mode="after")
     def _the_login_is_complete(self) -> RegistryAccess:
         if bool(self.username) != bool(self.password):
             raise ValueError("a login needs both username and password")
-        if self.password and _EXPRESSION.fullmatch(self.password.get_secret_value()) and not self.password_variable:
-            raise ValueError(
-                "password is a Jinja expression, and scaler evaluates only {{ lookup('env', 'NAME') }}; "
-                "use that, or encrypt the password with ansible-vault encrypt_string"
-            )
         return self
 
 

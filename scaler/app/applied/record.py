@@ -14,6 +14,7 @@ from scaler.engine.shared import last_changes
 from scaler.errors import ScalerError
 from scaler.gateways.kube import ForbiddenError, InvalidError, applied
 from scaler.gateways.kube.applied import AppliedInventory, AppliedRecord, HostValues
+from scaler.model.findings import Finding
 from scaler.plan.plan import Plan
 from scaler.steps.base import hosts_except
 
@@ -71,14 +72,18 @@ def is_round_of_apply(plan: AnyPlan) -> TypeGuard[Plan]:
     return isinstance(plan, Plan) and plan.applies_inventory and not (plan.dead or plan.rolls_back or plan.without_api)
 
 
-def add_run(session: Runner, run: str) -> str:
+def add_run(session: Runner, run: str) -> Finding | None:
     """Record that ``run`` applies the inventory. Return a warning if the cluster forbids that; raise other errors."""
     copy = WorkingCopy(session.cluster)
     try:
         applied.update(session.kube, lambda record: _with_inventory(record, session, copy, run))
     except (ForbiddenError, InvalidError) as e:
-        return f"the applied inventory is not recorded, so another checkout may undo it: {e.message}"
-    return ""
+        return Finding.action(
+            "applied-not-recorded",
+            f"the applied inventory is not recorded, so another checkout may undo it: {e.message}",
+            fix="allow scaler to write the Secret kube-system/scaler-applied, then run: scaler apply",
+        )
+    return None
 
 
 def add_outcome(session: Runner, plan: Plan, outcome: Outcome) -> None:

@@ -1,4 +1,4 @@
-"""Find what ``apply`` may undo. Only a person who sees that list may apply an inventory that is not the latest."""
+"""Find what ``apply`` may undo. Only a person who sees that list, or --allow-outdated, accepts it."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from scaler.gateways.inventory.definitions import GROUPS
 from scaler.gateways.kube.applied import AppliedRecord
 from scaler.gateways.kube.journals import InventoryChange
 from scaler.gateways.local.scaler_process import runs_as_job
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
 from scaler.plan.plan import Plan
 
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
     from scaler.gateways.kube.journals import InventoryOrigin
 
 P = TypeVar("P", bound=Plan)
-_CONFIRM = "run the command in a terminal without --yes, or review it with --plan and add --expect DIGEST"
+_CONFIRM = "run the command in a terminal without --yes, or use: scaler apply --allow-outdated"
 
 
 class InventoryReview:
@@ -75,15 +76,24 @@ class InventoryReview:
         )
 
     def annotate(self, plan: P, *, is_reviewed: bool) -> P:
-        """Return ``plan`` with a warning for each change that it may undo; refuse it unless a person sees those."""
+        """Return ``plan`` with each change that it may undo; refuse it unless it ``is_reviewed``."""
         if not self.lines or self.is_settled_by(plan):
             return plan
         if not is_reviewed and not plan.empty:
             raise self.error()
-        subject = "this inventory may be out of date" if plan.empty else "this plan may undo a change"
-        warnings = [f"{subject}: {line}" for line in self.lines]
-        warnings.append(f"to keep what was applied: {self.update_advice}")
-        return plan.model_copy(update={"warnings": (*plan.warnings, *warnings)})
+        if plan.empty:
+            findings = self.findings()
+        else:
+            findings = [Finding.impact("undoes-change", f"this plan may undo a change: {line}") for line in self.lines]
+            findings.append(Finding.impact("undoes-change", f"to keep what was applied: {self.update_advice}"))
+        return plan.model_copy(update={"warnings": (*plan.warnings, *findings)})
+
+    def findings(self) -> list[Finding]:
+        """Return each reason why the inventory may be out of date, for a command that changes nothing."""
+        return [
+            Finding.action("inventory-outdated", f"this inventory may be out of date: {line}", fix=self.update_advice)
+            for line in self.lines
+        ]
 
     def is_settled_by(self, plan: Plan) -> bool:
         """Return whether ``plan`` shows that the cluster has this inventory, where the record could not."""

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import shlex
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import trust
+from scaler.app import addresses, trust
 from scaler.app.inventories import place_of, read_managed
-from scaler.app.inventory import digests, networks
+from scaler.app.inventory import digests, networks, secrets_in_git
 from scaler.app.offline import missing, needs
 from scaler.drivers import cni, lb
 from scaler.errors import InputError, ScalerError, all_mistakes
@@ -20,6 +21,7 @@ from scaler.gateways.local import releases, user_files
 from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh.hops import hop_of
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.plan.endpoint import find_single_point
 
@@ -32,20 +34,13 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 
-class Todo(NamedTuple):
-    """A file that is incomplete or missing, which is no mistake, and the next step."""
-
-    what: str
-    next: str
-
-
 class Checked(NamedTuple):
     """The mistakes in an inventory, and what is left to do; ``cluster`` is None if it could not be read."""
 
     cluster: Cluster | CloudCluster | None
     mistakes: tuple[ScalerError, ...]
-    todo: tuple[Todo, ...] = ()
-    warnings: tuple[str, ...] = ()
+    todo: tuple[Finding, ...] = ()
+    warnings: tuple[Finding, ...] = ()
     ignored: Sequence[IgnoredHost] = ()
     offline: missing.MissingOffline | None = None
 
@@ -57,7 +52,7 @@ class Checked(NamedTuple):
 
 def check(
     name: str,
-    more: Callable[[Cluster | CloudCluster], tuple[list[InputError], list[str]]],
+    more: Callable[[Cluster | CloudCluster], tuple[list[InputError], list[Finding]]],
     *,
     offline: bool | None = False,
     skip_images: Sequence[str] = (),
@@ -77,9 +72,10 @@ def check(
     if cluster is None:
         return Checked(None, tuple(found.errors), (), tuple(found.warnings), found.ignored)
     other_mistakes, other_warnings = more(cluster)
+    tracked, not_ignored = secrets_in_git.check(cluster)
     of_settings = (*found.mistakes, *networks.mistakes(cluster))
-    mistakes = (*of_settings, *_errors(_checks(cluster)), *other_mistakes)
-    warnings = (*found.warnings, *_endpoint_warnings(cluster), *other_warnings)
+    mistakes = (*of_settings, *_errors(_checks(cluster)), *other_mistakes, *tracked)
+    warnings = (*found.warnings, *_endpoint_warnings(cluster), *other_warnings, *not_ignored)
     if not of_settings:
         warnings += tuple(networks.warnings(cluster))
     checked = Checked(cluster, mistakes, (), warnings, found.ignored)
@@ -98,16 +94,19 @@ def _check_offline(checked: Checked, cluster: Cluster, skip_images: Sequence[str
     except ScalerError as e:
         if requested:
             return checked._replace(mistakes=checked.mistakes or (e,))
-        return checked._replace(warnings=(*checked.warnings, f"cannot list what is missing offline: {e.with_hint}"))
+        message = f"cannot list what is missing offline: {e.message}"
+        unknown = Finding.action("offline-needs-unknown", message, fix=e.hint or "scaler inventory check --offline")
+        return checked._replace(warnings=(*checked.warnings, unknown))
     return checked._replace(warnings=(*checked.warnings, *lacking.warnings), offline=lacking)
 
 
-def _check_managed(cluster: CloudCluster, mistakes: Sequence[ScalerError], warnings: Sequence[str]) -> Checked:
+def _check_managed(cluster: CloudCluster, mistakes: Sequence[ScalerError], warnings: Sequence[Finding]) -> Checked:
     if error := catch_error(partial(must_have_kubeconfig, cluster)):
-        warnings = [error.with_hint, *warnings]
+        warnings = [Finding.action("kubeconfig-missing", error.message, fix=error.hint), *warnings]
     else:
         mistakes = [*_errors([partial(kubeconfig.read, cluster.settings.admin_kubeconfig)]), *mistakes]
-    return Checked(cluster, tuple(mistakes), warnings=tuple(warnings))
+    tracked, not_ignored = secrets_in_git.check(cluster)
+    return Checked(cluster, (*mistakes, *tracked), warnings=(*warnings, *not_ignored))
 
 
 def inspect(name: str) -> inventory.Inspected:
@@ -121,16 +120,16 @@ def inspect(name: str) -> inventory.Inspected:
     )
 
 
-def _endpoint_warnings(cluster: Cluster) -> list[str]:
+def _endpoint_warnings(cluster: Cluster) -> list[Finding]:
     """Return a warning if the endpoint depends on one of several masters."""
     single = find_single_point(cluster)
-    if not single or all(host.name != single.host for host in cluster.masters):
+    if not single or all(host.name != single.subject for host in cluster.masters):
         return []
     if len(cluster.masters) > 1:
-        return [f"{single.message}; {single.next}"]
+        return [single.about("")]
     # Before init, hosts on standby may be meant as masters.
     may_grow = cluster.standby and not cluster.settings.vip and not cluster.settings.admin_kubeconfig.exists()
-    return [f"{single.message}; after init, {single.next}"] if may_grow else []
+    return [replace(single, subject="", fix=f"after init, {single.fix}")] if may_grow else []
 
 
 def _errors(checks: Iterable[Callable[[], object]]) -> tuple[ScalerError, ...]:
@@ -173,22 +172,26 @@ def _must_exist(path: Path) -> None:
         raise InputError(f"{path}: no such file", hint="correct the path in the inventory")
 
 
-def _todo(cluster: Cluster, name: str, *, offline: bool) -> Iterator[Todo]:
+def _todo(cluster: Cluster, name: str, *, offline: bool) -> Iterator[Finding]:
     """Yield what commands need and a new inventory does not have yet, in the order of the first day."""
     settings, option = cluster.settings, f"--cluster {shlex.quote(name)}"
-    for host in cluster.hosts().values():
-        if host.unresolved:
-            yield Todo(f"{host.name}: {host.unresolved}", "correct DNS, or set its node_ip")
+    yield from addresses.unresolved(cluster.hosts().values())
     if unknown := trust.unknown(cluster):
-        yield Todo(f"{settings.known_hosts} has no SSH key of " + host_list(unknown), f"scaler trust {option}")
+        yield Finding.action(
+            "host-keys-missing",
+            f"{settings.known_hosts} has no SSH key of {host_list(unknown)}",
+            fix=f"scaler trust {option}",
+        )
     if not offline and (lacking := digests.find_missing(cluster).published):
         what = f"{settings.binaries_manifest} lacks {len(lacking)} digests"
         if releases.offline():
-            yield Todo(what, missing.transfer_steps(name))
+            yield Finding.action("digests-missing", what, fix=missing.transfer_steps(name))
         else:
-            yield Todo(f"{what} (without internet access, check with --offline)", f"scaler inventory digests {option}")
+            what += " (without internet access, check with --offline)"
+            yield Finding.action("digests-missing", what, fix=f"scaler inventory digests {option}")
     if not settings.admin_kubeconfig.exists():
-        yield Todo(
+        yield Finding.action(
+            "kubeconfig-missing",
             f"{settings.admin_kubeconfig} is missing",
-            f"for an existing cluster, copy an administrator's; for a new one: scaler init {option}",
+            fix=f"for an existing cluster, copy an administrator's; for a new one: scaler init {option}",
         )

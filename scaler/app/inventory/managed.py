@@ -10,6 +10,7 @@ from pydantic import ValidationError
 from scaler import assets
 from scaler.app.inventory.new import with_variable
 from scaler.errors import InputError
+from scaler.gateways.local import git_ignore
 from scaler.gateways.local.cloud_inventory import VARIABLES
 from scaler.gateways.local.files import new_directory, write_atomically
 from scaler.model.base import input_error
@@ -21,7 +22,6 @@ if TYPE_CHECKING:
 
 _EXAMPLE = assets.INVENTORIES / "example-cloud"
 _JOBS = "jobs.yaml"
-_GIT_IGNORE = "# This gives access to the cluster.\nadmin.kubeconfig\n"
 
 
 def write(directory: Path, given: Mapping[str, object]) -> CloudCluster:
@@ -33,8 +33,9 @@ def write(directory: Path, given: Mapping[str, object]) -> CloudCluster:
         text = with_variable(text, name, value)
     jobs = with_variable((_EXAMPLE / _JOBS).read_text(encoding="utf-8"), "cluster", cluster.name)
     with new_directory(directory) as fresh:
-        for name, content in {VARIABLES: text, _JOBS: jobs, ".gitignore": _GIT_IGNORE}.items():
+        for name, content in {VARIABLES: text, _JOBS: jobs}.items():
             write_atomically(fresh / name, content.encode())
+    git_ignore.ignore_credentials(cluster)
     return cluster
 
 

@@ -9,6 +9,7 @@ from scaler.drivers import cni
 from scaler.errors import InputError
 from scaler.gateways.inventory.ignored import some
 from scaler.model import versions
+from scaler.model.findings import Finding
 from scaler.model.inventory import NODE_MASKS
 from scaler.model.names import is_address
 from scaler.plan.pod_cidrs import count_free
@@ -71,7 +72,7 @@ def _dual_stack_errors(settings: Settings) -> Iterator[tuple[str, str]]:
         yield f"cluster_dns {settings.cluster_dns} is IPv6", f"use an address in {settings.service_networks[0]}"
 
 
-def warnings(cluster: Cluster) -> Iterator[str]:
+def warnings(cluster: Cluster) -> Iterator[Finding]:
     """Yield a warning for each overlap, for mixed address families, and for too few pod CIDRs."""
     settings = cluster.settings
     pods, services = ip_network(settings.pod_networks[0]), ip_network(settings.service_networks[0])
@@ -81,23 +82,28 @@ def warnings(cluster: Cluster) -> Iterator[str]:
     for variable, networks in (("pod_cidr", settings.pod_networks), ("service_cidr", settings.service_networks)):
         for network in map(ip_network, networks):
             if inside := [f"{name} ({address})" for name, address in every if address in network]:
-                yield f"{variable} {network} contains the address of {some(inside)}; use a network that no host is in"
+                message = f"{variable} {network} contains the address of {some(inside)}"
+                yield Finding.action("network-has-hosts", message, fix="use a network that no host is in")
 
     family = f"IPv{services.version}"
     if pods.version != services.version:
-        yield f"pod_cidr {pods} is IPv{pods.version}, but service_cidr {services} is {family}; use one address family"
+        message = f"pod_cidr {pods} is IPv{pods.version}, but service_cidr {services} is {family}"
+        yield Finding.action("networks-of-two-families", message, fix="use one address family")
     masters = cluster.masters if settings.masters_are_nodes else ()
     nodes = {host.name for host in (*masters, *cluster.workers, *cluster.waiting())}
     if others := [
         f"{name} ({ip})" for name, ip in addresses.items() if name in nodes and ip.version != services.version
     ]:
-        yield f"{some(others)}: the cluster uses {family}; set node_ip to an {family} address"
+        message = f"{some(others)}: the cluster uses {family}"
+        yield Finding.action("host-of-other-family", message, fix=f"set node_ip to an {family} address")
 
     # The controller manager of an adopted cluster may allocate no pod CIDRs.
     allocated = not settings.masters_from_reference or cni.driver_for(settings.cni).needs_pod_cidr
     for variable, (cidr, mask) in zip(NODE_MASKS, settings.node_masks.items(), strict=False):
         if allocated and (room := count_free(cidr, mask, ())) < max(len(nodes), 2):
-            yield (
+            yield Finding.action(
+                "too-few-pod-cidrs",
                 f"pod_cidr {cidr} has room for only {room} of /{mask}, and the inventory's hosts need {len(nodes)}, "
-                f"including those on standby; more nodes need a larger pod_cidr or a higher {variable}"
+                "including those on standby",
+                fix=f"more nodes need a larger pod_cidr or a higher {variable}",
             )

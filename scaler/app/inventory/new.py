@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shlex
+from dataclasses import replace
 from importlib.resources import files
 from pathlib import Path
 from types import MappingProxyType
@@ -14,11 +15,12 @@ from typing import TYPE_CHECKING, NamedTuple
 import jinja2
 
 from scaler import assets
+from scaler.app.addresses import unresolved
 from scaler.app.inventories import directory_of
 from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import connections, host_lists
-from scaler.gateways.local import releases, safe_yaml
+from scaler.gateways.local import git_ignore, releases, safe_yaml
 from scaler.gateways.local.files import new_directory, write_atomically
 from scaler.gateways.local.places import roots
 from scaler.gateways.local.ssh_arguments import way_of_options
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
     from scaler.app.inventory.existing import ExistingCluster
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster
 
 # The first letters of hosts that are given without a name.
@@ -39,7 +42,6 @@ LETTERS = {"masters": "m", "etcd": "e", "loadbalancers": "lb", "workers": "w", "
 _FILES = ("pki_dir", "admin_kubeconfig", "binaries_manifest", "known_hosts")
 _NETWORKS = {"pod_cidr": "10.244.0.0/16", "service_cidr": "10.96.0.0/16", "cluster_dns": "10.96.0.10"}
 _FILE_ENDINGS = (".txt", ".csv", ".list", ".lst", ".ini", ".yml", ".yaml", ".json")
-_GIT_IGNORE = "# These hold the cluster's keys.\npki/\nadmin.kubeconfig\n"
 
 
 class Draft(NamedTuple):
@@ -126,14 +128,14 @@ def next_steps(draft: Draft, given: Mapping[str, Mapping[str, str]], name: str) 
         yield f"add-node {' '.join(workers)} {option}"
 
 
-def warnings(cluster: Cluster, draft: Draft, given: Mapping[str, Mapping[str, str]]) -> list[str]:
+def warnings(cluster: Cluster, draft: Draft, given: Mapping[str, Mapping[str, str]]) -> list[Finding]:
     """Return the warnings about the inventory that was written from ``draft``."""
-    found = [f"{host.name}: {host.unresolved}" for host in cluster.hosts().values() if host.unresolved]
+    found = unresolved(cluster.hosts().values())
     several = len(given.get("masters") or draft.groups["masters"]) > 1 or len(cluster.loadbalancers) > 1
     if several and (single := find_single_point(cluster)):
         option = "a second load balancer" if cluster.settings.vip else "--vip"
         before_init = "" if draft.kubeconfig else f"write the inventory again with {option}; or, after init, "
-        found.append(f"{single.message}; {before_init}{single.next}")
+        found.append(replace(single, subject="", fix=before_init + single.fix))
     return found
 
 
@@ -243,12 +245,16 @@ def write(directory: Path, draft: Draft) -> Cluster:
         raise InputError(f"the API does not report {', '.join(draft.missing)}", hint=f"add {options}")
     texts = _files(directory, draft)
     with new_directory(directory) as fresh:
+        git_ignore.ignore(fresh, git_ignore.USUAL_CREDENTIALS)
         for name, text in texts.items():
             write_atomically(fresh / name, text.encode(), mode=0o600 if name == "admin.kubeconfig" else 0o644)
         try:
-            return inventory.read(fresh)
+            cluster = inventory.read(fresh)
         except InputError as e:
             raise InputError(e.message.replace(f"{fresh}/", ""), hint=e.hint or "nothing was written") from e
+        # --set can name other places.
+        git_ignore.ignore_credentials(cluster)
+        return cluster
 
 
 def _files(directory: Path, draft: Draft) -> dict[str, str]:
@@ -273,7 +279,7 @@ def _files(directory: Path, draft: Draft) -> dict[str, str]:
     variables = variables.replace("inventories/example/", f"{directory}/")
     for name, value in {"cluster_name": directory.name, **draft.variables}.items():
         variables = with_variable(variables, name, value)
-    found = {"hosts.yml": text, "group_vars/all.yml": variables, ".gitignore": _GIT_IGNORE}
+    found = {"hosts.yml": text, "group_vars/all.yml": variables}
     return {**found, "admin.kubeconfig": draft.kubeconfig} if draft.kubeconfig else found
 
 

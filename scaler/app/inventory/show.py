@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from scaler.app.addresses import unresolved
+from scaler.model.findings import Finding
 from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
@@ -18,7 +20,6 @@ def data(found: Inspected) -> dict[str, Any]:
     """Return the groups, hosts and variables of a self-managed cluster; without a valid cluster it has no variables."""
     cluster, incomplete = found.cluster, found.incomplete
     hosts = {host.name: host for group in GROUPS for host in found.groups[group]}
-    unresolved = [f"{host.name}: {host.unresolved}; set its node_ip" for host in hosts.values() if host.unresolved]
     return {
         "cluster": cluster.name if cluster else found.directory.name,
         "directory": str(found.directory),
@@ -27,9 +28,17 @@ def data(found: Inspected) -> dict[str, Any]:
         "ignored_hosts": [host._asdict() for host in found.ignored],
         "variables": without_secrets(cluster.settings.model_dump(mode="json")) if cluster else {},
         "missing_variables": list(found.missing),
-        "warnings": [*found.warnings, *unresolved, *([incomplete.message] if incomplete else [])],
+        "warnings": [],
         "next": incomplete.hint if incomplete else "",
     }
+
+
+def findings(found: Inspected) -> list[Finding]:
+    """Return what the operator should correct in the inventory."""
+    warnings = [*found.warnings, *unresolved(host for group in GROUPS for host in found.groups[group])]
+    if incomplete := found.incomplete:
+        warnings.append(Finding.action("variables-missing", incomplete.message, fix=incomplete.hint))
+    return warnings
 
 
 def _host(host: Host) -> dict[str, Any]:

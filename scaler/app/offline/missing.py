@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.app.inventory.packages import HostPackages
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster
 
 
@@ -29,7 +30,7 @@ class MissingOffline(NamedTuple):
     images: list[str]
     damaged: list[Path]
     packages: tuple[HostPackages, ...]
-    warnings: list[str]
+    warnings: list[Finding]
     hosts_were_read: bool
 
     @property

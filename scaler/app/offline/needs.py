@@ -12,6 +12,7 @@ from scaler.gateways.local import image_archives, releases
 from scaler.gateways.local.store import Store, read_manifest
 from scaler.install import binaries
 from scaler.model import imported_images
+from scaler.model.findings import Finding
 from scaler.model.imported_images import ImportedImage, full_name
 from scaler.plan.catalog.changes import ADD_COMMANDS
 
@@ -34,7 +35,7 @@ class OfflineNeeds(NamedTuple):
     binaries: list[Binary]
     images: list[str]
     architectures: list[str]
-    warnings: list[str]
+    warnings: list[Finding]
 
 
 def find(
@@ -60,7 +61,9 @@ def find(
     for file in files:
         if file.name.endswith(".tar"):
             names -= image_archives.read_names(root / file.path)
-    return OfflineNeeds(sorted(files), sorted(names), all_architectures, sorted(set(_pull_warnings(containers))))
+    return OfflineNeeds(
+        sorted(files), sorted(names), all_architectures, list(dict.fromkeys(_pull_warnings(containers)))
+    )
 
 
 def without_images(needed: OfflineNeeds, patterns: Sequence[str]) -> OfflineNeeds:
@@ -123,13 +126,14 @@ def _checked_name(image: str) -> str:
     return name
 
 
-def _pull_warnings(containers: Iterable[dict[str, Any]]) -> Iterator[str]:
+def _pull_warnings(containers: Iterable[dict[str, Any]]) -> Iterator[Finding]:
     for container in containers:
         image = container["image"]
         is_latest = full_name(image).endswith(":latest") or ":latest@" in image
         default_policy = "Always" if is_latest else "IfNotPresent"
         if container.get("imagePullPolicy", default_policy) == "Always":
-            yield (
-                f"network_manifests: {image} is pulled at each start, which fails without its registry; "
-                "set imagePullPolicy: IfNotPresent"
+            yield Finding.action(
+                "image-always-pulled",
+                f"network_manifests: {image} is pulled at each start, which fails without its registry",
+                fix="set imagePullPolicy: IfNotPresent",
             )

@@ -10,6 +10,7 @@ from scaler.app.inventories import place_of
 from scaler.errors import InputError, all_mistakes
 from scaler.gateways import inventory
 from scaler.gateways.local.files import private_directory
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -23,7 +24,7 @@ _ENCRYPTED_VALUE = re.compile(rb"!vault\s+\|[-+]?\s+\$ANSIBLE_VAULT;\S+(\s+[0-9a
 _VARIABLE_DIRECTORIES = {"group_vars", "host_vars"}
 
 
-def read_cluster(name: str) -> tuple[Cluster, list[str]]:
+def read_cluster(name: str) -> tuple[Cluster, list[Finding]]:
     """Return the cluster ``name``, without its encrypted variables if necessary, and a warning in that case."""
     try:
         return session.read_cluster(name), []
@@ -41,8 +42,12 @@ def read_cluster(name: str) -> tuple[Cluster, list[str]]:
             f"without the encrypted variables in {encrypted}: {mistakes}",
             hint="correct that, or set ANSIBLE_VAULT_PASSWORD_FILE",
         )
-    advice = "if they have versions or images, set ANSIBLE_VAULT_PASSWORD_FILE and export again"
-    return found.cluster, [f"the encrypted variables in {encrypted} were not read; {advice}"]
+    unread = Finding.action(
+        "vault-not-read",
+        f"the encrypted variables in {encrypted} were not read",
+        fix="if they have versions or images, set ANSIBLE_VAULT_PASSWORD_FILE and export again",
+    )
+    return found.cluster, [unread]
 
 
 def _copy_plain_text(directory: Path, target: Path, *, has_variables: bool = False) -> Iterator[Path]:

@@ -7,11 +7,13 @@ from contextlib import suppress
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.app.applied.values import read_text
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.inventory import fenced
+from scaler.gateways.inventory import fenced, plain_secrets
 from scaler.gateways.kube import endpoint
-from scaler.gateways.local.git import WorkTree
+from scaler.gateways.local.git import FileHistory, WorkTree
 from scaler.gateways.local.process import ProcessError
+from scaler.model.findings import Finding, as_error, refuse
 from scaler.model.summaries import host_list, shown
 from scaler.plan.catalog.steps import has_tag
 
@@ -56,7 +58,8 @@ def _common_files(cluster: Cluster, plan: Plan) -> list[Path]:
 class Committer:
     """An observer that learns which hosts a run of ``plan`` writes into the inventory, to name them in the commit.
 
-    Raises InputError if the inventory cannot be committed. Never commits a kubeconfig or a key.
+    Raises InputError if the inventory cannot be committed, and PreflightError if the commit would add a secret to git.
+    Never commits a kubeconfig or a key.
     """
 
     def __init__(self, cluster: Cluster, plan: Plan) -> None:
@@ -72,16 +75,37 @@ class Committer:
         for path in self._edits.files:
             if path.resolve() not in self._files:
                 self._left_out.setdefault(path.resolve(), "git does not track it")
+        refuse(self._find_leaks())
         self._run = ""
         # The keys are phrases of the commit's subject, such as "add {hosts} to workers".
         self._hosts_by_phrase: dict[str, list[str]] = {}
 
-    def warnings(self) -> list[str]:
-        """Return a warning for each file with changes from before the run."""
-        included = self._tree.changed(self._files)
-        warnings = [f"{file} has uncommitted changes, which --commit includes" for file in included]
-        left_out = self._tree.changed_or_new(self._left_out)
-        return warnings + [f"{file} is not committed: {self._left_out[file]}" for file in left_out]
+    def warnings(self) -> list[Finding]:
+        """Return a finding for each file with changes from before the run."""
+        found = [
+            Finding.note("commit-includes-edits", "--commit includes its uncommitted changes", subject=str(file))
+            for file in self._tree.changed(self._files)
+        ]
+        for file in self._tree.changed_or_new(self._left_out):
+            message = f"{file} is not committed: {self._left_out[file]}"
+            fix = "if it has no secret, commit it by hand; otherwise encrypt it, or add it to .gitignore"
+            found.append(Finding.action("file-not-committed", message, fix=fix))
+        return found
+
+    def _find_leaks(self) -> list[Finding]:
+        """Return a finding for each file to commit that has a plain secret, which its last commit lacks."""
+        leaks = []
+        for file in self._tree.changed(self._files):
+            secrets = plain_secrets.find(read_text(file))
+            if secrets and secrets - plain_secrets.find(FileHistory(file).text_at("HEAD")):
+                leak = Finding.loss(
+                    "secret-in-commit",
+                    "--commit would put a new password, token or key into git as plain text",
+                    fix="encrypt it with ansible-vault encrypt_string, or leave --commit out",
+                    subject=str(file),
+                )
+                leaks.append(leak)
+        return leaks
 
     def on_event(self, event: Event) -> None:
         """Record the hosts whose groups were written."""
@@ -101,6 +125,11 @@ class Committer:
         subject = f"{self._cluster.name}: {self._describe_changes()}"
         message = f"{subject}\n\nScaler-Run: {self._run}\n" if self._run else subject
         try:
+            # A file may have been edited during the run.
+            if leaks := self._find_leaks():
+                error = as_error(leaks, ScalerError)
+                error.message = f"the inventory was changed, but not committed: {error.message}"
+                raise error
             changed = self._tree.changed(self._files)
             return self._tree.commit(changed, message, fallback_email="scaler@localhost") if changed else ""
         except ProcessError as e:

@@ -31,12 +31,12 @@ def data(found: Adopted) -> dict[str, Any]:
             each.name: {
                 "works": each.supported,
                 "why": hints.add_cluster_option(each.why),
-                "obstacles": [dict(o) for o in each.obstacles],
+                "obstacles": [{"message": obstacle.message, "next": obstacle.fix} for obstacle in each.obstacles],
             }
             for each in found.commands
         },
         "worker_model": model and model.model_dump(mode="json"),
-        "warnings": list(found.warnings),
+        "warnings": [],
     }
 
 
@@ -61,8 +61,6 @@ def show(found: Adopted) -> None:
             typer.echo(f"  differs  {line}")
     for line in _command_lines(found.commands):
         paragraph(out(), line)
-    for warning in found.warnings:
-        paragraph(out(), f"\nwarning: {warning}")
     paragraph(out(), f"\nThe inventory is in {found.directory}\nNext: scaler status")
 
 
@@ -73,7 +71,7 @@ def _command_lines(commands: Sequence[Command]) -> Iterator[str]:
         state = ("not yet" if each.supported else "refused", "") if each.obstacles else ("work", each.note)
         states.setdefault(state, []).append(each.name)
         for obstacle in each.obstacles:
-            obstacles.setdefault((obstacle.message, obstacle.next), []).append(each.name)
+            obstacles.setdefault((obstacle.message, obstacle.fix), []).append(each.name)
     yield "\ncommands"
     for (label, note), names in states.items():
         yield f"  {label:7}  {', '.join(names)}{f': {note}' if note else ''}"

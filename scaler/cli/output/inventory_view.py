@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
-from scaler.cli.output.console import lines, out, paragraph
+from scaler.cli.output.console import lines
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
+    from collections.abc import Iterator, Mapping
 
     from pydantic import BaseModel
 
@@ -27,17 +27,6 @@ def show(data: Mapping[str, Any], settings: BaseModel | None) -> None:
         variables = [[name, _text(value)] for name, value in data["variables"].items() if name in changed]
         _table([["VARIABLE", "VALUE"], *variables, *own])
         typer.echo("\nother variables have their defaults; --output json has all of them")
-    if data.get("warnings"):
-        typer.echo()
-        warn(data["warnings"])
-    if data.get("next"):
-        paragraph(out(), f"next:  {data['next']}")
-
-
-def warn(warnings: Iterable[str]) -> None:
-    """Print the warnings about an inventory."""
-    for each in warnings:
-        paragraph(out(), f"warning: {each}", "yellow")
 
 
 def _table(rows: list[list[str]]) -> None:

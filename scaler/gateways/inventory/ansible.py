@@ -49,7 +49,9 @@ def inventory(path: Path, kind: SourceKind, files: Sources) -> dict[str, Any]:
     program = str(Path(sys.executable).with_name("ansible-inventory"))
     try:
         with _without_marks(path, files.marked) as readable:
-            output = run([program, "-i", str(readable), "--list", "--playbook-dir", base], timeout=120, env=env)
+            # Without --output, ansible-core 2.22 prints $REDACTED$ in place of each value from Vault.
+            argv = [program, "-i", str(readable), "--list", "--playbook-dir", base, "--output", "/dev/stdout"]
+            output = run(argv, timeout=120, env=env)
     except ProcessError as e:
         error = e.completed.err if e.completed else e.message
         if files.encrypted and _NO_PASSWORD.search(error):

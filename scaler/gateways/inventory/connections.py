@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
-from scaler.gateways.local import ssh_arguments
+from scaler.gateways.local import jinja, ssh_arguments
 from scaler.model.endpoints import join_host_port
 from scaler.model.ssh_ways import NO_PROXY, USUAL_CONFIG, SshWay
 
@@ -30,10 +30,10 @@ VARIABLES = {
 }
 # Without a value these mean "none", which overrides a group's value; the others would silently get their defaults.
 _OPTIONAL = ("key", "jump", "sudo_exe", "password", "sudo_password")
-_OWN_NAME = re.compile(r"\{\{\s*inventory_hostname\s*\}\}")
-_INVENTORY_DIR = re.compile(r"\{\{\s*inventory_dir\s*\}\}")
 _PASSWORDS = ("password", "sudo_password")
 _ARGUMENTS = ("ansible_ssh_common_args", "ansible_ssh_extra_args", "ansible_ssh_args")
+# An option of ssh with its name, and a value in which an expression may have blanks.
+_SSH_OPTION = re.compile(r"""-o\s*["']?(\w+)[= ](?:\{\{.*?\}\}|\S)*""")
 _KEY = "use a key without a passphrase, or load it into ssh-agent"
 # Variables that scaler cannot honour: the values that mean what scaler does anyway, and what to use instead.
 _FIXED = {
@@ -61,7 +61,7 @@ def address(where: str, name: str, values: Mapping[str, Any]) -> Any:  # noqa: A
     if given is None:
         must_have_values(where, VARIABLES["address"], values)
         return name
-    return _OWN_NAME.sub(lambda _: name, given) if isinstance(given, str) else given
+    return jinja.OWN_NAME.sub(lambda _: name, given) if isinstance(given, str) else given
 
 
 def fields(where: str, values: Mapping[str, Any], directory: Path = Path()) -> dict[str, Any]:
@@ -71,7 +71,7 @@ def fields(where: str, values: Mapping[str, Any], directory: Path = Path()) -> d
     for field, variables in VARIABLES.items():
         given = next((variable for variable in variables if values.get(variable) is not None), None)
         if given:
-            found[field] = _password(where, given, values[given]) if field in _PASSWORDS else values[given]
+            found[field] = _password(values[given]) if field in _PASSWORDS else values[given]
         elif field not in _OPTIONAL:
             must_have_values(where, variables, values)
     if str(found.get("python", "")).startswith("auto"):
@@ -81,6 +81,26 @@ def fields(where: str, values: Mapping[str, Any], directory: Path = Path()) -> d
         return found
     login = {field: value for field, value in found.items() if field not in {"jump", "jump_user"}}
     return login | way_fields(way, login)
+
+
+def values_in_use(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return ``values`` without overridden synonyms, the options of ssh that scaler ignores, and the program for sudo.
+
+    If the value for that program is no name or path, scaler uses sudo.
+    """
+    unused = set(VARIABLES["sudo_exe"])
+    for synonyms in VARIABLES.values():
+        given = [name for name in synonyms if values.get(name) is not None]
+        unused.update(given[1:])
+    used = {name: value for name, value in values.items() if name not in unused}
+    for name in _ARGUMENTS:
+        if isinstance(used.get(name), str):
+            used[name] = _SSH_OPTION.sub(_unless_harmless, used[name])
+    return used
+
+
+def _unless_harmless(option: re.Match[str]) -> str:
+    return "" if ssh_arguments.is_harmless(option[1].lower()) else option[0]
 
 
 def way_fields(way: SshWay, given: Iterable[str]) -> dict[str, Any]:
@@ -110,20 +130,15 @@ def _must_be_supported(where: str, values: Mapping[str, Any]) -> None:
             raise InputError(f"{where}: {shown} is not supported", hint=instead)
 
 
-def _password(where: str, variable: str, value: object) -> str | None:
+def _password(value: object) -> str | None:
     """Return a password as text; a number is one too."""
-    if "{{" in str(value):
-        raise InputError(
-            f"{where}: {variable} is a Jinja expression, which scaler does not evaluate",
-            hint="put the password itself there, encrypted with ansible-vault encrypt_string",
-        )
     return str(value) or None
 
 
 def _way(where: str, values: Mapping[str, Any], directory: Path) -> SshWay | None:
     """Return the way to a host; None if it is direct, or if ssh_jump and ssh_jump_user describe all of it."""
     options = _way_options(where, values, directory)
-    config = _config(where, values.get("use_ssh_config"), options, directory)
+    config = _config(values.get("use_ssh_config"), options, directory)
     key = ssh_arguments.local_file(str(values["ssh_jump_key"]), directory) if values.get("ssh_jump_key") else None
     if values.get("ssh_jump") is not None:
         if not config and not key:
@@ -135,7 +150,6 @@ def _way(where: str, values: Mapping[str, Any], directory: Path) -> SshWay | Non
     for source, option, value in options:
         if option in ssh_arguments.PROXIES and (config or value != NO_PROXY):
             way = ssh_arguments.proxy_way(source, option, value, config, directory)
-            _must_be_plain(source, " ".join(way.arguments))
             jumps = tuple(listed.model_copy(update={"key": listed.key or key}) for listed in way.jumps)
             return way.model_copy(update={"jumps": jumps})
     return SshWay(config=config) if config else None
@@ -147,7 +161,7 @@ def _way_options(where: str, values: Mapping[str, Any], directory: Path) -> list
     for variable in _ARGUMENTS:
         source = f"{where}: {variable}"
         # Without its blanks, the expression stays in one word.
-        arguments = _INVENTORY_DIR.sub("{{inventory_dir}}", str(values.get(variable) or ""))
+        arguments = jinja.INVENTORY_DIR.sub("{{inventory_dir}}", str(values.get(variable) or ""))
         for option, value in reversed(ssh_arguments.parse(source, arguments)[0]):
             if option in {"-F", *ssh_arguments.PROXIES}:
                 found.append((source, option, value.replace("{{inventory_dir}}", str(directory.absolute()))))
@@ -158,16 +172,8 @@ def _way_options(where: str, values: Mapping[str, Any], directory: Path) -> list
     return found
 
 
-def _config(where: str, own: object, options: Iterable[tuple[str, str, str]], directory: Path) -> Path | None:
+def _config(own: object, options: Iterable[tuple[str, str, str]], directory: Path) -> Path | None:
     """Return the SSH configuration of -F, as Ansible takes it, or else that of use_ssh_config, ``own``."""
     text = str(USUAL_CONFIG) if own is True else str(own or "")
     text = next((value for _, option, value in options if option == "-F"), text)
-    _must_be_plain(f"{where}: the path of the SSH configuration", text)
     return ssh_arguments.config_file(text, directory)
-
-
-def _must_be_plain(where: str, text: str) -> None:
-    if "{{" in text:
-        raise InputError(
-            f"{where} has a Jinja expression, which scaler does not evaluate", hint="write its value there"
-        )

@@ -72,6 +72,12 @@ class Builder:
         }
 
 
+def values_in_use(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the part of a host's variables that takes effect as it is written."""
+    # With an expression, node_ip counts as unknown: a member then has the address of its Node.
+    return {name: value for name, value in connections.values_in_use(values).items() if name not in _NODE_IP}
+
+
 def _check_node_variables(where: str, values: Mapping[str, Any]) -> None:
     given = {name: values[name] for name in ("containerd_config", "worker_files") if isinstance(values.get(name), dict)}
     try:

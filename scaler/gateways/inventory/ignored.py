@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import connections, groups
+from scaler.model.findings import Finding
 from scaler.model.inventory import program_or_none
 
 if TYPE_CHECKING:
@@ -35,7 +36,7 @@ def hosts(inventory: Mapping[str, Any], used: Collection[str]) -> list[IgnoredHo
 
 def warnings(
     inventory: Mapping[str, Any], names: Mapping[str, str], inside: Mapping[str, Sequence[str]]
-) -> Iterator[str]:
+) -> Iterator[Finding]:
     """Yield a warning for each group with hosts that are in no known group, or that seem meant for an empty one.
 
     Then yield one for each become variable that scaler ignores.
@@ -47,13 +48,14 @@ def warnings(
         if lost := [name for name in members if name not in known]:
             where = "in no group" if group in {"all", "ungrouped"} else f"in the unknown group '{group}'"
             advice = f"did you mean '{names[meant]}'?" if meant else f"scaler uses {', '.join(names.values())}"
-            yield f"{some(lost)}: ignored, {where}; {advice}"
+            yield Finding.action("host-ignored", f"{some(lost)}: ignored, {where}", fix=advice)
         elif meant and not inside[meant] and group not in names.values():
-            yield f"{some(members)}: in the unknown group '{group}'; did you mean '{names[meant]}', which is empty?"
+            advice = f"did you mean '{names[meant]}', which is empty?"
+            yield Finding.action("group-unknown", f"{some(members)}: in the unknown group '{group}'", fix=advice)
     yield from _become_warnings({name: inventory["_meta"]["hostvars"].get(name, {}) for name in sorted(known)})
 
 
-def _become_warnings(variables_by_host: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:
+def _become_warnings(variables_by_host: Mapping[str, Mapping[str, Any]]) -> Iterator[Finding]:
     hosts_by_warning: dict[str, list[str]] = {}
     for host, values in variables_by_host.items():
         for variable, value in values.items():
@@ -62,7 +64,7 @@ def _become_warnings(variables_by_host: Mapping[str, Mapping[str, Any]]) -> Iter
                 if users != {"root"}:
                     hosts_by_warning.setdefault(f"{variable} is ignored: {why}", []).append(host)
     for warning, names in hosts_by_warning.items():
-        yield f"{some(names)}: {warning}"
+        yield Finding.action("become-ignored", f"{some(names)}: {warning}", fix="correct or delete the variable")
 
 
 def _why_ignored(variable: str, value: object) -> str:

@@ -45,9 +45,9 @@ def build(where: str, values: Mapping[str, Any], directory: Path) -> Power:
     given = {name: values[name] for name in values.keys() & NAMES}
     for name in ("power_address", "power_user", "power_password"):
         text = given.setdefault(name, "")
-        if not isinstance(text, str) or "{{" in text or "\0" in text:
+        if not isinstance(text, str) or "\0" in text:
             raise InputError(
-                f"{where}: {name} is no text, or a Jinja expression, which scaler does not evaluate",
+                f"{where}: {name} is no text",
                 hint="put the value itself there, in quotes; encrypt a password with ansible-vault encrypt_string",
             )
         # As from echo | ansible-vault encrypt_string.

@@ -27,11 +27,12 @@ from scaler.gateways.inventory import (
 )
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.sources import OWN_FILE
-from scaler.gateways.local import text
+from scaler.gateways.local import jinja, text
 from scaler.gateways.local.places import inventory_of, passed_over
 from scaler.gateways.timeouts import set_factor
 from scaler.model import imported_images
 from scaler.model.base import input_error
+from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster, Host, Settings
 from scaler.model.names import canonical
 from scaler.model.redaction import SECRETS
@@ -51,6 +52,7 @@ _PATHS = {
 # What differs between hosts with the same mistake: the value that was given, any quoted text, numbers and addresses.
 _VALUES = re.compile(r"\(given: .*|'[^']*'|\"[^\"]*\"|\S*\d\S*")
 _WITH_PASSWORDS = ("containerd_proxy", "pools", "registries")
+_OF_CLUSTER = Settings.model_fields.keys() - hosts.NAMES - hosts.OF_EACH_HOST
 _REQUIRED = tuple(name for name, field in Settings.model_fields.items() if field.is_required() and name not in _PATHS)
 
 
@@ -65,7 +67,7 @@ class Inspected(NamedTuple):
     directory: Path
     groups: Mapping[str, Sequence[Host]]
     ignored: Sequence[ignored.IgnoredHost]
-    warnings: Sequence[str]
+    warnings: Sequence[Finding]
     mistakes: Sequence[ScalerError]
     missing: Sequence[str] = ()
     cluster: Cluster | None = None
@@ -103,6 +105,13 @@ class _RawInventory(NamedTuple):
         return self.files.place(variable, host) or str(self.path)
 
 
+class _Template(NamedTuple):
+    """A value with Jinja in ``variable``, and the ``hosts`` that have it."""
+
+    variable: str
+    hosts: list[str]
+
+
 class _Mistakes(list[InputError]):
     """All mistakes in an inventory, to report them at once."""
 
@@ -133,7 +142,7 @@ def inspect(place: Path, directory: Path | None = None) -> Inspected:
         directory = path if path.is_dir() else path.parent
     try:
         found = _inspect(path, directory)
-        others = [f"{other} is ignored: scaler reads only {path.name}" for other in passed_over(place)]
+        others = [sources.ignored_file(other, f"scaler reads only {path.name}") for other in passed_over(place)]
         return found._replace(warnings=[*others, *found.warnings])
     except OSError as e:
         raise InputError(f"{e.filename or path}: {e.strerror}") from e
@@ -159,19 +168,27 @@ def _inspect(path: Path, directory: Path) -> Inspected:
     foreign = names["masters"] != "masters" or len(missing) > len(_REQUIRED) / 2
     missing = missing if foreign else []
     found = _RawInventory(path, directory, given, files)
-    found = found._replace(hosts=_used_variables(found, mistakes, foreign=foreign, only_hosts=bool(missing)))
+    used = _used_variables(found, mistakes, foreign=foreign, only_hosts=bool(missing))
     of_site = _site_balancers(found, output)
-    SECRETS.learn_inventory({**found.hosts, **of_site})
     inside["site_balancers"] = list(of_site)
-    built, wrong = _build_hosts(found._replace(hosts={**found.hosts, **of_site}))
+    templates = _find_templates({**used, **of_site})
+    found = found._replace(hosts=ansible.decrypt_variables(path, used))
+    decrypted = {**found.hosts, **ansible.decrypt_variables(path, of_site)}
+    SECRETS.learn_inventory(decrypted)
+    built, wrong = _build_hosts(found._replace(hosts=_without_templated_hosts(decrypted, templates)))
+    wrong += [jinja.error(found.place(each.variable, each.hosts[0]), name) for name, each in templates.items()]
     members = {group: tuple(built[name] for name in inside[group] if name in built) for group in inside}
     warnings = [*ignored.warnings(output, names, inside), *files.warnings, *unused_files.check(output, files)]
     by_group = {group: members[group] for group in GROUPS}
     inspected = Inspected(path, directory, by_group, ignored.hosts(output, built), warnings, mistakes, missing)
     if missing:
         # What scaler cannot use is no mistake in the inventory of another tool.
-        return inspected._replace(warnings=[*warnings, *(each.message for each in wrong)])
+        unusable = [Finding.action("unusable-value", each.message, fix=each.hint or "correct it") for each in wrong]
+        return inspected._replace(warnings=[*warnings, *unusable])
     mistakes += wrong
+    if any(each.variable in Settings.model_fields for each in templates.values()):
+        # The validation would report these values again, and quote them.
+        return inspected
     cluster = _build_cluster(found, members, names, inside["masters"][0], mistakes) if inside["masters"] else None
     return (
         inspected._replace(cluster=cluster, groups={g: getattr(cluster, g) for g in GROUPS}) if cluster else inspected
@@ -193,11 +210,11 @@ def _site_balancers(found: _RawInventory, output: Mapping[str, Any]) -> Variable
         if canonical(name) in names and name not in found.hosts:
             values = output["_meta"]["hostvars"].get(name, {})
             logins[name] = {key: value for key, value in values.items() if key in connections.NAMES}
-    return ansible.decrypt_variables(found.path, logins)
+    return logins
 
 
 def _used_variables(found: _RawInventory, mistakes: _Mistakes, *, foreign: bool, only_hosts: bool) -> Variables:
-    """Return the variables of each host that scaler uses, decrypted.
+    """Return the variables of each host that scaler uses.
 
     Unknown variables are ``mistakes``; among those of another tool, only typos of scaler's variables are.
     """
@@ -216,7 +233,28 @@ def _used_variables(found: _RawInventory, mistakes: _Mistakes, *, foreign: bool,
     wanted = set(hosts.NAMES) if only_hosts else known
     own = {name: value for name, value in own.items() if name in cluster_wide}
     used = {host: own | {name: each[name] for name in each.keys() & wanted} for host, each in found.hosts.items()}
-    return ansible.decrypt_variables(found.path, dict(power.from_pools(used)))
+    return dict(power.from_pools(used))
+
+
+def _find_templates(variables_by_host: Variables) -> dict[str, _Template]:
+    """Return each value with Jinja by its full name, like kubelet_config.maxPods."""
+    templates: dict[str, _Template] = {}
+    # Hosts share the values of their groups. The cache keeps each value, so that no other gets its ID.
+    searched: dict[tuple[str, int], tuple[object, list[str]]] = {}
+    for host, values in variables_by_host.items():
+        for variable, value in hosts.values_in_use(values).items():
+            key = (variable, id(value))
+            if key not in searched:
+                searched[key] = (value, list(jinja.find(variable, value)))
+            for name in searched[key][1]:
+                templates.setdefault(name, _Template(variable, [])).hosts.append(host)
+    return templates
+
+
+def _without_templated_hosts(variables_by_host: Variables, templates: Mapping[str, _Template]) -> Variables:
+    """Leave out the hosts with Jinja in a variable of their own: the validation would report it again, and quote it."""
+    templated = {host for each in templates.values() if each.variable not in _OF_CLUSTER for host in each.hosts}
+    return {host: values for host, values in variables_by_host.items() if host not in templated}
 
 
 def _build_hosts(found: _RawInventory) -> tuple[dict[str, Host], list[InputError]]:
@@ -286,9 +324,8 @@ def _build_cluster(
 def _must_agree(found: _RawInventory) -> None:
     """Refuse a variable of the whole cluster that differs between hosts: only one of its values would be used."""
     first: dict[str, tuple[str, Any]] = {}
-    cluster_wide = Settings.model_fields.keys() - hosts.NAMES - hosts.OF_EACH_HOST
     for name, values in found.hosts.items():
-        for variable in cluster_wide & values.keys():
+        for variable in _OF_CLUSTER & values.keys():
             other, value = first.setdefault(variable, (name, values[variable]))
             if value != values[variable]:
                 difference = f"is {values[variable]!r} for {name} and {value!r} for {other}"

@@ -15,6 +15,7 @@ from scaler.gateways.inventory.entries import InventoryEntries, YamlDocument
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.local import safe_yaml, text, vault
 from scaler.gateways.local.places import IGNORED, inventory_files, playbook_directory
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -89,7 +90,7 @@ class Sources:
     def __init__(self, path: Path, directory: Path) -> None:
         self.encrypted: list[Path] = []
         self.marked: list[Path] = []
-        self.warnings: list[str] = []
+        self.warnings: list[Finding] = []
         self.unmatched: dict[Path, str] = {}
         self.deferred: dict[Path, InputError] = {}
         self._may_have_more = False
@@ -117,7 +118,7 @@ class Sources:
         if (directory / OWN_FILE).is_file():
             self._add_own(directory / OWN_FILE, values)
         if (misnamed := (directory / OWN_FILE).with_suffix(".yaml")).exists():
-            self.warnings.append(f"{misnamed} is ignored: scaler reads only {OWN_FILE}")
+            self.warnings.append(ignored_file(misnamed, f"scaler reads only {OWN_FILE}"))
 
     def place(self, variable: str, host: str) -> str:
         """Return FILE:LINE where ``host`` gets ``variable`` from; "" if no file shows it."""
@@ -188,7 +189,7 @@ class Sources:
         for path in sorted(directory.glob("[!.]*"), key=_search_order):
             by_name.setdefault(path.stem if path.suffix in _SUFFIXES else path.name, []).append(path)
         for name, (first, *others) in by_name.items():
-            self.warnings += [f"{other} is ignored: Ansible reads only {first.name}" for other in others]
+            self.warnings += [ignored_file(other, f"Ansible reads only {first.name}") for other in others]
             if name in owners:
                 yield from self._read(first, name)
             elif is_variables(first) or not _NO_INVENTORY.search(name):
@@ -250,13 +251,19 @@ def _must_be_unambiguous(owner: str, written: Iterable[WrittenVariable]) -> None
             )
 
 
-def _replaced_addresses(host: str, before: Iterable[WrittenVariable], after: Iterable[WrittenVariable]) -> list[str]:
+def ignored_file(path: Path, reason: str) -> Finding:
+    """Return the finding for a file that seems meant for the inventory, and has no effect."""
+    return Finding.action("file-ignored", f"{path} is ignored: {reason}", fix="move its content, or delete it")
+
+
+def _replaced_addresses(
+    host: str, before: Iterable[WrittenVariable], after: Iterable[WrittenVariable]
+) -> Iterator[Finding]:
     old = {each.name: each for each in before if each.name in _ADDRESSES}
-    return [
-        f"{new.place}: {new.name} of {host} is {new.text}, which overrides {other.text} at {other.place}"
-        for new in after
-        if (other := old.get(new.name)) and other.text != new.text
-    ]
+    for new in after:
+        if (other := old.get(new.name)) and other.text != new.text:
+            message = f"{new.place}: {new.name} of {host} is {new.text}, which overrides {other.text} at {other.place}"
+            yield Finding.action("address-overridden", message, fix="delete one of them")
 
 
 class VariablesLoader(safe_yaml.Loader):

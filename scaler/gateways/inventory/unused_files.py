@@ -6,6 +6,7 @@ from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
 from scaler.gateways.inventory import groups
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -14,9 +15,10 @@ if TYPE_CHECKING:
     from scaler.gateways.inventory.sources import Sources
 
 _SHOWN = 10
+_FIX = "rename or delete what is not used"
 
 
-def check(inventory: Mapping[str, Any], files: Sources) -> Iterator[str]:
+def check(inventory: Mapping[str, Any], files: Sources) -> Iterator[Finding]:
     """Yield the warnings; raises the mistake in a file whose owner only Ansible's output ``inventory`` shows."""
     owners = {
         "group_vars": {*groups.GROUPS, *groups.defined(inventory)},
@@ -32,12 +34,14 @@ def check(inventory: Mapping[str, Any], files: Sources) -> Iterator[str]:
             unused.append((path, name))
     for path, name in unused[:_SHOWN]:
         kind = path.parent.name.removesuffix("_vars")
-        yield f"{path} is ignored: the inventory has no {kind} '{name}'{_suggestion(path, name, owners)}"
+        message = f"{path} is ignored: the inventory has no {kind} '{name}'"
+        yield Finding.action("file-without-owner", message, fix=_suggestion(path, name, owners) or _FIX)
     if len(unused) > _SHOWN:
-        yield f"{len(unused) - _SHOWN} more files in group_vars and host_vars belong to no group or host"
+        message = f"{len(unused) - _SHOWN} more files in group_vars and host_vars belong to no group or host"
+        yield Finding.action("file-without-owner", message, fix=_FIX)
 
 
 def _suggestion(path: Path, name: str, owners: Mapping[str, set[str]]) -> str:
     directory = next((each for each, names in owners.items() if name in names), path.parent.name)
     near = get_close_matches(name.lower(), owners[directory], n=1)
-    return f"; did you mean {directory}/{near[0]}{'' if path.is_dir() else '.yml'}?" if near else ""
+    return f"did you mean {directory}/{near[0]}{'' if path.is_dir() else '.yml'}?" if near else ""

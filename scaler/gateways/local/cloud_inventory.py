@@ -9,8 +9,8 @@ from pydantic import ValidationError
 from ruamel.yaml import YAML
 from ruamel.yaml.constructor import RoundTripConstructor
 
-from scaler.errors import InputError
-from scaler.gateways.local import safe_yaml, text
+from scaler.errors import InputError, all_mistakes
+from scaler.gateways.local import jinja, safe_yaml, text
 from scaler.gateways.timeouts import set_factor
 from scaler.model.base import input_error
 from scaler.model.clouds import BINARY, KINDS, MANAGED, CloudCluster
@@ -31,6 +31,7 @@ class _DatesAsText(RoundTripConstructor):
 
 
 _DatesAsText.add_constructor("tag:yaml.org,2002:timestamp", RoundTripConstructor.construct_scalar)
+_DatesAsText.add_constructor("!unsafe", lambda _, node: jinja.LiteralText(node.value))
 
 
 def read(directory: Path) -> CloudCluster | None:
@@ -53,6 +54,8 @@ def read(directory: Path) -> CloudCluster | None:
         )
     variables["admin_kubeconfig"] = str(directory / str(variables.get("admin_kubeconfig", "admin.kubeconfig")))
     SECRETS.learn_inventory({"all": variables})
+    if templates := [name for variable, value in variables.items() for name in jinja.find(variable, value)]:
+        raise all_mistakes([jinja.error(str(file), name) for name in dict.fromkeys(templates)])
     try:
         settings = MANAGED.validate_python(variables)
     except ValidationError as e:

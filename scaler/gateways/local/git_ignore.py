@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
+import shlex
 from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.gateways.local.git import is_in_work_tree
+from scaler.gateways.local.git import FileHistory, is_in_work_tree
 from scaler.host import disk
+from scaler.model.findings import Finding, refuse
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -18,6 +20,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 NAME = ".gitignore"
+# admin_kubeconfig and pki_dir, unless the inventory sets them.
+USUAL_CREDENTIALS = ("admin.kubeconfig", "pki/")
 _HEADER = "# Secrets, which must stay out of git."
 # For a pki_dir that contains the inventory, and so cannot be ignored as a whole.
 _IN_PKI_DIR = ("*.key", "*key.pem", "encryption.yaml", "*.[0-9]", "*.[0-9][0-9]")
@@ -72,6 +76,19 @@ def ignore_credentials(cluster: Cluster | CloudCluster) -> None:
     for directory, patterns in places:
         if directory.is_relative_to(inventory) or is_in_work_tree(directory):
             ignore(directory, patterns)
+
+
+def must_be_untracked(path: Path) -> None:
+    """Refuse to write a secret into a file that git tracks: .gitignore has no effect on that."""
+    path = path.resolve()
+    if path.parent.is_dir() and path in FileHistory(path).tracked_files():
+        message = "git tracks this file, so the next commit could take its new secret"
+        refuse([Finding.loss("secret-tracked", message, fix=untrack_command(path), subject=str(path))])
+
+
+def untrack_command(path: Path) -> str:
+    """Return the command after which git no longer tracks ``path``; the file stays."""
+    return shlex.join(["git", "-C", str(path.parent), "rm", "--cached", path.name])
 
 
 def literal(path: str) -> str:

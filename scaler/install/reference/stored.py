@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import codecs
+import glob
+import shutil
 from contextlib import suppress
 from itertools import count
 from typing import TYPE_CHECKING
@@ -11,7 +13,7 @@ import yaml
 from pydantic import ValidationError
 
 from scaler.errors import InputError, PreflightError
-from scaler.gateways.local import safe_yaml, text, user_files
+from scaler.gateways.local import git_ignore, safe_yaml, text, user_files
 from scaler.gateways.local.files import new_directory, write_atomically
 from scaler.gateways.local.vault import VaultError
 from scaler.host.common import MAX_CONFIG_BYTES
@@ -24,7 +26,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.ssh import Ssh
-    from scaler.model.inventory import Cluster
+    from scaler.model.inventory import Cluster, Settings
     from scaler.model.worker_model import ModelFile
 
 
@@ -42,6 +44,28 @@ def write(directory: Path, model: WorkerModel) -> None:
         write_atomically(local_path(directory, path), content.encode("latin-1"))
     index = yaml.safe_dump(model.model_dump(mode="json", exclude_defaults=True), sort_keys=False, width=1000)
     write_atomically(directory / INDEX, f"{_HEADER}{index}".encode())
+    ignore_secrets(directory)
+
+
+def versions(settings: Settings) -> list[Path]:
+    """Return the directories of the worker model, and of the old models that ``replace`` has kept."""
+    model = settings.worker_model
+    return [model, *model.parent.glob(f"{glob.escape(model.name)}.[0-9]*")] if model else []
+
+
+def secret_files(directory: Path) -> list[Path]:
+    """Return where the model in ``directory`` keeps its files with secrets; ``read`` reports a faulty model."""
+    try:
+        model = WorkerModel.model_validate(safe_yaml.read(directory / INDEX))
+    except (OSError, InputError, ValidationError):
+        return []
+    return [local_path(directory, path) for path, file in model.files.items() if file.secret]
+
+
+def ignore_secrets(directory: Path) -> None:
+    """Make git ignore the files with secrets; .gitignore is in ``directory``, so it follows a renaming."""
+    paths = (str(file.relative_to(directory)) for file in secret_files(directory))
+    git_ignore.ignore(directory, map(git_ignore.literal, paths))
 
 
 def replace(directory: Path, model: WorkerModel) -> str:
@@ -55,6 +79,9 @@ def replace(directory: Path, model: WorkerModel) -> str:
         former = read(directory)
         model, plain = model.with_nodes(former.nodes), {path for path, file in former.files.items() if not file.secret}
     with new_directory(directory) as partial:
+        # The user may have added lines.
+        with suppress(FileNotFoundError):
+            shutil.copy(directory / git_ignore.NAME, partial)
         write(partial, model)
         for path, file in model.files.items():
             # Keep the secret files of the old model. A file that was not secret there, for example because it had a
@@ -136,6 +163,8 @@ def copy_secrets(ssh: Ssh, cluster: Cluster) -> Iterator[str]:
     for path in paths.values():
         if path not in found.files or len(found.text(path)) >= MAX_CONFIG_BYTES:
             raise PreflightError(f"{host.name}: {path} is missing, or larger than 1 MiB", hint=hint)
+    ignore_secrets(directory)
     for name, path in paths.items():
+        git_ignore.must_be_untracked(local_path(directory, name))
         write_atomically(local_path(directory, name), found.text(path).encode("latin-1"), mode=0o600)
-        yield f"copied {path} from {host.name} into the worker model; keep it out of version control"
+        yield f"copied {path} from {host.name} into the worker model; git ignores it"
