@@ -158,7 +158,8 @@ def adopt(
     progress("checking what the commands need")
     with opened(with_login(inventory.read(target), login.passwords)) as session:
         session.planning.worker_sections.finish(session.ssh, session.cluster)
-        warnings += session.planning.worker_sections.describe_unnamed(session.cluster, session.cluster.nodes)
+        sections = session.planning.worker_sections.describe_unnamed(session.cluster, session.cluster.nodes)
+        warnings += [Finding.action("section-not-updated", message, fix=fix) for message, fix in sections]
         found = found._replace(warnings=tuple(warnings))
         return found._replace(directory=target, commands=checks.with_obstacles(session, found.commands, found.workers))
 

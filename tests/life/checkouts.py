@@ -166,8 +166,7 @@ class TwoCheckouts:
         command = "apply --prune" + self._random.choice(["", " --commit"])
         line = f"{command} --yes --max-unavailable=4"
         if self._random.random() < 0.3:
-            planned = self._team.scaler(*line.split(), "--plan", exit_code=None)
-            line += "" if planned["exit_code"] else f" --expect {planned['data']['digest']}"
+            line += " --allow-outdated"
         for subject in self._run(line):
             self._last[subject] = Change(self._cause_of(subject) or self._last[subject].edit, command)
 

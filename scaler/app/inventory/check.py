@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 from contextlib import suppress
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -123,13 +122,15 @@ def inspect(name: str) -> inventory.Inspected:
 def _endpoint_warnings(cluster: Cluster) -> list[Finding]:
     """Return a warning if the endpoint depends on one of several masters."""
     single = find_single_point(cluster)
-    if not single or all(host.name != single.subject for host in cluster.masters):
+    if not single or all(host.name != single.host for host in cluster.masters):
         return []
-    if len(cluster.masters) > 1:
-        return [single.about("")]
+    is_needed = len(cluster.masters) > 1
     # Before init, hosts on standby may be meant as masters.
     may_grow = cluster.standby and not cluster.settings.vip and not cluster.settings.admin_kubeconfig.exists()
-    return [replace(single, subject="", fix=f"after init, {single.fix}")] if may_grow else []
+    if not (is_needed or may_grow):
+        return []
+    fix = single.next if is_needed else f"after init, {single.next}"
+    return [Finding.action("single-point-of-failure", single.message, fix=fix)]
 
 
 def _errors(checks: Iterable[Callable[[], object]]) -> tuple[ScalerError, ...]:

@@ -6,7 +6,6 @@ import json
 import os
 import re
 import shlex
-from dataclasses import replace
 from importlib.resources import files
 from pathlib import Path
 from types import MappingProxyType
@@ -26,6 +25,7 @@ from scaler.gateways.local.places import roots
 from scaler.gateways.local.ssh_arguments import way_of_options
 from scaler.gateways.ssh.hops import real_address
 from scaler.model.endpoints import join_host_port
+from scaler.model.findings import Finding
 from scaler.model.inventory import Connection, Settings
 from scaler.model.names import canonical, is_address
 from scaler.plan.endpoint import find_single_point
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
     from scaler.app.inventory.existing import ExistingCluster
-    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster
 
 # The first letters of hosts that are given without a name.
@@ -135,7 +134,7 @@ def warnings(cluster: Cluster, draft: Draft, given: Mapping[str, Mapping[str, st
     if several and (single := find_single_point(cluster)):
         option = "a second load balancer" if cluster.settings.vip else "--vip"
         before_init = "" if draft.kubeconfig else f"write the inventory again with {option}; or, after init, "
-        found.append(replace(single, subject="", fix=before_init + single.fix))
+        found.append(Finding.action("single-point-of-failure", single.message, fix=before_init + single.next))
     return found
 
 

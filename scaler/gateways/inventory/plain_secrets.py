@@ -15,7 +15,7 @@ from scaler.model.redaction.variables import leaves
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_NO_SECRETS = {"", "!vault", "true", "false", "null", "~"}
+_NO_SECRETS = {"", "!vault", "!unsafe", "true", "false", "null", "~"}
 
 
 def find(text: str) -> set[str]:

@@ -51,8 +51,9 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
         assert ssh.run(host, ["true"]).status == 0
         return cluster.workers[0] if host.name == "n1" else cluster.masters[0]
 
-    def fetch_keys(ssh: Ssh, known: Cluster) -> list[str]:
-        return [ssh.run(known.masters[0], ["true"]).out]
+    def fetch_keys(ssh: Ssh, known: Cluster, _: object) -> list[object]:
+        assert ssh.run(known.masters[0], ["true"]).status == 0
+        return []
 
     monkeypatch.setenv("SCALER_INVENTORIES", str(tmp_path))
     monkeypatch.setattr(hosts, "read", read)
@@ -77,7 +78,7 @@ def adopt(*argv: str, typed: str = TYPED, exit_code: int = 0) -> Any:
 
 
 def test_the_inventory_gets_the_jump_host_and_its_key_but_no_password(site: Site) -> None:
-    result = adopt(*site.argv, *ASK, "--yes", "--with-keys")
+    result = adopt(*site.argv, *ASK, "--trust-host-keys", "--with-keys")
     assert set(site.jump.users) == {"guard"}
     variables = yaml.safe_load((site.directory / "group_vars/all.yml").read_text())
     assert (variables["ssh_jump"], variables["ssh_jump_user"]) == (site.jump.endpoint, "guard")
@@ -89,7 +90,7 @@ def test_the_inventory_gets_the_jump_host_and_its_key_but_no_password(site: Site
 
 
 def test_refresh_logs_in_to_each_host_as_the_inventory_says(site: Site) -> None:
-    adopt(*site.argv, *ASK, "--yes")
+    adopt(*site.argv, *ASK, "--trust-host-keys")
     assert adopt("--refresh", *ASK, "--with-keys")["data"]["differences"] == []
     with (site.directory / "group_vars/all.yml").open("a") as file:
         yaml.safe_dump({"ansible_password": PASSWORD, "ansible_become_password": ROOT_PASSWORD}, file)
@@ -99,20 +100,21 @@ def test_refresh_logs_in_to_each_host_as_the_inventory_says(site: Site) -> None:
 
 
 def test_refresh_logs_in_as_its_options_say(site: Site) -> None:
-    adopt(*site.argv, *ASK, "--yes")
+    adopt(*site.argv, *ASK, "--trust-host-keys")
     site.jump.users.clear()
     assert naming("not saved") in adopt("--refresh", *ASK, f"--jump=other@{site.jump.endpoint}")["data"]["warnings"]
     assert set(site.jump.users) == {"other"}
 
 
-def test_there_is_no_login_to_a_jump_host_whose_key_is_not_confirmed(site: Site) -> None:
-    adopt(*site.argv, *ASK, exit_code=3)
+@pytest.mark.parametrize("options", [(), ("--yes",)])
+def test_there_is_no_login_to_a_jump_host_whose_key_is_not_confirmed(site: Site, options: tuple[str, ...]) -> None:
+    assert adopt(*site.argv, *ASK, *options, exit_code=3)["error"]["hint"] == naming("--trust-host-keys")
     assert (site.jump.users, site.directory.exists()) == ([], False)
 
 
 @pytest.mark.parametrize(("given", "needed"), [((), ASK[0]), (ASK[:1], ASK[1])])
 def test_a_refused_login_names_the_option(site: Site, given: tuple[str, ...], needed: str) -> None:
-    assert adopt(*site.argv, *given, "--yes", exit_code=7)["error"]["hint"] == naming(needed)
+    assert adopt(*site.argv, *given, "--trust-host-keys", exit_code=7)["error"]["hint"] == naming(needed)
 
 
 @pytest.mark.parametrize("option", ["--jump=a,,b", "--jump=a:0", "--jump=a b", "--jump=-x@a", "--ask-pass"])
@@ -143,7 +145,7 @@ def test_jump_hosts_with_their_own_key_work_for_scaler_and_for_plain_ssh(
     inner.authorized_keys.write_text(outer.authorized_keys.read_text())
     key = outer.key_file.rename(tmp_path / "jane's key")
     login = [f"--port={m1.port}", f"--key={m1.key_file}", f"--jump={outer.endpoint},{inner.endpoint}"]
-    argv = ["127.0.0.1", *login, "--ssh-address=n1=localhost", f"--known-hosts={tmp_path}/none", "--yes"]
+    argv = ["127.0.0.1", *login, "--ssh-address=n1=localhost", f"--known-hosts={tmp_path}/none", "--trust-host-keys"]
     assert "--jump-key" in adopt(*argv, exit_code=UnreachableError.exit_code)["error"]["hint"]
     adopt(*argv, f"--jump-key={key}")
     assert answering(site.directory) == ["m1", "m1"]
@@ -163,7 +165,7 @@ def test_an_alias_is_enough(
     # No other name leads to the network.
     blocks += [n1.block("ProxyJump inner"), "Host * !outer\nProxyCommand false\n"]
     (tmp_path / "config").write_text("".join(blocks))
-    adopt("Prod_M1", f"--ssh-config={tmp_path}/config", f"--known-hosts={tmp_path}/none", "--yes")
+    adopt("Prod_M1", f"--ssh-config={tmp_path}/config", f"--known-hosts={tmp_path}/none", "--trust-host-keys")
     assert answering(site.directory) == ["m1", "n1"]
     assert inventory.read(site.directory).masters[0].address == readings.cluster().masters[0].address
     assert "ansible_user" not in (site.directory / "group_vars/all.yml").read_text()

@@ -137,7 +137,6 @@ def test_the_list_names_timers_that_differ_from_the_file(old: str, new: str, sta
         ("autoscaler install", "--as", "--user"),
         ("remove-node", "--keep-binaries", "--to-standby"),
         ("restore", "--dead-hosts", "--dead"),
-        ("adopt", "--trust-host-keys", "--yes"),
     ],
 )
 def test_the_help_has_one_name_of_an_option(command: str, name: str, older: str) -> None:

@@ -8,6 +8,7 @@ import json
 import re
 import shlex
 import socket
+from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 
@@ -18,10 +19,14 @@ from scaler.cli.main import app
 from scaler.engine import journal
 from scaler.errors import StepError
 from scaler.gateways.clock import SystemClock
+from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local import scaler_process, vault
 from scaler.model.redaction import SECRETS
 from tests.fakes.endpoint import MovingCluster
 from tests.fakes.upgrades import UpgradingCluster
+from tests.git import add_all, git
+from tests.unit.adopt.commands import KUBEASZ, start
+from tests.unit.adopt.guides import M1
 from tests.unit.cli.applying import move
 from tests.unit.cli.command_tree import COMMANDS
 from tests.unit.cli.commands import invoke_cli, run_json
@@ -32,6 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from pathlib import Path
 
+__all__ = ["start"]
 pytestmark = pytest.mark.ansible
 MARKED = re.compile(r"zqx_\w+")
 VARIABLES = """
@@ -162,6 +168,20 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> VaultCluster:
     return plant(VaultCluster(tmp_path, monkeypatch, masters=1))
 
 
+def cluster_for(command: str, directory: Path, monkeypatch: pytest.MonkeyPatch) -> VaultCluster:
+    sizes = {
+        "masters": 3 if command.endswith(("-master", "-endpoint")) else 1,
+        "etcd": 3 if command.endswith("-etcd") else 0,
+    }
+    kind = {"upgrade": Upgrading, "set-endpoint": Moving}.get(command, VaultCluster)
+    return kind(directory, monkeypatch, **sizes)
+
+
+def arguments_of(command: str) -> list[str]:
+    run = kill("join_verified", "add-node", "w4") if command.startswith("runs") else ""
+    return shlex.split(ARGUMENTS.get(command, "").replace("RUN", run))
+
+
 def output_of(*argv: str) -> str:
     """Run a command that knows no secret at its start, like a new process."""
     SECRETS.forget()
@@ -204,14 +224,8 @@ def fail_with_secrets(*_: object, **__: object) -> str:
 @pytest.mark.parametrize("command", WITH_INVENTORY)
 def test_no_command_lets_a_secret_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: str, form: str) -> None:
     """Plan or read in each format; then, in ``form``, run on hosts that fail, and on hosts that work."""
-    sizes = {
-        "masters": 3 if command.endswith(("-master", "-endpoint")) else 1,
-        "etcd": 3 if command.endswith("-etcd") else 0,
-    }
-    kind = {"upgrade": Upgrading, "set-endpoint": Moving}.get(command, VaultCluster)
-    cluster = plant(kind(tmp_path, monkeypatch, **sizes))
-    run = kill("join_verified", "add-node", "w4") if command.startswith("runs") else ""
-    arguments = shlex.split(ARGUMENTS.get(command, "").replace("RUN", run))
+    cluster = plant(cluster_for(command, tmp_path, monkeypatch))
+    arguments = arguments_of(command)
 
     def call(output: str, *wanted: str) -> str:
         cluster.clock.sleep(100)
@@ -230,6 +244,41 @@ def test_no_command_lets_a_secret_out(tmp_path: Path, monkeypatch: pytest.Monkey
         assert "internal error" not in "".join(outputs)
         assert form == "text" or '"ok": true' in "".join(outputs[2:]), outputs[-1][-1000:]
     assert_no_secret(*outputs, *shown_runs(tmp_path), *stored(cluster))
+
+
+@pytest.mark.parametrize("command", [name for name in WITH_INVENTORY if "--commit" in OPTIONS[name]])
+def test_no_command_commits_a_secret(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: str) -> None:
+    """Each file of the inventory is tracked, and has a new plain password."""
+    cluster = cluster_for(command, tmp_path, monkeypatch)
+    cluster.write("group_vars/all/more.yml", "")
+    arguments = arguments_of(command)
+    add_all(cluster.directory)
+    git(cluster.directory, "commit", "--message", "Begin")
+    plant(cluster)
+    for file in cluster.directory.rglob("*.yml"):
+        if not vault.is_encrypted(file.read_bytes()):
+            file.write_text(file.read_text() + "# ansible_become_password: zqx_Comment\n")
+    output = output_of(*command.split(), "--cluster", "prod", "--yes", "--commit", "--output", "json", *arguments)
+    assert_no_secret(output, git(cluster.directory, "log", "--patch", "--all"))
+    assert command in END_EARLY or "secret-in-commit" in output
+
+
+@pytest.mark.parametrize("is_refresh", [False, True])
+def test_git_add_takes_no_secret_of_adopt(start: Any, tmp_path: Path, *, is_refresh: bool) -> None:
+    start(replace(KUBEASZ, files={"/registry-key.pem": "zqx_ModelFile"}, cni_key="zqx_PodFile"))
+    user = {"token": "zqx_Administrator"}
+    (tmp_path / "given").write_bytes(kubeconfig.render("https://localhost", "Y2E=", user))
+    options = ("--with-keys", "--with-secrets", f"--kubeconfig={tmp_path}/given", "--name=prod")
+    if is_refresh:
+        output_of("adopt", M1, "--name=prod")
+    output = output_of("adopt", "--refresh" if is_refresh else M1, *options)
+    written = "".join(file.read_text() for file in (tmp_path / "prod").rglob("*") if file.is_file())
+    assert set(MARKED.findall(written)) >= {"zqx_ModelFile", "zqx_Administrator"}
+    assert "PRIVATE KEY" in written
+    add_all(tmp_path / "prod")
+    staged = git(tmp_path / "prod", "diff", "--cached")
+    assert_no_secret(output, staged)
+    assert "PRIVATE KEY" not in staged
 
 
 def test_a_failed_job_reports_the_cause_without_secrets(

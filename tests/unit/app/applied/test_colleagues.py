@@ -152,12 +152,34 @@ def test_the_record_outlasts_the_journals(team):
     assert "w3" not in team.workers()
 
 
+def test_a_digest_does_not_accept_an_outdated_inventory_but_the_option_does(team):
+    push(team, 200)
+    team.apply()
+    team.use("timer")
+    planned = team.scaler("apply", "--plan")
+    assert ("note", "undoes-change") in [(each["kind"], each["cause"]) for each in planned["findings"]]
+    expect = ("--expect", planned["data"]["digest"])
+    assert team.apply(*expect, exit_code=3)["error"]["message"] == naming(PODS)
+    assert team.kubelet() == 200
+    team.apply(*expect, "--allow-outdated")
+    assert team.kubelet() == 110
+
+
+def test_a_revert_in_git_needs_no_option(team):
+    push(team, 200)
+    team.apply()
+    pull(team)
+    team.git("revert", "--no-edit", "HEAD")
+    team.apply()
+    assert team.kubelet() == 110
+
+
 def test_a_person_sees_what_is_undone_and_no_job_brings_it_back(team, monkeypatch):
     team.move(w3="workers")
     push(team, 200)
     team.apply()
     team.use("timer")
-    assert team.apply("--prune", exit_code=3)["error"]["hint"] == naming("git pull", "--expect")
+    assert team.apply("--prune", exit_code=3)["error"]["hint"] == naming("git pull", "--allow-outdated")
     monkeypatch.setattr(run_change, "confirm", lambda *_, **__: None)
     printed = " ".join(team.text("apply", "--prune").split())
     assert printed == naming("-maxPods: 200", "may undo", "added w3", PODS)

@@ -133,11 +133,11 @@ def test_another_copy_on_the_same_machine_is_refused(machines: Controllers, tmp_
 def test_explicit_commands_work_without_evidence(machines: Controllers) -> None:
     change(machines, "add-node", "n1")
     machines.use("second")
-    assert refusal(machines) == naming("--expect")
+    assert refusal(machines) == naming("--allow-outdated")
     change(machines, "remove-node", "n1")
     assert (review(machines).lines, "n1" in machines.kube.of("Node")) == ([], False)
     machines.use("first")
-    assert refusal(machines) == naming("--expect")
+    assert refusal(machines) == naming("--allow-outdated")
     change(machines, "add-node", "n1")
     assert (review(machines).lines, "n1" in machines.kube.of("Node")) == ([], True)
 
@@ -147,7 +147,7 @@ def test_explicit_commands_work_for_a_master(tmp_path: Path, monkeypatch: pytest
     machines = Controllers(tmp_path, monkeypatch, plane.session)
     change(machines, "add-master", "m4", "--allow-even")
     machines.use("second")
-    assert refusal(machines) == naming("--expect")
+    assert refusal(machines) == naming("--allow-outdated")
     change(machines, "add-master", "m4", "--allow-even")
     change(machines, "remove-master", "m4")
     assert (review(machines).lines, plane.etcd.voters) == ([], ["m1", "m2", "m3"])

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.cli.output.progress import ProgressPrinter
 from scaler.gateways.local.process import run
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers, before
@@ -15,6 +16,8 @@ from tests.messages import naming
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
+
+    from scaler.engine.events import Event
 
 
 @pytest.fixture
@@ -115,6 +118,27 @@ def test_a_plan_commits_nothing_and_warns_of_uncommitted_changes(checkout: Contr
     checkout.inventory.write_text(checkout.inventory.read_text() + "# by hand\n")
     data = checkout.scaler("add-node", "n1", "--plan", "--commit")["data"]
     assert (data["commit"], data["warnings"][0]) == (None, naming("hosts.yml"))
+    assert git(checkout, "rev-list", "--count", "HEAD") == "1"
+
+
+@pytest.mark.parametrize("mode", ["--plan", "--yes"])
+def test_a_new_plain_password_is_refused_before_the_change(checkout: Controllers, mode: str) -> None:
+    checkout.inventory.write_text(checkout.inventory.read_text() + "# ansible_become_password: hunter2\n")
+    error = checkout.scaler("add-node", "n1", mode, "--commit", exit_code=4)["error"]
+    assert (error["message"], error["hint"]) == (naming("hosts.yml", "password"), naming("ansible-vault"))
+    assert ("n1" in checkout.kube.of("Node"), git(checkout, "rev-list", "--count", "HEAD")) == (False, "1")
+
+
+def test_a_password_that_is_written_during_the_run_is_not_committed(
+    checkout: Controllers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def edit_at_the_end(_: object, event: Event) -> None:
+        if event.kind == "run-ended":
+            checkout.inventory.write_text(checkout.inventory.read_text() + "# ansible_password: hunter2\n")
+
+    monkeypatch.setattr(ProgressPrinter, "on_event", edit_at_the_end)
+    envelope = checkout.scaler("add-node", "n1", "--yes", "--commit", exit_code=1)
+    assert (envelope["data"]["added"], envelope["error"]["message"]) == (["n1"], naming("not committed", "password"))
     assert git(checkout, "rev-list", "--count", "HEAD") == "1"
 
 

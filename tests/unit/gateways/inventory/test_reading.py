@@ -103,7 +103,7 @@ def test_pools_are_read_and_a_host_keeps_its_own_when_it_moves(place: Path) -> N
         ("10.96.0.10", "10.99.0.10", "cluster_dns 10.99.0.10 is not in service_cidr"),
         ("etcd_version", "ETCD_VERSION", "did you mean etcd_version?"),
         ("etcd_version", "etcd_versoin", "unknown variable etcd_versoin"),
-        ("cluster_name: prod", "cluster_name: \"{{ lookup('pipe', 'id') }}\"", "cluster_name: is not a host name"),
+        ("cluster_name: prod", "cluster_name: \"{{ lookup('pipe', 'id') }}\"", "cluster_name has a Jinja"),
     ],
 )
 def test_a_mistake_in_the_variables_is_reported_with_its_location(
@@ -114,11 +114,10 @@ def test_a_mistake_in_the_variables_is_reported_with_its_location(
 
 
 @reads
-def test_a_lookup_in_a_variable_is_data_and_never_runs(place: Path, tmp_path: Path) -> None:
+def test_a_lookup_in_a_variable_never_runs(place: Path, tmp_path: Path) -> None:
     canary = tmp_path / "canary"
     change(place, "ansible_port: 2222", f"kubelet_config: {{a: \"{{{{ lookup('pipe', 'touch {canary}') }}}}\"}}")
-    cluster = inventory.read(place)
-    assert "lookup" in str(cluster.hosts()["n1"].variables["kubelet_config"])
+    assert refused(place) == naming("kubelet_config.a", "Jinja")
     assert not canary.exists()
 
 

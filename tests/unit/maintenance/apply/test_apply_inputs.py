@@ -105,18 +105,16 @@ def test_commit_names_the_files_that_it_leaves_out(tmp_path: Path) -> None:
     git(tmp_path, "commit", "-m", "Begin")
     (tmp_path / "motd").write_text("second\n")
     (tmp_path / "hosts.ini").write_text(INI + "# reviewed\n")
-    with (tmp_path / "group_vars/all.yml").open("a") as variables:
-        variables.write("registries: {localhost: {username: ops, password: hunter2}}\n")
     ended = run_json("apply", "--commit", "--yes")
     assert ended["exit_code"] == 0, ended["error"]
     assert git(tmp_path, "show", "--name-only", "--format=").split() == ["hosts.ini"]
-    for name in ("motd", "n6.yml", "all.yml"):
+    for name in ("motd", "n6.yml"):
         assert naming(name, "not committed") in ended["data"]["warnings"]
 
 
 @pytest.mark.usefixtures("live")
 @pytest.mark.parametrize(
-    ("committed", "edited", "is_left_out"),
+    ("committed", "edited", "is_refused"),
     [
         ("", 'containerd_proxy: "http://ops:hunter2@localhost:3128"', True),
         ("", 'kubelet_environment: ["HTTPS_PROXY=ops:hunter2@localhost:3128"]', True),
@@ -125,10 +123,22 @@ def test_commit_names_the_files_that_it_leaves_out(tmp_path: Path) -> None:
         ("# http://ops:hunter2@localhost:3128", "# http://ops:hunter2@localhost:8080", False),
         ("", LOGIN + "\n      hunter2", True),
         (LOGIN + ' "hunter 2"', LOGIN + ' "hunter 3"', True),
+        ("", LOGIN + " !unsafe hunter2", True),
+        ("", "hooks: [{name: a, at: [after-add], command: [/bin/true, --token, hunter2]}]", True),
     ],
-    ids=["proxy", "proxy without a scheme", "comment", "not plain", "committed before", "next line", "with a blank"],
+    ids=[
+        "proxy",
+        "proxy without a scheme",
+        "comment",
+        "not plain",
+        "committed before",
+        "next line",
+        "with a blank",
+        "unsafe",
+        "option",
+    ],
 )
-def test_commit_adds_no_plain_password(tmp_path: Path, committed: str, edited: str, *, is_left_out: bool) -> None:
+def test_commit_adds_no_plain_password(tmp_path: Path, committed: str, edited: str, *, is_refused: bool) -> None:
     file = tmp_path / "group_vars/all.yml"
     variables = file.read_text()
     file.write_text(f"{variables}{committed}\n")
@@ -137,10 +147,8 @@ def test_commit_adds_no_plain_password(tmp_path: Path, committed: str, edited: s
     git(tmp_path, "commit", "-m", "Begin")
     file.write_text(f"{variables}{edited}\n")
     ended = run_json("apply", "--commit", "--yes")
-    assert ended["exit_code"] == 0, ended["error"]
-    is_named = naming("all.yml", "not committed", "password") in ended["data"]["warnings"]
     is_committed = edited in git(tmp_path, "show", "HEAD:group_vars/all.yml")
-    assert (is_named, is_committed) == (is_left_out, not is_left_out)
+    assert (ended["exit_code"], is_committed) == ((4, False) if is_refused else (0, True))
 
 
 def test_a_fresh_host_needs_prepare(live: FakeSession) -> None:
