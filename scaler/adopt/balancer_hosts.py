@@ -83,11 +83,11 @@ def _warning(balancer: NamedBalancer, error: ScalerError) -> Finding:
     """Return why a listed host is skipped; raises ``error`` for a host of --loadbalancer."""
     if not balancer.listed_in:
         raise error
+    target = shlex.quote(balancer.target)
     return Finding.action(
         "balancer-skipped",
         f"skipped a host of [{balancer.listed_in}]: {error.message}",
-        fix="if it is a load balancer of the API, start it, then run: scaler adopt --refresh --loadbalancer "
-        + shlex.quote(balancer.target),
+        fix=f"if it is a load balancer of the API, start it, then run: scaler adopt --refresh --loadbalancer {target}",
     )
 
 

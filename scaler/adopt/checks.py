@@ -19,7 +19,7 @@ from scaler.install.binaries import kubectl_binary
 from scaler.install.reference import master, master_credentials, node_signer, pod_files
 from scaler.install.reference.workers import with_pod_cidrs
 from scaler.model import backend_lines
-from scaler.model.findings import Finding
+from scaler.model.findings import Finding, as_error
 from scaler.plan import etcd_versions
 from scaler.plan.plan import FromModel
 
@@ -172,6 +172,5 @@ def _check_reference(session: Session, group: Group) -> None:
 def _check_parity(session: Session, group: Group) -> None:
     if getattr(session.cluster, group)[1:]:
         running = parity.RunningHosts(session, group)
-        if lines := running.check(running.addition_of(())):
-            hint = "make the hosts equal, or add the setting to control_plane_may_differ"
-            raise PreflightError("\n".join(dict.fromkeys(lines)), hint=hint)
+        if differences := running.check(running.addition_of(())):
+            raise as_error(differences, PreflightError)

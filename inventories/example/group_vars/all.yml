@@ -9,7 +9,8 @@
 # * bird_dir, cni_bin_dir, cni_reflector, containerd_restrict_oom_score_adj, images_ctr, kubernetes_arch,
 #   pod_routes_python and prefetch_packages.
 #
-# Values are data: a Jinja expression ({{ … }}) is not evaluated, except for a password in registries.
+# Values are data: a Jinja expression ({{ … }}) is refused, except for a password in registries. Put !unsafe before
+# a value whose braces are meant literally.
 # A relative path starts at the inventory's directory (the one with hosts.yml).
 
 # ---- The cluster -----------------------------------------------------------------------------------------------------

@@ -72,18 +72,19 @@ def is_round_of_apply(plan: AnyPlan) -> TypeGuard[Plan]:
     return isinstance(plan, Plan) and plan.applies_inventory and not (plan.dead or plan.rolls_back or plan.without_api)
 
 
-def add_run(session: Runner, run: str) -> Finding | None:
+def add_run(session: Runner, run: str) -> list[Finding]:
     """Record that ``run`` applies the inventory. Return a warning if the cluster forbids that; raise other errors."""
     copy = WorkingCopy(session.cluster)
     try:
         applied.update(session.kube, lambda record: _with_inventory(record, session, copy, run))
     except (ForbiddenError, InvalidError) as e:
-        return Finding.action(
+        unrecorded = Finding.action(
             "applied-not-recorded",
             f"the applied inventory is not recorded, so another checkout may undo it: {e.message}",
             fix="allow scaler to write the Secret kube-system/scaler-applied, then run: scaler apply",
         )
-    return None
+        return [unrecorded]
+    return []
 
 
 def add_outcome(session: Runner, plan: Plan, outcome: Outcome) -> None:

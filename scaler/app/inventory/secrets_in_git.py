@@ -65,7 +65,7 @@ def _tracked_error(file: Path) -> InputError:
 
 def _not_ignored(file: Path) -> Finding:
     return Finding.action(
-        "secret-not-ignored", "git add would take this key or password", fix=_ignore_command(file), subject=str(file)
+        "secret-not-ignored", f"{file}: git add would take this key or password", fix=_ignore_command(file)
     )
 
 

@@ -64,7 +64,7 @@ def test_without_a_terminal_only_the_option_trusts_unknown_keys(tmp_path: Path, 
     with sshd(tmp_path) as server:
         (tmp_path / "empty").touch()
         login = Login("ops", server.connection.port, None, tmp_path / "empty")
-        accept = access._accept(Mock(), yes=is_trusted)
+        accept = access._accept(Mock(), trusts_all=is_trusted, may_prompt=True)
         with nullcontext() if is_trusted else pytest.raises(InputError, match="not a terminal"):
             hosts.trust(login, {"w1": ["127.0.0.1"]}, tmp_path / "new", accept)
     assert bool(keys_of(tmp_path / "new", f"[127.0.0.1]:{login.port}")) is is_trusted

@@ -80,7 +80,9 @@ def test_refresh_adds_the_installer_once_and_later_its_path(directory: Path) -> 
     path.write_text("[etcd]\n10.0.0.1\n[kube_master]\n10.0.0.1\n10.0.0.5\n")
 
     def refresh(given: Path | None) -> bytes:
-        installer.record(inventory.read(directory), list(installer.variables(seen(KUBEASZ), given)), messages.append)
+        installer.record(
+            inventory.read(directory), list(installer.variables(seen(KUBEASZ), given)), messages.append, print
+        )
         return variables.read_bytes()
 
     assert refresh(None) == refresh(None) == f"{VARIABLES}\r\n# {KUBEASZ} on n1\r\ninstaller: kubeasz\r\n".encode()
@@ -95,7 +97,7 @@ def test_refresh_keeps_the_operators_choice_and_refuses_another_clusters_file(di
     variables.write_bytes(content := f"{VARIABLES}installer: none\r\n".encode())
     path.write_text("[kube_master]\n10.9.0.1\n")
     cluster = inventory.read(directory)
-    installer.record(cluster, list(installer.variables(seen(KUBEASZ), None)), print)
+    installer.record(cluster, list(installer.variables(seen(KUBEASZ), None)), print, print)
     with pytest.raises(InputError, match="another cluster"):
-        installer.record(cluster, list(installer.variables(seen(KUBEASZ), path)), print)
+        installer.record(cluster, list(installer.variables(seen(KUBEASZ), path)), print, print)
     assert variables.read_bytes() == content

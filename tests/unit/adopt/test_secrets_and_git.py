@@ -20,13 +20,13 @@ if TYPE_CHECKING:
 
 __all__ = ["start"]
 ALL = ("--with-keys", "--with-secrets")
-OF_MODEL = "layout/worker/files/registry [1]-key.pem"
+OF_MODEL = "layout/worker/files/registry-key.pem"
 SECRETS = {"admin.kubeconfig", "pki/ca.key", OF_MODEL}
 
 
 @pytest.fixture
 def prod(start: Any, tmp_path: Path) -> Path:
-    start(replace(KUBEASZ, files={"/registry [1]-key.pem": "key"}))
+    start(replace(KUBEASZ, files={"/registry-key.pem": "key"}))
     return tmp_path / "prod"
 
 
@@ -59,8 +59,7 @@ def test_git_takes_all_but_the_secrets(prod: Path) -> None:
     public = prod / "layout/worker/files/etc/kubernetes/pki/ca.crt"
     public.parent.mkdir(parents=True)
     public.touch()
-    assert {name for name in ignored(prod) if not name.startswith("pki/")} | {"pki/ca.key"} == SECRETS
-    assert not [name for name in add_all(prod) if name.startswith("pki/")]
+    assert ignored(prod) == SECRETS
     assert naming("git") not in check()["warnings"]
 
 
@@ -114,7 +113,7 @@ def test_a_kubeconfig_that_git_tracks_gets_no_new_secret(prod: Path, tmp_path: P
 
 
 def test_a_key_that_no_master_has_is_not_done(start: Any, tmp_path: Path) -> None:
-    start(replace(KUBEASZ, has_ca_key=False))
+    start(replace(KUBEASZ, has_ca_key=False, own_etcd_ca=True))
     assert adopt("--with-keys", exit_code=2)["hint"] == naming("pki/ca.key")
     assert (tmp_path / "prod/hosts.yml").exists()
 
@@ -147,5 +146,5 @@ def test_check_accepts_encrypted_secrets_in_git(prod: Path) -> None:
 def test_an_exported_kubeconfig_in_a_work_tree_is_ignored(prod: Path) -> None:
     adopt()
     git(prod, "init", "--quiet")
-    scaler("kubeconfig", "--cluster=prod", f"--file={prod}/mine")
-    assert "mine" in ignored(prod)
+    scaler("kubeconfig", "--cluster=prod", f"--file={prod}/my [1]")
+    assert "my [1]" in ignored(prod)

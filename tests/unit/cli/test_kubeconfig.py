@@ -63,7 +63,7 @@ def test_other_credentials_are_kept(tmp_path: Path, user: str, exported: object)
 def test_a_credential_plugin_is_named_on_standard_error(tmp_path: Path) -> None:
     done = invoke_cli(inventory(tmp_path, user="{exec: {command: ./login}}"))
     assert yaml.safe_load(done.stdout)["users"][0]["user"] == {"exec": {"command": f"{tmp_path}/prod/login"}}
-    assert done.stderr == naming("warning:", tmp_path / "prod" / "login")
+    assert done.stderr == naming("later:", tmp_path / "prod" / "login")
 
 
 def test_a_file_is_private_and_may_be_written_again(tmp_path: Path) -> None:

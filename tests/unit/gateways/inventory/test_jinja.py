@@ -25,7 +25,7 @@ service_cidr: 10.96.0.0/16
 cluster_dns: 10.96.0.10
 """
 MANAGED = "kind: eks\ncluster_name: prod\nregion: eu-central-1\ncluster_id: prod\n"
-HOOK = "hooks: [{name: notify, at: [after-add], command: [/bin/true, %s]}]"
+HOOK = "hooks: [{name: notify, at: [after-remove], command: [/bin/true, %s]}]"
 LOGIN = "registries: {localhost: {username: ops, password: %s}}"
 LOOKUP = "\"{{ lookup('env', 'PASSWORD') }}\""
 
@@ -65,7 +65,7 @@ def write(directory: Path, variables: str, *, is_managed: bool = False) -> Path:
 def test_it_is_refused_once_and_without_the_value(tmp_path: Path, variables: str, name: str) -> None:
     with pytest.raises(InputError) as refused:
         inventory.read(write(tmp_path, variables))
-    assert refused.value.message.splitlines() == [naming("b.yml:", f"{name} has a Jinja expression")]
+    assert refused.value.message.splitlines() == [naming("b.yml", f"{name} has a Jinja expression")]
     assert "hunter2" not in refused.value.with_hint
 
 
