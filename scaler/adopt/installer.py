@@ -77,7 +77,7 @@ def warnings(cluster: Cluster) -> Iterator[Finding]:
         message = f"{path} does not match the cluster: {summary(lines)}"
         yield Finding.action("installer-inventory-differs", message, fix=f"correct it before {found.name} runs again")
     if unknown := unknown_balancers(file, cluster):
-        yield Finding.action("installer-has-other-balancers", unknown.message, fix=unknown.next)
+        yield unknown
     if others := [f"[{group}] with {host_list(names)}" for group, names in file.other_groups().items()]:
         message = f"scaler does not use these groups of {path}, and adds no host to them: {'; '.join(others)}"
         yield Finding.note("installer-groups-unused", message)

@@ -325,7 +325,7 @@ def _not_checked(cluster: SelfManaged | CloudCluster) -> list[str]:
     from scaler.cli.output import hints
     from scaler.jobs import config_file, readiness
 
-    note = hints.add_cluster_option(readiness.offline_note(cluster).with_hint)
+    note = hints.add_cluster_option(str(readiness.offline_note(cluster)))
     return [note] if config_file.find(cluster.directory) else []
 
 

@@ -158,7 +158,7 @@ class Team(Scheduled):
     def review_and_apply(self, *options: str) -> list[str]:
         """Apply as a person who reads the plan; return its warnings."""
         planned = self.apply(*options, "--plan")["data"]
-        self.apply(*options, "--expect", planned["digest"])
+        self.apply(*options, "--expect", planned["digest"], "--allow-outdated")
         return list(planned["plan"]["warnings"])
 
     def job(self, name: str = "apply", exit_code: int | None = 0) -> Any:

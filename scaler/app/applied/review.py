@@ -82,18 +82,12 @@ class InventoryReview:
         if not is_reviewed and not plan.empty:
             raise self.error()
         if plan.empty:
-            findings = self.findings()
+            messages = [f"this inventory may be out of date: {line}" for line in self.lines]
+            findings = [Finding.action("inventory-outdated", message, fix=self.update_advice) for message in messages]
         else:
             findings = [Finding.impact("undoes-change", f"this plan may undo a change: {line}") for line in self.lines]
             findings.append(Finding.impact("undoes-change", f"to keep what was applied: {self.update_advice}"))
         return plan.model_copy(update={"warnings": (*plan.warnings, *findings)})
-
-    def findings(self) -> list[Finding]:
-        """Return each reason why the inventory may be out of date, for a command that changes nothing."""
-        return [
-            Finding.action("inventory-outdated", f"this inventory may be out of date: {line}", fix=self.update_advice)
-            for line in self.lines
-        ]
 
     def is_settled_by(self, plan: Plan) -> bool:
         """Return whether ``plan`` shows that the cluster has this inventory, where the record could not."""

@@ -180,7 +180,7 @@ def _todo(cluster: Cluster, name: str, *, offline: bool) -> Iterator[Finding]:
     if unknown := trust.unknown(cluster):
         yield Finding.action(
             "host-keys-missing",
-            f"{settings.known_hosts} has no SSH key of {host_list(unknown)}",
+            f"{settings.known_hosts} has no SSH key of " + host_list(unknown),
             fix=f"scaler trust {option}",
         )
     if not offline and (lacking := digests.find_missing(cluster).published):

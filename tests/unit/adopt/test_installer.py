@@ -89,7 +89,7 @@ def test_refresh_adds_the_installer_once_and_later_its_path(directory: Path) -> 
     assert refresh(path).count(KUBEASZ.encode()) == 1
     settings = inventory.read(directory).settings
     assert (settings.installer, settings.installer_inventory) == ("kubeasz", path)
-    assert next(installer.warnings(inventory.read(directory))).endswith("delete from [kube_master]: 10.0.0.5")
+    assert next(installer.warnings(inventory.read(directory))).message.endswith("delete from [kube_master]: 10.0.0.5")
 
 
 def test_refresh_keeps_the_operators_choice_and_refuses_another_clusters_file(directory: Path) -> None:

@@ -126,7 +126,7 @@ def test_check_fails_while_git_tracks_a_secret_and_its_advice_ends_that(prod: Pa
         assert naming(name, "git add") in check()["warnings"]
     add_all(prod)
     error = check(exit_code=3)
-    assert error["message"] == naming(*SECRETS)
+    assert error["message"].splitlines() == [naming(name) for name in sorted(SECRETS)]
     for command in error["hint"].split("; "):
         if command.startswith("git -C"):
             run(["sh", "-c", command])

@@ -151,7 +151,8 @@ def test_a_new_inventory_passes_its_check_and_explains_every_variable(
     done = invoke_cli(*NEW, "--set", "ansible_user=ops", "--set", "kubernetes_version=1.30")
     assert done.exit_code == 0, done.output
     steps = ["trust", "inventory digests", "init", "add-master m2", "add-node w7"]
-    assert [line.strip() for line in done.stdout.splitlines()[-5:]] == [f"scaler {s} --cluster prod" for s in steps]
+    *_, printed = done.stdout.partition("later:")[0].split("next:\n")
+    assert [line.strip() for line in printed.splitlines()] == [f"scaler {s} --cluster prod" for s in steps]
     checked = invoke_cli("check", "--cluster", "prod", "--output", "json")
     assert (checked.exit_code, json.loads(checked.stdout)["data"]["mistakes"]) == (0, [])
     assert [

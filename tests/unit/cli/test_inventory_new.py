@@ -28,8 +28,8 @@ SINGLE = "api_endpoint 192.0.2.11:6443 is m1's own address, so m1 is a single po
 @pytest.mark.ansible
 def test_several_masters_without_a_shared_endpoint_get_a_warning(tmp_path: Path) -> None:
     done = invoke_cli("new", str(tmp_path / "prod"), *THREE)
-    assert (done.exit_code, f"warning: {SINGLE}" in done.stdout, "--vip" in done.stdout) == (0, True, True)
-    assert f"warning: {SINGLE}" in invoke_cli("check", "--cluster", str(tmp_path / "prod")).stdout
+    assert (done.exit_code, f"later: {SINGLE}" in done.stdout, "--vip" in done.stdout) == (0, True, True)
+    assert f"later: {SINGLE}" in invoke_cli("check", "--cluster", str(tmp_path / "prod")).stdout
 
 
 @pytest.mark.parametrize(("endpoint", "warns"), [("192.0.2.11:6443", True), ("192.0.2.10:6443", False)])
@@ -37,7 +37,7 @@ def test_the_plan_of_add_master_warns_if_the_endpoint_is_one_master(endpoint: st
     cluster = examples.cluster(settings=examples.settings(api_endpoint=endpoint))
     states = dict.fromkeys(("n1", "n2"), add_master.MasterState.NEW)
     plan = add_master.plan(cluster, examples.state(), cluster.standby, states, voters=["m1"], allow_even=False)
-    assert any(SINGLE in each for each in plan.warnings) is warns
+    assert any(SINGLE in str(each) for each in plan.warnings) is warns
 
 
 @pytest.mark.ansible

@@ -112,7 +112,7 @@ def test_hosts_in_no_known_group_are_named_with_the_near_group(tmp_path: Path, c
     assert sorted(data["warnings"]) == sorted(warnings)
     assert {"name": "w1", "address": "192.0.2.21", "groups": ["worker"]} in data["ignored_hosts"]
     done = invoke_cli(command, "--cluster", cluster)
-    assert all(f"warning: {each}" in done.stdout for each in warnings)
+    assert all(f"later: {each}" in done.stdout for each in warnings)
     assert (done.exit_code, "no mistakes" in done.stdout) == (0, False)
 
 

@@ -67,6 +67,7 @@ notify: [{mail: [ops@localhost.test], sendmail: PROGRAM, when: [failure, change]
 jobs:
   grow: {schedule: daily, report: true, action: {do: scale, pool: web, to: 4}}
 """
+SUCCEEDING = "#!/bin/sh\n"
 OPTIONS = {name: {param.opts[0] for param in command.params} for name, command in COMMANDS.items()}
 # Any other command runs without arguments. RUN is a join that was killed.
 ARGUMENTS = {
@@ -242,7 +243,8 @@ def test_no_command_lets_a_secret_out(tmp_path: Path, monkeypatch: pytest.Monkey
     outputs.append(call(form, "--yes"))
     if command not in END_EARLY:
         assert "internal error" not in "".join(outputs)
-        assert form == "text" or '"ok": true' in "".join(outputs[2:]), outputs[-1][-1000:]
+        # The hook fails, to quote the secrets.
+        assert form == "text" or re.search('"ok": true|"hook-failed"', "".join(outputs[2:])), outputs[-1][-1000:]
     assert_no_secret(*outputs, *shown_runs(tmp_path), *stored(cluster))
 
 
@@ -258,14 +260,15 @@ def test_no_command_commits_a_secret(tmp_path: Path, monkeypatch: pytest.MonkeyP
     for file in cluster.directory.rglob("*.yml"):
         if not vault.is_encrypted(file.read_bytes()):
             file.write_text(file.read_text() + "# ansible_become_password: zqx_Comment\n")
-    output = output_of(*command.split(), "--cluster", "prod", "--yes", "--commit", "--output", "json", *arguments)
+    options = OPTIONS[command] & {"--yes", "--commit"}
+    output = output_of(*command.split(), "--cluster", "prod", *options, "--output", "json", *arguments)
     assert_no_secret(output, git(cluster.directory, "log", "--patch", "--all"))
     assert command in END_EARLY or "secret-in-commit" in output
 
 
 @pytest.mark.parametrize("is_refresh", [False, True])
 def test_git_add_takes_no_secret_of_adopt(start: Any, tmp_path: Path, *, is_refresh: bool) -> None:
-    start(replace(KUBEASZ, files={"/registry-key.pem": "zqx_ModelFile"}, cni_key="zqx_PodFile"))
+    start(replace(KUBEASZ, files={"/registry-key.pem": "zqx_ModelFile\n"}, cni_key="zqx_PodFile"))
     user = {"token": "zqx_Administrator"}
     (tmp_path / "given").write_bytes(kubeconfig.render("https://localhost", "Y2E=", user))
     options = ("--with-keys", "--with-secrets", f"--kubeconfig={tmp_path}/given", "--name=prod")
@@ -311,6 +314,7 @@ def test_an_inventory_that_ansible_reads_has_the_same_secrets(cluster: VaultClus
 def test_a_run_continues_with_the_real_values(
     cluster: VaultCluster, monkeypatch: pytest.MonkeyPatch, action: str, host: str
 ) -> None:
+    cluster.write("program", SUCCEEDING)
     if host != "w4":
         move(cluster, w4="")
     run = kill("worker_installed", "add-node", host.replace("ADDRESS", cluster.host("w4").address))
@@ -330,6 +334,7 @@ def test_a_run_continues_with_the_real_values(
 
 
 def test_a_reboot_continues_only_with_its_real_command(cluster: VaultCluster) -> None:
+    cluster.write("program", SUCCEEDING)
     reboot = ("reboot", *shlex.split(ARGUMENTS["reboot"]))
     run = kill("command_run", *reboot)
     assert "scaler reboot w2" in run_json("runs", "resume", "--yes")["error"]["hint"]

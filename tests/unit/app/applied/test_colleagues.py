@@ -156,7 +156,7 @@ def test_a_digest_does_not_accept_an_outdated_inventory_but_the_option_does(team
     push(team, 200)
     team.apply()
     team.use("timer")
-    planned = team.scaler("apply", "--plan")
+    planned = team.apply("--plan")
     assert ("note", "undoes-change") in [(each["kind"], each["cause"]) for each in planned["findings"]]
     expect = ("--expect", planned["data"]["digest"])
     assert team.apply(*expect, exit_code=3)["error"]["message"] == naming(PODS)
