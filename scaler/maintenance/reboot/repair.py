@@ -15,7 +15,7 @@ from scaler.app.workers import replace
 from scaler.app.workers.candidates import excluded_after, with_replacements
 from scaler.app.workers.scale import find_pool
 from scaler.drivers import power
-from scaler.engine import history
+from scaler.engine import history, pod_evictions
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.gateways import kube
 from scaler.gateways.silence import is_silent
@@ -122,7 +122,7 @@ def next_plan(
             continue
         candidates = done[0].candidates if done else with_replacements(session, state, rest, excluded)
         try:
-            plan = _plan(session, worker, how, excluded, progress)
+            plan = _plan(session, state, worker, how, excluded, progress)
             plan = plan.model_copy(update={"candidates": candidates, "warnings": (*plan.warnings, *triage.preview)})
             must_allow(session, plan, lasting)
         except (PreflightError, InputError, GuardError) as e:
@@ -261,11 +261,17 @@ def _rebooted_at(node: Node, since: datetime) -> datetime | None:
 
 
 def _plan(
-    session: Session, worker: _Broken, how: RepairOptions, excluded: Collection[str], progress: Callable[[str], None]
+    session: Session,
+    state: ClusterState,
+    worker: _Broken,
+    how: RepairOptions,
+    excluded: Collection[str],
+    progress: Callable[[str], None],
 ) -> Plan:
     """Return the plan that reboots the worker, or else fences or replaces it. ``excluded`` hosts never join."""
     host, node, again, answers = worker
     if again:
+        pod_evictions.must_keep_data(session, state, host.name, how.drain)
         if answers or _is_off(session, host):
             request = replace.WorkerReplacement(host.name, drain=how.drain, dead=not answers, excluded=excluded)
             return replace.prepare(session, request, progress=progress)
