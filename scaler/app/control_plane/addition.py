@@ -9,6 +9,7 @@ from scaler.app.control_plane import balancer_checks, parity, promotion
 from scaler.app.control_plane.down_hosts import with_down_host_hints
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.joining.rejoins import RejoinFinder
+from scaler.app.workers import lost_names as reused_names
 from scaler.app.workers.add import check_version_skew
 from scaler.errors import GuardError, PreflightError, UnreachableError
 from scaler.gateways import kube
@@ -189,6 +190,7 @@ def _inspect_cluster(
         # Refuse a worker that cannot be promoted to a master.
         promotion.must_be_possible(cluster, state, hosts_not_serving)
         network = _inspect_network(session, state, hosts, lost)
+        warnings += reused_names.findings(session, hosts_not_in_group)
 
     # Check the new hosts.
     addition = running_hosts.addition_of(hosts_not_in_group)

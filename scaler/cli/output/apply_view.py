@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from scaler.app.change_view import format_count, section, view_of
+from scaler.app.change_view import format_count, section
 from scaler.app.inventory.groups import names_by_group
 from scaler.cli.output import findings_view, outcome, plan_view, renewal_notice
 from scaler.cli.output.console import out, paragraph
@@ -21,9 +21,8 @@ if TYPE_CHECKING:
 
     from scaler.app.change import CombinedResult
     from scaler.cli.output.report import Report
-    from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import CombinedPlan, Plan
+    from scaler.plan.plan import CombinedPlan
 
 _LABELS = {"masters": "masters", "etcd": "etcd members", "loadbalancers": "load balancers", "workers": "workers"}
 
@@ -71,6 +70,7 @@ def report_result(report: Report, result: CombinedResult, cluster: Cluster, *, p
     earliest_expiry = min(filter(None, expiries), default=None)
     if earliest_expiry:
         data["renew_before"] = earliest_expiry.isoformat()
+        report.warn(renewal_notice.finding(cluster, earliest_expiry))
 
     def show() -> None:
         for _, run in result.runs:
@@ -78,8 +78,6 @@ def report_result(report: Report, result: CombinedResult, cluster: Cluster, *, p
             is_outdated = run.measures.get("sets") is not data["measures"].get("sets")
             measures = {key: value for key, value in run.measures.items() if key != "sets" or not is_outdated}
             outcome.show(replace(run, measures=measures), verbose=report.verbose)
-        if earliest_expiry:
-            renewal_notice.show(cluster, earliest_expiry)
         if result.plan.empty and not result.skipped and not of_kind(report.findings, FindingKind.unmet):
             out().print(f"cluster {cluster.name}: nothing to do")
 
@@ -120,16 +118,8 @@ def _error(result: CombinedResult) -> ScalerError | None:
     if error is None or isinstance(error, AbortedError) or not any(run.succeeded for run in outcomes):
         return error
     if result.error:
-        return PartialError(as_lines(["the earlier rounds are done; in the next one:", error.message]), hint=error.hint)
-    return PartialError(error.message, hint=error.hint)
-
-
-def left_out_error(plan: Plan, run: Outcome | None) -> PartialError | None:
-    """Return the error of a resumed change of settings that has left out hosts; None if there are none."""
-    skipped = view_of(plan).result_data(run).get("skipped")
-    if not skipped:
-        return None
-    return PartialError(as_lines(["left out:", _host_lines(skipped)]), hint="fix the cause, then run: scaler apply")
+        error.message = as_lines(["the earlier rounds are done; in the next one:", error.message])
+    return error.recast(PartialError)
 
 
 def _left_out(result: CombinedResult) -> list[Finding]:

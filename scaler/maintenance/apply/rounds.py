@@ -103,10 +103,12 @@ class Applier:
         change.must_allow(session, plan)
         _, committer = change.check_inventory(session, plan)
         clusters = [session.cluster]
+        findings = list(plan.warnings)
         for planned in planner.rounds:
-            change.check_round(planned.session, planned.plan)
+            findings += change.check_round(planned.session, planned.plan)
             session.planning.record_machine_ids(planned.session.planning.machine_ids)
             clusters.append(cluster_after(clusters[-1], planned.plan))
+        plan = plan.model_copy(update={"warnings": tuple(findings)})
         fingerprint = fingerprint_files(session.cluster, plan)
         printer = partial(self.show, plan, clusters)
         proposal = Proposal(

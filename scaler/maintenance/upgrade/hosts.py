@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from scaler.model.upgrade import Upgrade
 
 _ABOUT_VERSIONS = {"etcd", "runtime"}
-_LINT_FIX = "correct that before the next upgrade"
 
 
 class CheckedHost(NamedTuple):
@@ -104,10 +103,8 @@ class HostCheck:
             findings, known = self._lint(name, pending, texts), {each.message for each in self._lint(name, [], {})}
             errors += [finding_text(each) for each in findings if each.error] or self._refusals(name, pending, texts)
             # The other warnings are not about this upgrade.
-            new = (each for each in findings if each.message not in known or each.check in _ABOUT_VERSIONS)
-            warnings += [
-                Finding.action("lint-warning", finding_text(each), fix=_LINT_FIX) for each in new if not each.error
-            ]
+            new = (each for each in findings if each.message not in known or each.cause in _ABOUT_VERSIONS)
+            warnings += [_with_place(each) for each in new if not each.error]
         replaced = {*files, *(path for name in pending for path in component_files.binary_paths(settings, name))}
         overwritten = sorted(replaced.intersection(installed.edited))
         own = {path for name in pending for path in component_files.text_files(name)}
@@ -242,6 +239,12 @@ class HostCheck:
         if key not in self._parsed:
             self._parsed[key] = parse_component(self._units[name], texts)
         return self._parsed[key]
+
+
+def _with_place(found: rules.LintFinding) -> Finding:
+    """Return a finding of lint with its file and line in the message."""
+    place = f"{found.file}:{found.line}" if found.line else found.file
+    return Finding(found.kind, found.cause, f"{place}: {found.message}", found.fix)
 
 
 def _changed_lines(old: str, new: str) -> str:

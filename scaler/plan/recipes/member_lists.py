@@ -52,11 +52,6 @@ def balancer_warnings(plan: Plan, cluster: Cluster, down: Mapping[str, ScalerErr
     return [_left_out(plan, cluster, name, down[name]) for name in staying]
 
 
-def balancer_advice(plan: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> dict[str, Finding]:
-    """Return ``balancer_warnings`` by host."""
-    return {each.subject: each for each in balancer_warnings(plan, cluster, down)}
-
-
 def _left_out(plan: Plan, cluster: Cluster, name: str, error: ScalerError) -> Finding:
     """Return how to update the load balancer on host ``name``, which ``plan`` leaves out because of ``error``."""
     # The local load balancer of a node is not in this group, and has neither a VIP nor peers.
