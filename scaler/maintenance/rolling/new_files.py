@@ -29,5 +29,5 @@ def parse_component(unit: Unit, texts: Mapping[str, str]) -> Component:
 def finding_text(finding: rules.LintFinding) -> str:
     """Return a finding in one line, with its place."""
     place = f"{finding.file}:{finding.line}" if finding.line else finding.file
-    advice = finding.instead if finding.instead.endswith("?") else f"instead: {finding.instead}"
-    return f"{place}: {finding.message}" + (f" ({advice})" if finding.instead else "")
+    advice = finding.fix if finding.fix.endswith("?") else f"instead: {finding.fix}"
+    return f"{place}: {finding.message}" + (f" ({advice})" if finding.fix else "")

@@ -64,7 +64,6 @@ def classify_pods(
     """
     evicted = Counter(pod.owner.uid for pod in pods if pod.owner and not (pod.finished or pod.metadata.deleted))
     by_uid = {job.metadata.uid: job for job in jobs}
-    lost = dict(lost)  # TRANSITION
     found = []
     for pod in pods:
         once = _why_not_restarted(pod, by_uid, evicted)

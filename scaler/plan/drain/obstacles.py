@@ -65,11 +65,6 @@ class Cause(StrEnum):
 _LOSSES = {Cause.bare, Cause.once, Cause.daemon, Cause.protected, Cause.empty_dir, Cause.data}
 
 
-def Obstacle(node: str, cause: Cause, blocker: str, fix: str = "") -> Finding:  # noqa: N802
-    """TRANSITION: use ``Cause.on``."""
-    return cause.on(node, blocker, fix)
-
-
 def blocker_of(obstacle: Finding) -> str:
     """Return the pod or the volume that ``obstacle`` describes."""
     return obstacle.message.removeprefix(f"{Cause(obstacle.cause).heading}: ")

@@ -24,7 +24,7 @@ from tests.contract.drain.site import CLOCK, Site
 
 pytestmark = [pytest.mark.cloud, pytest.mark.api_server]
 
-MANUAL = Path(__file__).parents[3] / "docs/reference/drains.md"
+MANUAL = Path(__file__).parents[3] / "docs/how-to/remove-a-worker.md"
 AT_ONCE = 8
 TIMEOUT = 40
 TAINT = {"key": "dedicated", "value": "db", "effect": "NoSchedule"}

@@ -188,7 +188,7 @@ def test_a_removal_names_the_pods_that_may_stay_pending(fleet: FakeReboots, comm
     Replicas(fleet, "w1", "w2")
     assert change(command, "w1", "--timeout", "10")[0] == 4
     code, data = change(command, "w1", "--allow-pending")
-    assert (code, data["later"]) == (0, {"w1": naming("default/db-0", "describe pod db-0")})
+    assert (code, data["later"]["w1"]) == (0, naming("default/db-0", "describe pod db-0"))
     assert "default/db-1" in printed(command, "w2", "--allow-pending", "--yes").partition("later:")[2]
 
 
@@ -213,6 +213,8 @@ def test_a_pod_that_a_spread_constraint_deferred_must_start_after_the_removal(
         replica["metadata"]["labels"]["app"] = "db"
         replica["spec"]["topologySpreadConstraints"] = [rule]
     db.broken = True
+    unschedulable = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+    fleet.kube.pod_statuses["db-0x"] = {"phase": "Pending", "conditions": [unschedulable]}
     exit_code, data = change("remove-node", "w1", "--timeout", "10", *options)
     assert (exit_code, data["removed"], data["later"]) == (code, ["w1"], {"w1": naming("pods stay down", "db")})
 
