@@ -260,7 +260,6 @@ def _check_jobs(session: CloudSession) -> Iterator[AccessCheck]:
     from scaler.jobs import config_file, readiness, service
     from scaler.jobs.readiness import files
     from scaler.jobs.readiness.pools import ManagedPools
-    from scaler.jobs.readiness.result import JobCheck
     from scaler.jobs.timers import probe
 
     if not config_file.find(session.cluster.directory):
@@ -270,7 +269,7 @@ def _check_jobs(session: CloudSession) -> Iterator[AccessCheck]:
         known = service.read(str(session.cluster.directory))
         pools = ManagedPools.read(session, kube.nodes(session.kube))
     except ScalerError as e:
-        yield of_job(JobCheck("jobs", "refused", e.message, e.hint))
+        yield of_job(Finding.unmet("invalid-jobs", e.message, fix=e.hint))
         return
     yield from map(of_job, readiness.check_sizes(pools, known, known.enabled, now))
     yield from map(of_job, files.check(known, known.enabled))

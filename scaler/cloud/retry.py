@@ -15,6 +15,7 @@ from datetime import UTC
 from email.utils import parsedate_to_datetime
 from typing import TYPE_CHECKING, TypeVar
 
+from scaler.cloud.secrets import learn_quoted_tokens
 from scaler.errors import (
     AmbiguousError,
     CapacityError,
@@ -158,6 +159,7 @@ class Calls:
         except Exception as e:
             if isinstance(e, ScalerError) or (error := self._translate(e)) is None:
                 raise
+            learn_quoted_tokens(error.message)
             if _is_timeout(e):
                 error.message += f" (timeout_factor={factor():g})"
             raise error from e

@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.cloud import open_drains, providers, rebalancing
+from scaler.cloud import open_drains, providers, rebalancing, secrets
 from scaler.cloud.providers import DriverContext
 from scaler.cloud.replace import reorder
 from scaler.cloud.retry import Calls
@@ -44,6 +44,7 @@ class CloudSession(Runner):
     def __init__(self, cluster: CloudCluster) -> None:
         self.cluster = cluster
         self.clock = SystemClock()
+        secrets.learn_credentials(os.environ)
         pins.keep(cluster.settings.admin_kubeconfig)
         # The API of a managed cluster, and the tokens of its credential plugin, may be behind the operator's proxy.
         self._kube = Kube.connect(cluster.settings.admin_kubeconfig, proxy_variables=True, managed=True)

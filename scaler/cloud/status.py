@@ -14,12 +14,12 @@ from scaler.gateways.kube import lease, nodes, resources
 from scaler.gateways.parallel import run_each
 from scaler.model import traffic_signal
 from scaler.model.cloud_status import CloudStatus, PoolSnapshot
-from scaler.model.findings import as_error
+from scaler.model.findings import Finding, FindingKind, as_error, of_kind
 from scaler.model.pods import released_on
 from scaler.model.pools import Operation
 from scaler.model.status import Unknown
 from scaler.plan.drain import cordons
-from scaler.plan.health import Problem, released_pods
+from scaler.plan.health import released_pods
 from scaler.verify import dns_placement
 
 if TYPE_CHECKING:
@@ -32,36 +32,34 @@ if TYPE_CHECKING:
 SECONDS = 30.0
 
 
-def problems(status: CloudStatus) -> tuple[Problem, ...]:
-    """Return every problem, the worst first."""
-    found: list[Problem] = []
+def problems(status: CloudStatus) -> tuple[Finding, ...]:
+    """Return every problem; those that are unmet make the cluster unhealthy, and come first."""
+    found: list[Finding] = []
     for pool in status.pools or ():
         found += _failed_servers(pool)
         found += _pool_problems(pool, nodes_read=status.api)
         found += _cordons(status, pool)
-    found += [Problem(message=f"cannot read {each.what}: {each.why}", next="fix that first") for each in status.unknown]
-    found += [
-        Problem(
-            message=f"run {run.run} ({run.change} {' '.join(run.hosts)}) is unfinished",
-            next=run.next,
-        )
-        for run in status.runs
-        if not run.running
-    ]
+    for each in status.unknown:
+        found.append(Finding.unmet("part-unknown", f"cannot read {each.what}: {each.why}", fix="scaler pool check"))
+    for run in status.runs:
+        if not run.running:
+            message = f"run {run.run} ({run.change} {' '.join(run.hosts)}) is unfinished"
+            found.append(Finding.unmet("run-unfinished", message, fix=run.next))
     for node, names in status.released_pods.items():
         found += released_pods(node, names, status.runs)
     if dns := status.dns_on_one_node:
-        found.append(Problem(message=dns.message, next=dns.next, warning=True))
-    return tuple(sorted(found, key=lambda problem: problem.warning))
+        found.append(Finding.action("dns-on-one-node", dns.message, fix=dns.next))
+    return tuple(sorted(found, key=lambda problem: problem.kind is not FindingKind.unmet))
 
 
-def _pool_problems(pool: PoolSnapshot, *, nodes_read: bool) -> Iterator[Problem]:
+def _pool_problems(pool: PoolSnapshot, *, nodes_read: bool) -> Iterator[Finding]:
     """Report each node that is not Ready, and the pool's size, state and errors."""
     busy = pool.state == "changing"
     wait = f"wait, the cloud is changing the pool ({pool.cloud_state})"
     for name, reason in pool.not_ready_reasons.items():
-        advice = wait if busy else f"if it does not recover: scaler replace-node {name}"
-        yield Problem(message=f"pool {pool.name}: node {name} is not Ready: {reason}", next=advice)
+        fix = wait if busy else f"if it does not recover: scaler replace-node {name}"
+        message = f"pool {pool.name}: node {name} is not Ready: {reason}"
+        yield Finding.unmet("node-not-ready", message, fix=fix, subject=name)
 
     count = f"{pool.ready} of {pool.expected} nodes are Ready" if nodes_read and pool.ready != pool.expected else ""
     state = f"is {pool.cloud_state or pool.state}" if pool.state in {"failed", "degraded"} else ""
@@ -71,26 +69,27 @@ def _pool_problems(pool: PoolSnapshot, *, nodes_read: bool) -> Iterator[Problem]
     if pool.troubles and not has_recovered:
         # The errors explain the missing nodes and the state, so all of them are one problem.
         subject = f"pool {pool.name} {state}".rstrip()
-        yield Problem(message=": ".join(filter(None, [subject, count, _reasons(pool.troubles)])), next=details)
+        message = ": ".join(filter(None, [subject, count, _reasons(pool.troubles)]))
+        yield Finding.unmet("pool-error", message, fix=details)
         return
     if count:
         # The cloud lowers the target before the Nodes are gone.
         is_shrinking = pool.expected < pool.ready <= pool.expected + len(pool.leaving)
-        advice = wait if busy else f"see scaler pool show {pool.name}"
-        yield Problem(message=f"pool {pool.name}: {count}", next=advice, warning=busy or is_shrinking)
+        kind = FindingKind.note if busy or is_shrinking else FindingKind.unmet
+        fix = wait if busy else f"see scaler pool show {pool.name}"
+        yield Finding(kind, "pool-size", f"pool {pool.name}: {count}", fix)
     if pool.troubles:
         message = f"pool {pool.name} has all its nodes, after an earlier error: {_reasons(pool.troubles)}"
-        yield Problem(message=message, next=details, warning=True)
+        yield Finding(FindingKind.note, "pool-recovered", message, details)
     elif state:
-        is_harmless = has_recovered and pool.state == "degraded"
-        yield Problem(message=f"pool {pool.name} {state}", next=details, warning=is_harmless)
+        kind = FindingKind.note if has_recovered and pool.state == "degraded" else FindingKind.unmet
+        yield Finding(kind, "pool-state", f"pool {pool.name} {state}", details)
 
 
-def _failed_servers(pool: PoolSnapshot) -> Iterator[Problem]:
+def _failed_servers(pool: PoolSnapshot) -> Iterator[Finding]:
     for name in pool.failed_servers:
-        yield Problem(
-            message=f"pool {pool.name}: the added server {name} has failed", next=f"scaler remove-node {name}"
-        )
+        message = f"pool {pool.name}: the added server {name} has failed"
+        yield Finding.unmet("server-failed", message, fix=f"scaler remove-node {name}", subject=name)
 
 
 def _reasons(errors: Sequence[PoolError]) -> str:
@@ -101,19 +100,19 @@ def _reasons(errors: Sequence[PoolError]) -> str:
     return "; ".join(sentences.values())
 
 
-def _cordons(status: CloudStatus, pool: PoolSnapshot) -> Iterator[Problem]:
-    """Report the pool's cordoned nodes; that is a warning unless none is left, and no change explains it."""
+def _cordons(status: CloudStatus, pool: PoolSnapshot) -> Iterator[Finding]:
+    """Report the pool's cordoned nodes; they make it unhealthy if no other is left, and no change explains that."""
     if not pool.cordoned:
         return
     message = f"pool {pool.name}: {cordons.describe(pool.cordoned, pool.joined)}"
     staying = [name for name in pool.cordoned if name not in pool.leaving]
     if not staying or pool.state in {"changing", "deleting"} or cordons.is_changing(status):
-        yield Problem(message=message, next="wait until the change ends, then: scaler status", warning=True)
+        yield Finding(FindingKind.note, "nodes-cordoned", message, "wait until the change ends, then: scaler status")
         return
     own_runs = [run for run in status.runs if set(run.hosts).intersection(staying)]
-    advice = own_runs[-1].next if own_runs else cordons.uncordon_advice(staying)
+    fix = own_runs[-1].next if own_runs else cordons.uncordon_advice(staying)
     is_outage = cordons.is_outage(len(pool.cordoned), ready=pool.ready, ready_in_cluster=status.ready or 0)
-    yield Problem(message=message, next=advice, warning=not is_outage)
+    yield Finding(FindingKind.unmet if is_outage else FindingKind.action, "nodes-cordoned", message, fix)
 
 
 def collect(session: CloudSession) -> CloudStatus:
@@ -128,7 +127,7 @@ def collect(session: CloudSession) -> CloudStatus:
         "the lease": lambda: lease.summary(session.kube.get(resources.LEASES, namespace="kube-system")),
     }
     results = run_each(work, lambda what: work[what](), seconds=SECONDS)
-    # This finds only a warning, so a kubeconfig does not need the rights for it.
+    # This finds nothing unhealthy, so a kubeconfig does not need the rights for it.
     dns = results.pop("DNS")
     answered = {what: None if isinstance(result, ScalerError) else result for what, result in results.items()}
     pools: tuple[Pool, ...] | None = answered["the pools"]  # type: ignore[assignment]
@@ -202,16 +201,16 @@ def _read_failed_servers(
     return run_each(with_errors, read, seconds=SECONDS)
 
 
-def error(status: CloudStatus, found: Sequence[Problem]) -> ScalerError | None:
-    """Return the error to exit with; None if there are no problems except warnings."""
+def error(status: CloudStatus, found: Sequence[Finding]) -> ScalerError | None:
+    """Return the error to exit with; None if no problem is unmet."""
     if status.pools is None and not status.api:
         why = "\n".join(f"{each.what}: {each.why}" for each in status.unknown)
         return UnreachableError(f"neither the cloud nor the API of cluster {status.cluster} answers\n{why}")
-    errors = [problem for problem in found if not problem.warning]
+    errors = of_kind(found, FindingKind.unmet)
     if not errors:
         return None
     count = "1 problem" if len(errors) == 1 else f"{len(errors)} problems"
-    return PreflightError(f"{count} in cluster {status.cluster}", hint=errors[0].next)
+    return PreflightError(f"{count} in cluster {status.cluster}", hint=errors[0].fix)
 
 
 def _with_nodes(pool: Pool, all_nodes: Sequence[Node]) -> PoolSnapshot:

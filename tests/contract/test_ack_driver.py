@@ -707,10 +707,12 @@ def test_tests_the_permissions_that_read_and_lists_every_action(ack: Cloud, serv
         "DescribeClusterNodePools": True,
         "DescribeClusterNodePoolDetail": True,
         "DescribeClusterNodes": False,
+        "DescribeScalingInstances": True,
     }
     assert set(granted) == {name[1:] for name in dir(server) if re.match("_[A-Z]", name)}
     assert {request.method for request in server.record} == {"GET"}
-    assert [each.name for each in ack.permissions([]) if each.granted] == ["cs:DescribeClusterNodePools"]
+    without_pools = [each.name for each in ack.permissions([]) if each.granted]
+    assert without_pools == ["cs:DescribeClusterNodePools", "ess:DescribeScalingInstances"]
 
 
 @pytest.mark.parametrize(

@@ -302,9 +302,9 @@ def test_given_nodes_leave_and_no_others(rig: Rig) -> None:
     assert (pool.target, len(rig.ready(pool))) == (2, 2)
 
 
-def test_removing_a_missing_node_changes_nothing(rig: Rig) -> None:
-    envelope = rig.run("remove-node", "web-9999", "--yes")
-    assert (envelope["data"]["changed"], envelope["data"]["present"]) == (False, ["web-9999"])
+def test_removing_an_unknown_node_is_refused(rig: Rig) -> None:
+    envelope = rig.run("remove-node", "web-9999", "--yes", exit_code=4)
+    assert [each["cause"] for each in envelope["findings"]] == ["unknown-name"]
 
 
 def test_masters_are_added_once_and_only_where_the_customer_owns_them(rig: Rig) -> None:

@@ -81,7 +81,7 @@ def test_the_next_run_resumes_rebalancing_if_this_one_cannot(
         return suspend(*request)
 
     monkeypatch.setattr(server, f"_{SUSPEND}", suspend_and_deny)
-    assert "aws autoscaling resume-processes" in rig.run(*SHRINK)["data"]["warnings"][-1]
+    assert "aws autoscaling resume-processes" in str(rig.run(*SHRINK)["data"]["later"])
     assert server.suspended(rig.pools["web"]) == {"AZRebalance"}
     server.clear_record()
     rig.run("scale", "--pool", "web", "--to", "2", "--yes")

@@ -59,7 +59,8 @@ def test_warns_if_removing_given_nodes_makes_the_zones_uneven(rig: Rig) -> None:
     one = rig.run("remove-node", first[0], "--plan")["data"]["plan"]["warnings"]
     (both,) = rig.run("remove-node", *first, "--plan")["data"]["plan"]["warnings"]
     assert one == []
-    assert f"0 in {ZONES[rig.provider.kind][0]}" in both
+    assert "uneven" in both
+    assert ("may terminate" in both) == (rig.provider.kind == "eks")
 
 
 @GKE

@@ -12,6 +12,8 @@ from unittest.mock import patch
 
 import pytest
 
+from scaler.cloud.servers import record
+from scaler.errors import StepError
 from scaler.gateways.kube import ForbiddenError, Kube, resources
 from scaler.gateways.kube import lease as leases
 from scaler.model.pools import Instance
@@ -95,7 +97,7 @@ def test_servers_join_once_and_are_kept_when_they_leave(rig: Rig) -> None:
     cloud(rig).account.servers[second].times_out = True
     plan = printed_plan(rig, "add-node", first, second, "--pool", "web")
     assert f"system disk is erased: {first} (old-database, 10.0.0.9), {second}" in plan
-    assert "data disks" in plan
+    assert ("data disks are erased" in plan) == (rig.provider.kind == "tke")
     data = add(rig, first, second)["data"]
     assert data["nodes"] == {first: f"node-{first}", second: f"node-{second}"}
     assert data["added"] == list(data["nodes"].values())
@@ -391,11 +393,34 @@ def test_a_server_that_cannot_be_read_is_not_erased(rig: Rig) -> None:
 def test_status_fails_for_a_failed_server_after_its_run_is_abandoned(rig: Rig) -> None:
     (name,) = ids(rig, 1)
     cloud(rig).account.servers[name].fails = "the disk is too small"
-    run = add(rig, name, exit_code=13)["data"]["run"]
+    rig.provider.fleet.seconds = 3600
+    wait_at_most(rig, 1)
+    run = add(rig, name, exit_code=21)["data"]["run"]
+    rig.provider.fleet.finish_all()
+    rig.provider.fleet.seconds = 0.05
+    wait_at_most(rig, 60)
     rig.run("runs", "abandon", run, "--yes")
     hint = rig.run("status", exit_code=4)["error"]["hint"]
     follow(rig, f": {hint}")
     assert (cloud(rig).retained, rig.run("status")["data"]["problems"]) == ([name], [])
+
+
+@ACK
+def test_a_resumed_run_is_not_done_for_a_server_that_did_not_join(rig: Rig) -> None:
+    (name,) = ids(rig, 1)
+    rig.provider.faults.refuse.add(name)
+    with patch("scaler.cloud.steps.add_servers.one_node.note_growth", side_effect=StepError("stopped")):
+        add(rig, name, "i-other", exit_code=9)
+    record.settle(Kube.connect(rig.api.kubeconfig), [name])
+    assert list(rig.run("runs", "resume", "--yes", exit_code=2)["data"]["later"]) == [name]
+
+
+@TKE
+def test_a_member_of_a_scaling_group_is_not_erased(rig: Rig) -> None:
+    (name,) = ids(rig, 1)
+    response = {"ExistedInstanceSet": [{"InstanceId": name, "Usable": True, "AutoscalingGroupId": "asg-9"}]}
+    with patch.object(rig.provider, "_DescribeExistedInstances", return_value=response):
+        assert "asg-9" in add(rig, name, exit_code=4)["error"]["message"]
 
 
 @TKE

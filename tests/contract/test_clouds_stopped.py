@@ -43,7 +43,7 @@ def test_a_pool_grows_beside_a_stopped_node_and_warns(rig: Rig, kind: str, state
     stopped = stop(rig, add_pool(rig, kind), state)
     data = rig.run(*SCALE, "--to", "5")["data"]
     assert len(data["added"]) == 2
-    assert stopped.node in " ".join(data["warnings"])
+    assert data["later"].keys() == {stopped.node}
 
 
 @KINDS

@@ -189,8 +189,8 @@ def test_plan_and_result_warn_that_a_prepaid_machine_is_not_terminated(rig: Rig)
     prepaid, other = pool.machines[:2]
     either(rig).prepaid.add(prepaid.id)
     data = rig.run("remove-node", prepaid.node, other.node, "--max-unavailable", "2", "--yes")["data"]
-    for warnings in (data["plan"]["warnings"], data["warnings"]):
-        assert [prepaid.id in each for each in warnings if "prepaid" in each] == [True]
+    assert [prepaid.id in each for each in data["plan"]["warnings"] if "prepaid" in each] == [True]
+    assert data["later"] == {prepaid.id: naming("prepaid", "subscription")}
     assert (either(rig).retained, pool.target, len(pool.machines)) == ([prepaid.id], 1, 1)
 
 
@@ -229,8 +229,8 @@ def test_deleting_a_pool_warns_about_its_prepaid_machines(rig: Rig) -> None:
     prepaid = add_fast(rig, 2).machines[0]
     either(rig).prepaid.add(prepaid.id)
     data = rig.run("pool", "delete", "fast", "--yes")["data"]
-    for warnings in (data["plan"]["warnings"], data["warnings"]):
-        assert [prepaid.id in each for each in warnings if "prepaid" in each] == [True]
+    assert [prepaid.id in each for each in data["plan"]["warnings"] if "prepaid" in each] == [True]
+    assert data["later"] == {prepaid.id: naming("prepaid", "subscription")}
 
 
 @TKE

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.cli.output.console import out, paragraph
 from scaler.cloud.check import AccessCheck
-from scaler.model.findings import Finding
+from scaler.jobs.readiness.result import Passed
+from scaler.model.findings import FindingKind
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -22,11 +23,11 @@ _WORDS = {"untested": "not tested", "permission-denied": "denied", "request-fail
 
 def of_job(check: JobCheck) -> AccessCheck:
     """Return the check of a job as a line of this report."""
-    if check.result == "ok":
+    if isinstance(check, Passed):
         return AccessCheck("job", "jobs", summary=check.message)
-    if check.result == "refused":
-        return AccessCheck("job", "jobs", problem=Finding.unmet("job-refused", check.message, fix=check.hint))
-    return AccessCheck("job", "jobs", problem=Finding.action("job-at-risk", check.message, fix=check.hint))
+    if check.kind is FindingKind.note:
+        return AccessCheck("job", "jobs", summary=str(check), is_tested=False)
+    return AccessCheck("job", "jobs", problem=check)
 
 
 def data(report: AccessReport) -> dict[str, Any]:

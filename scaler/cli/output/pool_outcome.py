@@ -12,6 +12,7 @@ from scaler.cli.output import replacement_view
 from scaler.cli.output.console import lines, out
 from scaler.cli.output.hints import add_cluster_option
 from scaler.errors import CloudError, PartialError, ScalerError, StillGoingError
+from scaler.model.findings import FindingKind, of_kind
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -20,8 +21,8 @@ if TYPE_CHECKING:
 
     from scaler.engine.run import Outcome
     from scaler.model.cloud_status import CloudStatus
+    from scaler.model.findings import Finding
     from scaler.model.pools import Instance, Pool
-    from scaler.plan.health import Problem
     from scaler.plan.pool_plan import PoolPlan
 
 
@@ -151,12 +152,12 @@ def show_pool(pool: Pool, instances: Sequence[Instance]) -> None:
         console.print("  " + "  ".join(filter(None, words)))
 
 
-def view(status: CloudStatus, problems: Sequence[Problem]) -> Group:
+def view(status: CloudStatus, problems: Sequence[Finding]) -> Group:
     """Return the status of a managed cluster as one screen."""
     return Group(*_parts(status, problems))
 
 
-def _parts(status: CloudStatus, problems: Sequence[Problem]) -> Iterator[RenderableType]:
+def _parts(status: CloudStatus, problems: Sequence[Finding]) -> Iterator[RenderableType]:
     yield _line(f"cluster {status.cluster}  {status.kind} in {status.region}  {status.at:%Y-%m-%d %H:%M:%S} UTC")
     yield _line(f"API {'answers' if status.api else 'does not answer'}  Kubernetes {status.version or 'not known'}")
     yield _table(status.pools or ())
@@ -167,7 +168,8 @@ def _parts(status: CloudStatus, problems: Sequence[Problem]) -> Iterator[Rendera
     if status.lock is not None:
         yield _line(f"lock: {status.lock.sentence}")
     for problem in problems:
-        yield _line(f"{'!' if problem.warning else '✗'} {problem.message}", "yellow" if problem.warning else "red")
-        yield _line(f"  next: {add_cluster_option(problem.next)}")
-    if not problems:
+        mark, style = ("✗", "red") if problem.kind is FindingKind.unmet else ("!", "yellow")
+        yield _line(f"{mark} {problem.message}", style)
+        yield _line(f"  next: {add_cluster_option(problem.fix)}")
+    if not of_kind(problems, FindingKind.unmet):
         yield _line("healthy", "bold green")

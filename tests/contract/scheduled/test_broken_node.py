@@ -66,7 +66,7 @@ def test_a_node_that_breaks_during_the_growth_is_not_waited_for(cloud: CloudClus
     growth = cloud.start(lambda: cloud.scale("--to", "4"))
     cloud.clock.sleep(30)
     name = break_one(cloud)
-    assert naming(name, "not Ready") in growth.result()["data"]["warnings"]
+    assert growth.result()["data"]["later"][name] == naming("not Ready")
 
 
 @on("gke")

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from alibabacloud_cs20151215 import models
 
-from scaler.cloud import pool_tags
+from scaler.cloud import pool_tags, secrets
 from scaler.cloud.providers.ack import errors
 from scaler.errors import NotOfferedError
 from scaler.model.pools import Instance, Pool, PoolError, Progress
@@ -77,6 +77,8 @@ def pool_of(response: Any) -> Pool:  # noqa: ANN401 - as above
         response.scaling_group,
         response.auto_scaling,
     )
+    if node_config := response.kubernetes_config:
+        secrets.learn_user_data(node_config.user_data, node_config.pre_user_data)
     status_name = (status.state if status else "") or ""
     failed = (status and status.failed_nodes) or 0
     actual = max(((status and status.total_nodes) or 0) - failed, 0)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal
 import boto3
 from botocore.config import Config
 
+from scaler.cloud import secrets
 from scaler.cloud.providers.eks import responses
 from scaler.cloud.providers.eks.errors import is_missing, translate
 from scaler.errors import CloudError
@@ -70,7 +71,9 @@ class EksApi:
         """Return the user data of a launch template, in base64."""
         describe = self.client("ec2").describe_launch_template_versions
         found = self.calls.read(partial(describe, LaunchTemplateId=template, Versions=[version]))
-        return "".join(each["LaunchTemplateData"].get("UserData", "") for each in found["LaunchTemplateVersions"])
+        encoded = "".join(each["LaunchTemplateData"].get("UserData", "") for each in found["LaunchTemplateVersions"])
+        secrets.learn_user_data(encoded)
+        return encoded
 
     def names(self) -> Iterator[str]:
         """Yield the names of all nodegroups."""

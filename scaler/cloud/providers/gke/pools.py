@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 import grpc
 from google.cloud import container_v1 as container
 
-from scaler.cloud import pool_tags
+from scaler.cloud import pool_tags, secrets
 from scaler.cloud.providers.gke.errors import cause_of
 from scaler.cloud.providers.gke.groups import InstanceGroup
 from scaler.errors import InputError
@@ -47,6 +48,7 @@ _OUTPUT_ONLY_INSIDE = (
 )
 _OWN_LABELS = "goog-"
 # GKE adds this label and taint to a pool with a sandbox, and refuses them in a request.
+_SECRET_METADATA = re.compile(r"user-data|script|password|secret|token")
 _SANDBOX = "sandbox.gke.io/runtime"
 # GKE adds this taint to a pool of Arm machines. Another machine type may have another architecture.
 _ARCHITECTURE = "kubernetes.io/arch"
@@ -54,6 +56,7 @@ _ARCHITECTURE = "kubernetes.io/arch"
 
 def pool_of(response: container.NodePool, sizes: Sequence[tuple[int, int]]) -> Pool:
     """Return a pool; ``sizes`` has the target and the present number of machines of each of its groups."""
+    secrets.learn_user_data(*(text for key, text in response.config.metadata.items() if _SECRET_METADATA.search(key)))
     least, most = _bounds(response)
     policy = response.autoscaling.location_policy
     pool_errors = tuple(_pool_error("", each) for each in response.conditions)

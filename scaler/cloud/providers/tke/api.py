@@ -121,6 +121,7 @@ class Native(Response):
     ready_replicas: int = 0
     instance_types: tuple[str, ...] = ()
     custom_image: str = ""
+    lifecycle: dict[str, str | None] = {}
 
 
 class NodePool(Response):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 from typing import TYPE_CHECKING, Any
 
-from scaler.cloud import pool_tags
+from scaler.cloud import pool_tags, secrets
 from scaler.model.pools import Instance, Pool, PoolError
 
 if TYPE_CHECKING:
@@ -42,6 +42,7 @@ def is_prepaid(charge_type: str) -> bool:
 
 def pool_of(response: api.NodePool) -> Pool:
     """Return the pool in TKE's response."""
+    secrets.learn_user_data(*response.native.lifecycle.values())
     return Pool.model_validate(
         {
             "id": response.node_pool_id,
