@@ -70,6 +70,8 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
             f"{named.name} is a worker already: {name} would be removed without a replacement",
             hint=f"scaler remove-node {name}; or name a host on standby",
         )
+    if not remove.choose(cluster, state, [name], dead=request.dead):
+        raise InputError(f"{name} is not a worker", hint="workers: " + host_list(h.name for h in cluster.working()))
     removal = remove.prepare(
         session,
         [name],
@@ -81,8 +83,6 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
         joining=not (named and named in cluster.workers and state.node(named.name)),
         progress=progress,
     )
-    if removal.empty:
-        raise InputError(f"{name} is not a worker", hint="workers: " + host_list(h.name for h in cluster.working()))
     hosts = [named] if named else spares(session, removal.hosts[0], request.excluded)
     plan = replace_node.plan(_addition(session, state, hosts, removal.hosts[0], progress), removal)
     if not plan.joins:

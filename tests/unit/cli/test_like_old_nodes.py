@@ -86,7 +86,7 @@ def test_the_result_names_a_failing_daemonset(site: Site, status: JsonObject, re
     add_agent(site.kube, "n3", status)
     event = {"type": "Warning", "reason": "FailedMount", "message": "nfs", "involvedObject": {"name": "agent-x"}}
     site.kube.add("Event", "agent-x.1", "default", **event)
-    assert naming("n3", "default/agent", "agent-x", reason) in site.must_pass(*ADD)["data"]["warnings"]
+    assert site.must_pass(*ADD)["data"]["later"]["n3"] == naming("default/agent", "agent-x", reason)
 
 
 def test_a_pod_that_is_starting_is_no_failure(site: Site) -> None:
@@ -99,7 +99,7 @@ def test_a_pod_that_is_starting_is_no_failure(site: Site) -> None:
 def test_a_daemonset_that_is_broken_or_for_other_nodes_is_ignored(site: Site, agent: JsonObject, mode: str) -> None:
     configure(site.live, verify_daemonsets=mode)
     add_agent(site.kube, "n3", NO_IMAGE, **agent)
-    assert naming("default/agent") not in site.must_pass(*ADD)["data"]["warnings"]
+    assert naming("default/agent") not in [each["message"] for each in site.must_pass(*ADD)["findings"]]
 
 
 @pytest.mark.parametrize("way", ["fix", "warn", "rollback"])
@@ -132,7 +132,7 @@ def test_daemonsets_that_cannot_be_read_are_reported(site: Site, mode: str, exit
 
 def test_a_daemonset_that_the_startup_taint_keeps_off_is_named_too(fleet: FakeReboots) -> None:
     add_agent(fleet.kube, "w6", NO_IMAGE)
-    assert naming("w6", "ErrImagePull") in change("add-node", "w6")[1]["warnings"]
+    assert change("add-node", "w6")[1]["later"]["w6"] == naming("ErrImagePull")
 
 
 def test_only_the_node_with_the_failing_pod_stays_cordoned(fleet: FakeReboots) -> None:
@@ -158,9 +158,11 @@ def test_an_address_that_an_old_node_reaches_fails_the_new_one_even_if_another_i
     assert "n3" not in site.kube.of("Node")
 
 
-def test_an_address_that_no_node_reaches_is_a_warning(site: Site) -> None:
+def test_an_address_that_no_node_reaches_is_not_verified(site: Site) -> None:
     block(site, {QUEUE: "m1 n1 n2 n3"})
-    assert naming(QUEUE, "scaler verify n3") in site.must_pass(*ADD)["data"]["warnings"]
+    code, envelope = site.run(*ADD)
+    assert (code, envelope["data"]["added"]) == (2, ["n3"])
+    assert envelope["data"]["later"]["n3"] == naming(QUEUE, "scaler verify n3")
 
 
 def test_an_address_that_only_workers_reach_fails_no_master(site: Site) -> None:

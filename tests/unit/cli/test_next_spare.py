@@ -79,7 +79,7 @@ def test_scale_takes_the_next_host_and_reports_the_faulty_one(fleet: FakeReboots
     code, data = change(*GROW)
     assert (code, data["added"], data["failed"], workers(fleet), unfinished()) == (0, ["w5"], {}, {*OLD, "w5"}, [])
     assert data["plan"]["candidates"] == {"w5": ["join"], "w6": ["join"], "w7": ["join"]}
-    assert list(data["passed_over"]) == list(data["later"]) == data["measures"]["failed_joins"] == ["w4"]
+    assert list(data["passed_over"]) == data["measures"]["failed_joins"] == ["w4"]
     assert "w4" in invoke_cli(*data["later"]["w4"].rpartition("scaler ")[2].split()).stdout
 
 
@@ -87,7 +87,7 @@ def test_only_the_missing_hosts_are_taken_and_only_from_the_pool(fleet: FakeRebo
     fail_on(fleet, "w4")
     result = invoke_cli("scale", "--pool", "web", "--to", "5", "--yes")
     assert (result.exit_code, workers(fleet)) == (0, {*OLD, "w6", "w7"})
-    assert result.stdout == naming("w4 is replaced by w7", "no such image")
+    assert result.stdout == naming("later: w4", "its join failed", "no such image")
 
 
 def test_a_host_that_the_plan_did_not_name_is_not_taken(fleet: FakeReboots) -> None:

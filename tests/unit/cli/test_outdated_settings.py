@@ -60,7 +60,8 @@ def test_status_names_older_settings_and_stays_healthy(plane: WholeCluster) -> N
 )
 def test_a_plan_names_older_settings(plane: WholeCluster, command: str) -> None:
     edit_inventory(plane, pause_image="example.com/pause:4")
-    assert succeed(*command.split(), "--plan") == naming("w4 are older", "m1, w1, w2, w3 are not compared", NEXT)
+    assert succeed(*command.split(), "--plan") == naming("later:", "w4 are older", NEXT)
+    assert succeed(*command.split(), "--plan", "--verbose") == naming("m1, w1, w2, w3 are not compared", NEXT)
 
 
 def test_status_names_nodes_without_a_new_label_of_their_pool(plane: WholeCluster) -> None:

@@ -216,7 +216,9 @@ def test_a_quota_needs_room_for_the_new_node_and_one_other(site: Site, used: str
 def test_a_check_that_needs_refused_privileges_is_not_run(site: Site) -> None:
     site.require("Pod", restricted, "violates PodSecurity")
     argv = ("verify", "n1", "--checks", "join,full-mtu,host-reaches")
-    data = site.must_pass(*argv)["data"]
+    code, envelope = site.run(*argv)
+    data = envelope["data"]
+    assert code == 2
     skipped = {each["check"]: each["reason"] for each in data["nodes"][0]["checks"] if each["outcome"] == "not run"}
     assert skipped.keys() == {"full-mtu", "host-reaches"}
     assert all("violates PodSecurity" in reason for reason in skipped.values())

@@ -90,7 +90,7 @@ def test_a_plan_has_the_hosts_their_labels_and_the_requested_size(live: FakeSess
 def test_the_present_size_is_nothing_to_do(live: FakeSession) -> None:
     del live
     lines = printed("scale", "--workers", "1").splitlines()
-    assert lines == [naming("m1, w1", "not compared"), naming("1 workers", "already")]
+    assert lines == [naming("1 workers", "already")]
 
 
 def test_too_few_hosts_exit_with_2_with_partial(live: FakeSession) -> None:

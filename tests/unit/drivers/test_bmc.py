@@ -96,7 +96,8 @@ def test_a_removal_does_not_rely_on_the_bmc_of_another_machine(site: Site, optio
     if option:
         site.lose("n1", running=False)
     code, data = scaler(f"remove-node n1 --yes {option}")
-    assert (code, step in steps(data), naming("n1", str(OTHER)) in data["plan"]["warnings"]) == (0, False, True)
+    assert (code, step in steps(data)) == (0 if option else 2, False)
+    assert data["later"]["n1"] == naming(str(OTHER))
 
 
 def test_a_rollback_shuts_down_no_host_with_the_bmc_of_another_machine(site: Site) -> None:
