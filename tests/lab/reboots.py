@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from scaler.lab.tools import wait_until
+from scaler.plan.drain.annotations import SAFE_VOLUMES
 from tests.lab.workloads import MARK, budget, create, deployment, manifest, places
 
 if TYPE_CHECKING:
@@ -65,6 +66,8 @@ def under_requests(cluster: Cluster) -> Iterator[dict[str, list[str]]]:
         address = cluster.kubectl("get", "service", "web", "-o", "jsonpath={.spec.clusterIP}")
         pod = client["spec"]["template"]["spec"]
         pod |= {"terminationGracePeriodSeconds": 15, "volumes": [{"name": "s", "hostPath": {"path": "/srv/shared"}}]}
+        # All hosts share that directory.
+        client["spec"]["template"]["metadata"]["annotations"] = {SAFE_VOLUMES: "s"}
         mounts = [{"name": "s", "mountPath": "/shared"}]
         pod["containers"][0] |= {"command": ["sh", "-c", CLIENT, address], "volumeMounts": mounts}
         create(cluster, client)

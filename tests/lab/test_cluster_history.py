@@ -13,6 +13,7 @@ import yaml
 from scaler.app.session import read_cluster
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import CLIENT, CertificateSubject, Pair, issue
+from scaler.plan.drain.annotations import SAFE_VOLUMES
 from tests.lab.conftest import NAME, running_cluster
 
 if TYPE_CHECKING:
@@ -67,7 +68,8 @@ def run_pod_on(cluster: Cluster, name: str) -> None:
             "nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "preference": there}]}
         },
     }
-    spec = {"selector": {"matchLabels": {"app": "a"}}, "template": {"metadata": {"labels": {"app": "a"}}, "spec": pod}}
+    metadata = {"labels": {"app": "a"}, "annotations": {SAFE_VOLUMES: "host"}}
+    spec = {"selector": {"matchLabels": {"app": "a"}}, "template": {"metadata": metadata, "spec": pod}}
     deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "a"}, "spec": spec}
     cluster.kubectl("create", "-f", "-", stdin=json.dumps(deployment))
     cluster.kubectl("rollout", "status", "deployment/a", "--timeout=50s")

@@ -144,7 +144,9 @@ def where(cluster: Cluster, pod: str) -> str:
 
 
 def remove(cluster: Cluster, name: str, *more: str) -> tuple[int, dict[str, Any]]:
-    return cluster.change("remove-node", name, *more)
+    # All hosts share the directory of the database's volumes, which scaler cannot know.
+    consent = () if "--dead" in more else ("--allow-volume-loss",)
+    return cluster.change("remove-node", name, *more, *consent)
 
 
 def groups(cluster: Cluster) -> dict[str, set[str]]:

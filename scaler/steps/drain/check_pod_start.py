@@ -61,7 +61,8 @@ class CheckPodStart(NoUndo):
         finally:
             # An earlier run that was killed may have left its namespace.
             for run in context.runs:
-                context.warn(_namespace(context, run).clean_up())
+                if leftover := _namespace(context, run).clean_up():
+                    context.warn(leftover)
         return {}
 
 

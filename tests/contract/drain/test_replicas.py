@@ -11,7 +11,7 @@ from scaler.plan.plan import Drain
 from tests.contract.drain import objects
 from tests.contract.drain.objects import budget, deployment
 from tests.contract.drain.site import until
-from tests.messages import naming
+from tests.messages import naming, texts
 
 pytestmark = [pytest.mark.cloud, pytest.mark.api_server]
 
@@ -63,7 +63,7 @@ def test_where_no_second_pod_can_run_the_plan_names_the_outage_and_the_drain_end
         objects.stateful_set("db"),
         deployment("files", volumes=objects.claim("many")),
     )
-    assert sorted(site.plan([old], DRAIN).warnings) == [
+    assert sorted(texts(site.plan([old], DRAIN).warnings)) == [
         naming(old, "Deployment", f"{site.name}/disk", "no Ready pod", "rwo-a"),
         naming(f"{site.name}/no-surge", "maxSurge 0"),
         naming(f"{site.name}/opted-out", "scaler.dev/surge=false"),

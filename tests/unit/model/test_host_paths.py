@@ -9,8 +9,8 @@ from tests.unit.workloads import pod
 
 
 def paths_of(path: str, *mounts: dict[str, Any], kind: str = "", key: str = "containers") -> list[str]:
-    containers = [{"volumeMounts": [{"name": "host", **mount}]} for mount in mounts or ({},)]
-    user = pod("db-0", volumes=[{"name": "host", "hostPath": {"path": path, "type": kind}}], **{key: containers})
+    spec: dict[str, Any] = {key: [{"volumeMounts": [{"name": "host", **mount}]} for mount in mounts or ({},)]}
+    user = pod("db-0", volumes=[{"name": "host", "hostPath": {"path": path, "type": kind}}], **spec)
     return data_paths(user, user.spec.volumes[0])
 
 

@@ -119,7 +119,7 @@ def test_a_pod_with_two_budgets_is_refused(live: FakeSession) -> None:
 
 def test_the_plan_names_the_finalizers_of_the_node(live: FakeSession) -> None:
     live.fakes.kube.of("Node")["n1"]["metadata"]["finalizers"] = ["example.test/node"]
-    assert any("example.test/node" in warning.message for warning in plan(live, "n1").warnings)
+    assert any("example.test/node" in each.message for each in plan(live, "n1").findings)
 
 
 def test_a_pod_that_tolerates_the_cordon_is_named_and_replaced_once_the_node_is_deleted(live: FakeSession) -> None:
