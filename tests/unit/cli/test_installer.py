@@ -64,7 +64,7 @@ def test_the_plan_and_the_result_have_the_lines_and_what_not_to_run() -> None:
         text = invoke_cli("add-node", "n1", option).stdout.partition("later: kubeasz: ")[2]
         assert "Do not run ezctl" in text
         assert f"\n  add to [kube_node]: {N1}\n" in text
-        assert "removes rotateCertificates on n1" in text
+        assert "rotateCertificates" not in text
 
 
 @pytest.mark.usefixtures("live")
