@@ -5,7 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
+from pydantic import SecretStr
 
+from scaler.gateways import inventory
+from scaler.model.registries import RegistryAccess
 from tests.unit.cli.applying import apply
 from tests.unit.cli.commands import run_json
 from tests.unit.cli.vault_cluster import VaultCluster
@@ -94,3 +97,17 @@ def test_a_master_joins_with_encrypted_keys_and_files(cluster: VaultCluster) -> 
     assert run_json("add-master", "m6", "--allow-even", "--yes").get("error") is None
     assert cluster.machines["m6"].files["/etc/own"] == "plain"
     assert "ANSIBLE_VAULT" not in str(cluster.machines["m6"].files)
+
+
+def test_values_from_many_encrypted_files_are_not_masked(cluster: VaultCluster) -> None:
+    """Ansible itself reads so many files, and from ansible-core 2.22 on, it masks their values in what it prints."""
+    for name in ("m1", "w1", "w2", "w3"):
+        cluster.write(f"host_vars/{name}.yml", encrypt("ansible_become_password: ubuntu\nansible_port: 22022\n"))
+    cluster.write("group_vars/all/logins.yml", encrypt("registries: {localhost: {username: nodes, password: hunter2}}"))
+    cluster.write("group_vars/workers.yml", "kubelet_config: {staticPodPath: /home/ubuntu/pods}")
+    read = inventory.read(cluster.directory)
+    worker = read.hosts()["w1"]
+    login = read.settings.registries["localhost"]
+    assert (worker.connection.sudo_password, worker.connection.port) == (SecretStr("ubuntu"), 22022)
+    assert worker.variables["kubelet_config"] == {"staticPodPath": "/home/ubuntu/pods"}
+    assert login == RegistryAccess(username="nodes", password=SecretStr("hunter2"))
