@@ -267,12 +267,13 @@ def next_times(
         if coming:
             data["week"] = coming.model_dump(mode="json")
             report.warn(*coming.findings)
+        if coming and coming.pools:
+            report.warn(readiness.offline_note(known.inventory))
 
         def show() -> None:
             jobs_view.show_next(chosen, due)
             if coming:
                 week_view.show(coming)
-                jobs_view.show_checks([readiness.offline_note(known.inventory)] if coming.pools else [])
 
         report.result(data, show)
 

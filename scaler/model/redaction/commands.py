@@ -14,10 +14,11 @@ from scaler.model.redaction import forms
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-# A path, a variable of the shell, an operator, a version or an address, an option, or a name in lower case.
 _PLAIN = re.compile(
-    r"\.{0,2}/[\w./-]*|\$\{?\w+\}?;?|[\d&|;<>(){}]{0,4}|v?\d+(\.\d+)+|-[A-Za-z]{1,4}"
-    r"|(--)?[a-z]{1,15}\d?([._-][a-z]{1,15}\d?)*;?"
+    # A path, also after a redirection; a variable of the shell; an operator.
+    r"[\d<>]{0,3}\.{0,2}/[\w./-]*;?|\$\{?\w+\}?;?|[\d&|;<>(){}]{0,4}"
+    # A version or an address; short options; a long option or a name in lower case.
+    r"|v?\d+(\.\d+)+|-[A-Za-z]{1,4}|(--)?[a-z]{1,15}\d?([._-][a-z]{1,15}\d?)*;?"
 )
 _ASSIGNMENT = re.compile(r"(-*[A-Za-z_][\w.-]*)=(.*)", re.DOTALL)
 # The options with which curl, sshpass, redis-cli and many others take a password.

@@ -112,7 +112,7 @@ def test_check_reports_differences_and_changes_nothing(own: OwnCluster) -> None:
     record = own.timer("drift", "03 02:00", exit_code=32)
     assert (record["differs"], len(record["ran"])) == (["w1", "w4"], 1)
     assert f"{sample} 2" in own.metrics()
-    (sent,) = own.notifications()
+    (sent,) = [each for each in own.notifications() if each["result"] != "done"]
     assert sent["text"] == naming("w1")
     assert sent["text"] == naming("w4")
     assert own.hosts.state() == state

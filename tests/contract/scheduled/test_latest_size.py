@@ -46,7 +46,8 @@ def test_the_nodes_of_a_killed_shrink_return_without_a_drain(cluster: Scheduled)
     record = cluster.timer("up", "03 06:00")
     assert (record["added"], record["removed"], cluster.kube.evicted) == ([], [], [])
     assert (cluster.size(), cluster.unfinished()) == (6, [])
-    assert [(each["job"], each["result"]) for each in cluster.notifications()] == [("down", "interrupted")]
+    failures = [each for each in cluster.notifications() if each["result"] != "done"]
+    assert [(each["job"], each["result"]) for each in failures] == [("down", "interrupted")]
 
 
 def test_a_host_past_the_point_of_no_return_is_finished_and_does_not_count_for_max_change(own: OwnCluster) -> None:

@@ -13,6 +13,7 @@ from tests.fakes.controllers import before
 from tests.fakes.scheduled import scale_job
 from tests.messages import naming
 from tests.released.shape import assert_keeps
+from tests.unit.cli.applying import change_settings
 
 if TYPE_CHECKING:
     from tests.fakes.scheduled import OwnCluster
@@ -22,7 +23,7 @@ DOWN = scale_job("20:00", to=2)
 
 def assert_is_reported(own: OwnCluster, cause: str) -> None:
     own.timer("down", "02 20:00", exit_code=3)
-    (sent,) = own.notifications()
+    (sent,) = [each for each in own.notifications() if each["result"] != "done"]
     assert (sent["job"], sent["result"], sent["message"]) == ("down", "failed", naming(cause))
     assert 'scaler_job_last_exit_code{cluster="prod",job="down",name="down"} 3' in own.metrics()
     assert (own.directory / "state/prod/jobs/down" / f"{sent['id']}.json").is_file()
@@ -40,8 +41,29 @@ def test_a_broken_file_is_reported_to_the_last_valid_targets(own: OwnCluster, co
 
 
 def test_a_typo_is_reported_even_if_the_file_was_never_valid(own: OwnCluster) -> None:
-    own.write_jobs(down=DOWN, other={**DOWN, "enable": False})
-    assert_is_reported(own, "jobs.other.enable")
+    own.write_jobs(down={**DOWN, "enable": False})
+    assert_is_reported(own, "jobs.down.enable")
+
+
+def test_a_job_with_a_removed_key_fails_alone_and_names_the_new_keys(own: OwnCluster) -> None:
+    backup = {"schedule": "19:00", "action": {"do": "snapshot"}}
+    own.write_jobs(down=scale_job("20:00", to=2, delete_emptydir_data=True), backup=backup)
+    assert [own.timer("backup", at)["result"] for at in ("01 19:00", "02 19:00")] == ["done", "done"]
+    (sent,) = own.notifications()
+    assert naming("job down", "delete_emptydir_data", "allow_emptydir_loss", "allow_volume_loss") in sent["later"]
+    assert_is_reported(own, "allow_volume_loss")
+    own.timer("backup", "03 19:00")
+    assert 'scaler_job_last_exit_code{cluster="prod",job="down",name="down"} 3' in own.metrics()
+    own.scaler("job", "list", exit_code=3)
+
+
+def test_a_failed_hook_after_a_removal_fails_the_job_and_notifies(own: OwnCluster) -> None:
+    change_settings(own.hosts, hooks=[{"name": "cmdb", "command": ["false"], "at": ["after-remove"]}])
+    own.write_jobs(down=scale_job("20:00", to=2, job={"on_failure": {"retry": 1, "then": "roll-back"}}))
+    record = own.timer("down", "02 20:00", exit_code=2)
+    assert (record["result"], len(record["ran"]), own.size()) == ("failed", 1, 2)
+    (sent,) = own.notifications()
+    assert sent["text"] == naming("cmdb")
 
 
 def test_a_broken_inventory_is_reported(own: OwnCluster, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,8 +11,10 @@ from scaler.autoscaler.model import NodeReference
 from scaler.autoscaler.state_file import StateFile
 from scaler.engine.journal import STATE_VARIABLE
 from scaler.engine.lock import locked
+from scaler.model.findings import Finding
 from tests.fakes.fleet import Fleet
 from tests.unit.autoscaler.server import Server
+from tests.unit.jobs.results import with_findings
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -66,6 +68,25 @@ def test_requests_run_add_node_and_remove_node(start: Callable[[Fleet], Server])
     server.becomes(server.is_idle)
     assert server.fleet.working == {"web-1"}
     assert server.ran == [("add-node", 0), ("remove-node", 0)]
+
+
+def test_a_run_with_an_unmet_finding_is_logged_and_fails_no_host(start: Callable[[Fleet], Server]) -> None:
+    fleet = Fleet()
+    hook = Finding.unmet("hook-failed", "hook lb failed", subject="web-2")
+    key = Finding.action("key-left", "has a key", fix="delete it", subject="web-2")
+    results = iter([with_findings(hook, key)])
+    # The first snapshot after the run does not show the new node yet.
+    fleet.run = lambda verb, hosts: next(results, None) or Fleet.run(fleet, verb, hosts)
+    server = start(fleet).starts()
+    server.groups.increase("web", 1)
+    for _ in range(2):
+        server.worker.wake()
+        server.run_begins()
+        assert not server.groups.state.troubles
+        server.run_ends()
+    server.becomes(server.is_idle)
+    assert "web-2" in fleet.working
+    assert {f"not done: {hook}", f"later: {key}"} <= set(server.output)
 
 
 def test_consecutive_requests_are_one_batch(start: Callable[[Fleet], Server]) -> None:

@@ -64,13 +64,13 @@ def test_a_host_that_does_not_boot_stops_neither_snapshots_nor_changes_of_other_
     fleet.set_ready("w2", "False")
     fleet.clock.sleep(3600)
     record = job(fleet.plane, "repair")
-    assert (record.exit_code, record.rebooted) == (0, ("w2",)), record
+    assert (record.exit_code, record.rebooted, record.message) == (2, ("w2",), naming("w1")), record
 
 
 def test_a_job_names_the_worker_that_its_repair_skips(fleet: FakeReboots, capsys: pytest.CaptureFixture[str]) -> None:
     run = stays_off(fleet, "w1")["run"]
     record = job(fleet.plane, "repair")
-    assert record.later == (naming("w1", f"runs abandon {run}"),)
+    assert (record.message, record.hint) == (naming("w1"), naming(f"runs abandon {run}"))
     for each in (record, job(fleet.plane, "snapshot"), job(fleet.plane, "reboot", hosts=["w3"])):
         jobs_view.show_record(each)
     printed = capsys.readouterr().out
@@ -148,7 +148,7 @@ def test_a_run_on_a_master_blocks_the_control_plane_but_no_renewal_of_other_host
     assert job(plane, "reboot", hosts=["w1"]).exit_code == 0
     plane.end_in(60)
     record = job(plane, "certs", renew=True)
-    assert (record.exit_code, {host for host, _ in plane.restarts}) == (0, {"m2", "m3", "w1", "w2"}), record
+    assert (record.exit_code, {host for host, _ in plane.restarts}) == (2, {"m2", "m3", "w1", "w2"}), record
     assert naming("m1", run) in record.later
 
 

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, get_args
 
 import pytest
 import typer
@@ -8,7 +8,9 @@ from pydantic import TypeAdapter
 
 from scaler.cli.main import app
 from scaler.jobs import argv as job_argv
-from scaler.jobs.actions import Action
+from scaler.jobs.actions import Action, Apply, DrainingAction, Reboot, RemoveNode, Repair, Scale
+from scaler.model.drain import OPTIONS
+from tests.unit.cli.command_tree import COMMANDS
 
 ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
     "workers": ({"do": "scale", "workers": 4}, "scale --workers 4 --partial-shrink --cluster prod --yes --output json"),
@@ -23,6 +25,14 @@ ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
     "zero": (
         {"do": "scale", "workers": 0, "ignore_budgets": True, "allow_emptydir_loss": True},
         "scale --workers 0 --partial-shrink --allow-emptydir-loss --ignore-budgets --cluster prod --yes --output json",
+    ),
+    "options of a removal": (
+        {"do": "remove-node", "hosts": ["n1"], "ignore_daemonsets": False, "keep_cordon": True},
+        "remove-node n1 --no-ignore-daemonsets --keep-cordon --cluster prod --yes --output json",
+    ),
+    "verify a load balancer": (
+        {"do": "verify", "with_load_balancer": True},
+        "verify --with-load-balancer --cluster prod --output json",
     ),
     "no outage": (
         {"do": "reboot", "all": True, "no_outage": True, "surge_for_budgets": True},
@@ -119,3 +129,11 @@ def test_the_command_line_accepts_resume_rollback_and_status() -> None:
     assert parsed(job_argv.resume("r1", "prod"))["run"] == "r1"
     assert parsed(job_argv.roll_back("r1", "prod"))["yes"] is True
     assert parsed(job_argv.status("prod"))["watch"] is False
+
+
+@pytest.mark.parametrize("kind", [Scale, RemoveNode, Reboot, Repair, Apply])
+def test_an_action_has_the_drain_options_of_its_command(kind: type[DrainingAction]) -> None:
+    (do,) = get_args(kind.model_fields["do"].annotation)
+    drain_options = {option.name for option in OPTIONS}
+    of_command = {param.name for param in COMMANDS[do].params}
+    assert drain_options & kind.model_fields.keys() == drain_options & of_command
