@@ -93,7 +93,6 @@ class MasterInstaller(ABC):
     playbooks: ClassVar[Mapping[str, str]]
     # Whether another installer may have set up masters and etcd members, whose data a reset does not delete.
     has_foreign_members = False
-    data_left = property(lambda self: self.has_foreign_members)  # TRANSITION
 
     # Methods for planning a change.
 

@@ -44,26 +44,22 @@ _OF_HOST_DOWN = ("host-down", "node-not-ready")
 _EFFECTS_OF_HOST_DOWN = ("api-server-down", "backend-down", "pods-not-ready", "part-unknown")
 
 
-# TRANSITION: for cloud/status.py.
-class Problem(Finding):
-    """A finding with the former names."""
-
-    def __init__(self, message: str, next: str, warning: bool = False) -> None:  # noqa: FBT001, FBT002, A002
-        super().__init__(FindingKind.action if warning else FindingKind.unmet, "unclassified", message, next)
-
-    next = property(lambda self: self.fix)
-    warning = property(lambda self: self.kind is not FindingKind.unmet)
-
-
 def problems(status: Status) -> tuple[Finding, ...]:
     """Return every problem. Those that are unmet make the cluster unhealthy, and come first.
 
     Among them, unfinished runs, certificates and hosts come first, as causes.
     """
     is_cut_off = status.jump_faults and not status.answered
-    of_cluster = _cut_off(status) if is_cut_off else _cluster(status)
+    of_cluster: Iterable[Finding] = _cut_off(status) if is_cut_off else _cluster(status)
+    if any(run.running for run in status.runs):
+        of_cluster = map(_during_change, of_cluster)
     found = [*_runs(status), *_certificates(status), *of_cluster]
     return tuple(sorted(found, key=lambda problem: problem.kind is not FindingKind.unmet))
+
+
+def _during_change(problem: Finding) -> Finding:
+    """Return an action as a note: a running change cordons nodes and leaves differences that it ends by itself."""
+    return replace(problem, kind=FindingKind.note) if problem.kind is FindingKind.action else problem
 
 
 def _cut_off(status: Status) -> Iterator[Finding]:
@@ -366,8 +362,7 @@ def _nodes(status: Status) -> Iterator[Finding]:
             )
         # Some installers cordon masters instead of tainting them, and do not set the role control-plane.
         if node.cordoned and ("control-plane" in node.roles or node.name not in masters):
-            yield Finding(
-                _action_unless_changing(status.runs, node.name),
+            yield Finding.action(
                 "node-cordoned",
                 f"node {node.name} is cordoned" + (", and out of service" if node.out_of_service else ""),
                 fix=_if_cordoned(status, node),
@@ -377,12 +372,6 @@ def _nodes(status: Status) -> Iterator[Finding]:
         yield from released_pods(node.name, node.released_pods, status.runs)
         yield from _requests(node)
         yield from _node_version(status, node)
-
-
-def _action_unless_changing(runs: Iterable[RunSnapshot], node: str) -> FindingKind:
-    """Return the kind of a state of ``node`` that a running change would end by itself."""
-    is_changing = any(run.running and node in run.hosts for run in runs)
-    return FindingKind.note if is_changing else FindingKind.action
 
 
 def _if_lost(status: Status, name: str) -> str:
@@ -417,12 +406,10 @@ def _out_of_service(status: Status, node: NodeSnapshot) -> Iterator[Finding]:
         if node.name in run.hosts:
             advice = f"wait until run {run.run} ends" if run.running else run.next
     message = f"node {node.name} is out of service: load balancers leave it out"
-    yield Finding(
-        _action_unless_changing(status.runs, node.name), "node-out-of-service", message, fix=advice, subject=node.name
-    )
+    yield Finding.action("node-out-of-service", message, fix=advice, subject=node.name)
 
 
-def released_pods(node: str, names: Iterable[str], runs: Collection[RunSnapshot]) -> Iterator[Finding]:
+def released_pods(node: str, names: Iterable[str], runs: Iterable[RunSnapshot]) -> Iterator[Finding]:
     """Report the pods that a drain of ``node`` has released from their Deployments, so that no rollout updates them."""
     run = next((run for run in runs if node in run.hosts), None)
     for key in names:
@@ -432,9 +419,8 @@ def released_pods(node: str, names: Iterable[str], runs: Collection[RunSnapshot]
         if run:
             advice = f"wait until run {run.run} ends" if run.running else run.next
         message = f"pod {key} on {node} is released from its Deployment, so that its replacement starts first"
-        yield Problem(
-            message, advice, True
-        )  # TRANSITION Finding(_action_unless_changing(runs, node), "pod-released", message, advice, node)
+        kind = FindingKind.note if run and run.running else FindingKind.action
+        yield Finding(kind, "pod-released", message, advice, node)
 
 
 def _node_version(status: Status, node: NodeSnapshot) -> Iterator[Finding]:

@@ -66,15 +66,6 @@ class HostFinding(Finding):
             )
         return self.message == other.message
 
-    # TRANSITION: the former names.
-    host = property(lambda self: self.subject)
-    remedy = property(lambda self: self.fix)
-    warning = property(lambda self: not self.fails)
-
-    def model_copy(self, update: dict[str, Any]) -> HostFinding:
-        """Return a changed copy."""
-        return replace(self, **update)
-
 
 class NewHost(NamedTuple):
     """The host to check, and what it is compared with; ``existing`` is how the existing nodes forward Services.
@@ -202,12 +193,6 @@ def examine(subject: NewHost, *, prepare: bool | None = False, without: Collecti
                 on_host(subject.host.name, check.name, each, prepare=prepare) for each in check.inspect(subject)
             ]
     return findings
-
-
-# TRANSITION
-def run_checks(subject: NewHost, without: Collection[str] = ()) -> list[tuple[str, HostFinding]]:
-    """Return each finding with the name of its check."""
-    return [(each.check, each) for each in examine(subject, prepare=None, without=without)]
 
 
 def refusals(findings: Iterable[HostFinding]) -> dict[str, str]:

@@ -8,7 +8,7 @@ from scaler.drivers import lb
 from scaler.model import backend_lines
 from scaler.model.findings import Finding
 from scaler.model.iptables import VRRP, Packet, dropped_by
-from scaler.preflight import HostFinding, components, firewall
+from scaler.preflight import components, firewall
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -92,7 +92,7 @@ def maxconn_violations(facts: BalancerFacts, variable: str, wanted: int) -> Iter
     possible = facts.open_files // 2 - _SPARE_CONNECTIONS
     if wanted > possible:
         message = f"HAProxy cannot have {wanted} connections with the host's limit of {facts.open_files} open files"
-        yield HostFinding.unmet("too-few-open-files", message, fix=f"set {variable}: {possible} in the inventory")
+        yield Finding.unmet("too-few-open-files", message, fix=f"set {variable}: {possible} in the inventory")
 
 
 def _closed_ports(target: Cluster, host: Host, facts: BalancerFacts) -> Iterator[Finding]:

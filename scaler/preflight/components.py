@@ -43,7 +43,7 @@ def balancer_violations(variables: Mapping[str, object], facts: SystemFacts) -> 
                 preparation=system.installation(name),
             )
         elif versions.parts(version) < versions.parts(_OLDEST_BALANCERS[name]):
-            yield HostFinding.unmet(
+            yield Finding.unmet(
                 "program-too-old",
                 f"has {name} {version}, {_OLDEST_BALANCERS[name]} or newer is needed",
                 fix=f"install a newer one as /usr/sbin/{name}, or set loadbalancer: external",
@@ -56,7 +56,7 @@ def wrong_nginx_paths(variables: Mapping[str, object], facts: SystemFacts) -> It
         return
     family = systems.of_host(variables, facts).family
     if family not in {"", systems.DEFAULT}:
-        yield HostFinding.unmet(
+        yield Finding.unmet(
             "wrong-operating-system",
             f"runs {facts.os_id}, but nginx would get Debian's user and modules",
             fix=f"set operating_system: {family} for it",

@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.host.read.balancers.selinux import BOOLEANS
-from scaler.preflight import Check, HostFinding
+from scaler.model.findings import Finding
+from scaler.preflight import Check
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from scaler.model.facts import Selinux, SystemFacts
-    from scaler.model.findings import Finding
 
 # The ports of RHEL's policy count on a host without semanage.
 _DEFAULT_PORTS = {
@@ -40,7 +40,7 @@ def violations(facts: SystemFacts, port: int) -> Iterator[Finding]:
         denials.append(f"nginx from listening at port {port}")
         commands.append(_labelling_command(policy, port))
     if denials:
-        yield HostFinding.unmet("selinux-denies", f"SELinux keeps {', and '.join(denials)}", fix=" && ".join(commands))
+        yield Finding.unmet("selinux-denies", f"SELinux keeps {', and '.join(denials)}", fix=" && ".join(commands))
 
 
 def _has_type(policy: Selinux, port: int, port_type: str) -> bool:

@@ -8,7 +8,7 @@ from scaler.drivers import cni
 from scaler.model.endpoints import join_host_port
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.profiles import KUBELET_KUBECONFIGS
-from scaler.preflight import Check, HostFinding, NewHost, unmet_unless
+from scaler.preflight import Check, NewHost, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
@@ -94,13 +94,13 @@ def _contradictions(variable: str, given: dict[str, Any], own: dict[str, _Own]) 
         # Kubernetes' programs take an underscore in a flag for a hyphen.
         name = written.replace("_", "-")
         if name.startswith("-"):
-            yield HostFinding.unmet(
+            yield Finding.unmet(
                 "flag-with-dash", f"{variable}: {written} begins with a dash", fix=f"write {written.lstrip('-')}"
             )
         elif name in own and not own[name].accepts(value):
             values, instead = own[name].values, own[name].variable
             needed = f"scaler needs {_shown(values[0])}" if values else "scaler sets it from the cluster's state"
-            yield HostFinding.unmet(
+            yield Finding.unmet(
                 "setting-contradicts",
                 f"{variable}: {written} is {_shown(value)}, but {needed}",
                 fix=f"delete it, and set {instead}" if instead else "delete it",
@@ -109,7 +109,7 @@ def _contradictions(variable: str, given: dict[str, Any], own: dict[str, _Own]) 
             # Without its taints, a node would get pods that must not run there.
             taints = name in {"register-with-taints", "registerWithTaints"}
             message = f"{variable}: {written} has no effect, since scaler creates the Node"
-            yield HostFinding(unmet_unless(not taints, FindingKind.action), "variable-ignored", message, remedy)
+            yield Finding(unmet_unless(not taints, FindingKind.action), "variable-ignored", message, remedy)
 
 
 def _shown(value: object) -> str:

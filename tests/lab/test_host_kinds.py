@@ -37,9 +37,10 @@ RELOADS = {
     UBUNTU: "systemctl reload systemd-networkd systemd-resolved; networkctl reconfigure host0",
     RHEL: "systemctl reload NetworkManager; firewall-cmd --reload; nmcli connection up host0",
 }
-# A command at the end of a refusal, and of a warning.
+# A command at the end of a refusal.
 REMEDY = re.compile(r"(?m)^(\w+): refused: .* → (?:run there: )?(.*)")
-ADVICE = re.compile(r"(?m)^(\w+): .*; to (?:allow|prevent) it: (.*)")
+# The causes of the actions whose fix is a command for the host.
+ADVISED = {"port-closed", "tunnel-port-closed", "forwarding-dropped", "pods-unreachable", "network-manager-interferes"}
 TRACES = """
 cat /etc/hosts; grep -rs scaler /etc/cloud/templates || true
 ip route | cut -d' ' -f1-3; ls /sys/class/net; systemctl --failed --no-legend
@@ -168,11 +169,11 @@ def test_they_work_as_masters(cluster: AnyCluster) -> None:
 
 
 def test_the_advice_of_warnings_lets_a_master_reach_their_pods(cluster: AnyCluster) -> None:
-    warnings = scaler(cluster, "add-node", UBUNTU, RHEL, "--plan")["data"]["plan"]["warnings"]
-    for name, command in ADVICE.findall("\n".join(warnings)):
-        shell(cluster, name, command)
-    warnings = scaler(cluster, "add-node", UBUNTU, RHEL, "--yes")["data"]["plan"]["warnings"]
-    assert not ADVICE.findall("\n".join(warnings))
+    for finding in scaler(cluster, "add-node", UBUNTU, RHEL, "--plan").get("findings", ()):
+        if finding["cause"] in ADVISED:
+            shell(cluster, finding["subject"], finding["fix"])
+    findings = scaler(cluster, "add-node", UBUNTU, RHEL, "--yes").get("findings", ())
+    assert ADVISED.isdisjoint(finding["cause"] for finding in findings)
     move_dns_to_both(cluster)
     for address in dns_pods(cluster).values():
         shell(cluster, "m1", f"socat -u /dev/null TCP:{address}:53,connect-timeout=5")

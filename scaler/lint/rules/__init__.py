@@ -35,10 +35,6 @@ class LintFinding(Finding):
         """Return what identifies the finding, whichever version was checked."""
         return self.subject, self.component, self.cause, self.file, self.line, self.message, self.kind
 
-    # TRANSITION: the former names.
-    check = property(lambda self: self.cause)
-    instead = property(lambda self: self.fix)
-
 
 def defect(message: str, place: Location, since: str = "", instead: str = "", *, warning: bool = False) -> LintFinding:
     """Return a finding without its host and check; with ``warning`` the component still runs as before."""

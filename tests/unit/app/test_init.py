@@ -35,7 +35,7 @@ def warnings(own: Sequence[str] = (), found: dict[str, Any] | None = None, **gro
         may_prepare=False,
         planning=PlanningState(),
     )
-    return preflight.warnings_or_raise(init._run_preflight(cast("Session", session), own))
+    return list(map(str, preflight.warnings_or_raise(init._run_preflight(cast("Session", session), own))))
 
 
 def test_a_good_host_has_no_warning() -> None:

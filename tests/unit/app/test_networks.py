@@ -118,7 +118,9 @@ def test_a_kube_proxy_that_keeps_exiting_is_reported_and_not_taken_for_none(
     session.fakes.ssh.programs.append(lambda _, argv, __: SshResult(0, answer, "") if "running.read" in argv else None)
     assert inspect(session).settings_to_inherit().inherited_variables == follows
     assert [
-        text for text in (*inspect(session).warnings, inspect(session).proxy.why) if "kube-proxy.service fails" in text
+        text
+        for text in (*inspect(session).warnings, inspect(session).proxy.why)
+        if "kube-proxy.service fails" in str(text)
     ]
 
 

@@ -113,6 +113,12 @@ def test_logs_and_pid_files_get_no_warning(tmp_path: Path, name: str) -> None:
     )
 
 
+@pytest.mark.usefixtures("live")
+def test_the_plan_for_two_workers_has_one_line_about_kubeasz() -> None:
+    lines = invoke_cli("add-node", "n1", "n2", "--plan").stdout.splitlines()
+    assert [line for line in lines if line.startswith(("later:", "warning:", "note:"))] == [naming("kubeasz", "ezctl")]
+
+
 def test_a_node_that_kubeasz_installed_gets_no_advice_about_certificate_rotation(live: FakeSession) -> None:
     live.fakes.kube.add_node("n1", address=NEW[0].address, cidr="10.244.7.0/24")
     found = data("add-node", "n1", "n2", "--plan")

@@ -21,6 +21,7 @@ from tests.messages import naming
 from tests.unit.install.reference.new_hosts import write
 
 if TYPE_CHECKING:
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Host
 
 TEMPLATE = "etc/cloud/templates/hosts.debian.tmpl"
@@ -77,7 +78,7 @@ class Site:
         source = self.text(name, TEMPLATE).partition("\n")[2]
         return str(jinja2.Template(source, trim_blocks=True, keep_trailing_newline=True).render(hostname="own"))
 
-    def warnings(self) -> list[str]:
+    def warnings(self) -> list[Finding]:
         return list(etc_hosts.warnings(self.context.ssh, self.context.cluster, NEW, self.context.plan.entries))
 
 

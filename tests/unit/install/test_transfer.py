@@ -67,7 +67,7 @@ class Site:
         self.last = Transfer(self.ssh, own, self.files, self.said.append)
         warnings = self.last.run([on_loopback(f"n{n}", n) for n in range(1, count + 1)], WORKER if worker else None)
         assert all(each.process and each.process.returncode is not None for each in self.ssh.streams)
-        return warnings
+        return list(map(str, warnings))
 
     @property
     def copies_sent(self) -> float:

@@ -153,7 +153,7 @@ FAULTS: list[tuple[str, dict[str, Any], str]] = [
 def test_a_fault_is_found_by_its_check_with_its_reason(check: str, fault: dict[str, Any], message: str) -> None:
     findings = [f for f in examine(subject(**fault)) if f.check == check]
     assert any(message in f.message for f in findings), findings
-    assert all(f.host == "n1" and f.fails for f in findings)
+    assert all(f.subject == "n1" and f.fails for f in findings)
     assert all(f.fix for f in findings), "a finding without a remedy"
 
 

@@ -16,6 +16,7 @@ from tests.fakes.ssh import FakeMachine, FakeSsh, request_of
 from tests.unit.install.reference.workers import model_of, worker
 
 if TYPE_CHECKING:
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Host
 
 N1, NEW = host("n1", 1), host("new", 9)
@@ -32,7 +33,7 @@ def joining(directory: Path, **fields: object) -> Fakes:
     return fakes
 
 
-def compared(directory: Path, *known: str) -> list[str]:
+def compared(directory: Path, *known: str) -> list[Finding]:
     """Return the warnings for the hosts whose files are in ``directory``; the real script reads them."""
 
     def run(on: Host, _argv: list[str], stdin: str) -> SshResult:

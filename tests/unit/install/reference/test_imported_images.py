@@ -101,6 +101,6 @@ def test_warns_of_an_imported_image_that_cannot_be_exported(tmp_path: Path, monk
     ssh = Mock(run=lambda *_: SshResult(0, "", "ctr: content digest not found"))
     session = Mock(cluster=cluster, ssh=ssh, kube=with_pod("sha256:ab"), clock=FakeClock())
     model = model_of(worker(1)).model_copy(update={"packages": {"/usr/bin/ctr": "containerd"}})
-    warnings: list[str] = []
+    warnings: list[Finding] = []
     assert copy_from_node(session, model, examples.state(), worker(1), print, warn=warnings.append).images == {}
     assert warnings == [naming("n1", "calico/cni:v3")]

@@ -154,10 +154,12 @@ def test_a_host_that_differs_only_in_what_each_host_has_of_its_own_gets_no_warni
 def test_the_plan_names_the_host_name_and_each_file_that_stays_different(tmp_path: Path, path: str) -> None:
     write(tmp_path / "n1", {"etc/hostname": "n1", "etc/security/limits.conf": "a", path: "b"})
     write(tmp_path / "new", {"etc/hostname": "localhost", "etc/security/limits.conf": "a"})
-    name, files = compared(tmp_path, "/opt/kube/bin/kubelet")
+    name, not_copied, *actions = compared(tmp_path, "/opt/kube/bin/kubelet")
     assert name == naming("new", "localhost", "hostnamectl set-hostname new")
+    files = not_copied.message
     assert files.partition(";")[0].endswith(f"missing or differ on new: /{path}")
-    assert ("scaler adopt --refresh" in files) is ("modprobe" in path)
+    assert (name.kind, not_copied.kind) == ("note", "note")
+    assert actions == ([naming(path, "scaler adopt --refresh")] if "modprobe" in path else [])
     assert ("CA's private key" in files) is path.endswith("-key.pem")
 
 

@@ -24,7 +24,7 @@ from scaler.plan.plan import FromModel
 from scaler.plan.recipes.add_node import NodeBuild
 from tests.fakes.context import Fakes, host
 from tests.fakes.ssh import FakeMachine, FakeSsh, request_of
-from tests.messages import naming
+from tests.messages import causes, naming
 from tests.unit import examples
 from tests.unit.install.reference.workers import worker
 
@@ -136,6 +136,11 @@ def test_a_model_of_an_earlier_release_gets_the_files_from_a_worker_or_a_master(
     assert site.copies(compared) == SHARED
 
 
+def test_a_model_of_one_worker_needs_no_action(site: Site) -> None:
+    stored.replace(site.directory, site.model.model_copy(update={"verified": ("n1",)}))
+    assert causes(site.plan().warnings) == ["note: model-not-verified", "note: sandbox-image-not-copied"]
+
+
 def test_a_master_keeps_the_certificate_that_was_issued_for_it(site: Site) -> None:
     site.write(pair("etcd", "10.0.0.21"), "m1")
     source, warnings = pod_files.complete(cast("Any", site), site.state, [HOSTS["new"]], site.source("m1"), SHARED)
@@ -190,7 +195,7 @@ def test_a_mounted_file_is_copied_or_named_unless_it_is_state(
 ) -> None:
     site.write({path: text})
     site.mount(mount, kind, read_only=read_only)
-    named = [path in "".join(lines) for lines in (site.adopt(), site.plan().warnings)]
+    named = [path in "".join(map(str, lines)) for lines in (site.adopt(), site.plan().warnings)]
     assert named == [outcome == "named"] * 2
     assert site.copies() == SHARED | ({path: text} if outcome == "copied" else {})
 

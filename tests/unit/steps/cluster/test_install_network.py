@@ -71,5 +71,5 @@ def test_a_manifest_that_cannot_be_read_is_refused_before_anything_starts(tmp_pa
 
 def test_init_says_first_when_the_network_must_be_applied_by_hand(tmp_path: Path) -> None:
     (warning,) = build_plan(cluster(tmp_path, cni="flannel", coredns_image="dns:1")).warnings
-    assert "once the step 'Wait for the API' is done" in warning
+    assert "once the step 'Wait for the API' is done" in str(warning)
     assert build_plan(cluster(tmp_path, coredns_image="dns:1")).warnings == ()

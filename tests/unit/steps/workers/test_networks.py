@@ -14,6 +14,7 @@ from scaler.plan.plan import InheritedSettings, NodeEntries
 from scaler.plan.recipes import add_master, add_node, init, remove_master, remove_node
 from scaler.steps.workers import network
 from tests.fakes.context import Fakes, hosts
+from tests.messages import causes
 from tests.unit.examples import M1, N1, cluster, node, state
 
 if TYPE_CHECKING:
@@ -78,7 +79,7 @@ def test_a_fault_of_another_node_is_reported_and_fails_no_host(tmp_path: Path, o
     begun = fakes.clock.monotonic()
     assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {}
     assert 20 <= fakes.clock.monotonic() - begun < 25
-    assert fakes.said[-1] == "n1: no route to w1"
+    assert causes(fakes.context.findings) == ["action: cni-peer-fault"]
 
 
 def test_a_node_whose_objects_cannot_be_created_is_not_waited_for(tmp_path: Path, own: Own) -> None:

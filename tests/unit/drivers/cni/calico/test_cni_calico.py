@@ -132,7 +132,7 @@ def test_a_datastore_in_the_clusters_own_etcd_is_read_from_there() -> None:
 def test_a_datastore_in_another_etcd_is_not_guessed() -> None:
     network = read(manifests.daemonset(ETCD_ENDPOINTS="https://192.0.2.99:2379"), manifests.config())
     assert network.description.endswith("not read")
-    assert "a separate etcd" in network.warnings[0]
+    assert "a separate etcd" in network.warnings[0].message
 
 
 def test_a_node_in_calicos_etcd_is_reported_and_not_deleted() -> None:
