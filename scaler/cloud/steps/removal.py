@@ -70,9 +70,8 @@ def _remove(context: CloudContext, pool: Pool, instances: Sequence[Instance], ma
     if leaving:
         failures |= _terminate(context, pool, to_terminate, {each.id: machines[each.id] for each in leaving})
 
-    context.warn(
-        *subscriptions_to_cancel(each for each in leaving if machines[each.id] not in failures and not each.kept)
-    )
+    removed = [each for each in leaving if machines[each.id] not in failures]
+    context.warn(*subscriptions_to_cancel(each for each in removed if not each.kept))
     terminated = [each for each in counted(to_terminate) if machines[each.id] not in failures]
     size = pool.target - sum(each.id not in uncounted for each in terminated)
     _lower_size(context, pool, size)

@@ -11,6 +11,7 @@ from scaler.errors import ConflictError, GuardError, InputError
 from scaler.model.pools import Autoscaling, Instance, Pool, PoolSpec
 from scaler.plan.plan import Drain, RecordedIdentity, StepSpec
 from scaler.plan.pool_plan import NodeMachine
+from tests.messages import causes
 
 if TYPE_CHECKING:
     from scaler.plan.pool_plan import Autoscaler, PoolPlan
@@ -71,11 +72,10 @@ def test_bounds_that_do_not_move_hold_for_a_pinned_size_too() -> None:
 
 
 def test_an_autoscaler_that_is_off_is_not_disabled_in_silence() -> None:
-    warning = "pool web has no autoscaler on: there is none to disable"
-    assert recipes.grow("prod", pool(), 5, autoscaler="disable").warnings == (warning,)
+    assert causes(recipes.grow("prod", pool(), 5, autoscaler="disable").findings) == ["note: autoscaler-off"]
     assert recipes.grow("prod", pool(autoscaled=True), 5, autoscaler="disable").warnings == ()
     shrunk = recipes.shrink("prod", leaving(autoscaled=False), Drain(), max_unavailable=2, autoscaler="disable")
-    assert shrunk.warnings == (warning,)
+    assert causes(shrunk.findings) == ["note: autoscaler-off"]
 
 
 def test_a_pool_that_is_changing_takes_no_other_size() -> None:

@@ -208,7 +208,7 @@ def test_nodes_that_may_stay_untested_are_named_for_later() -> None:
     outcome = rig.run(plan)
     assert outcome.failed == {}
     assert list(later_of(outcome.findings)) == ["web-3"]
-    assert {each.kind for each in outcome.findings} == {"action"}
+    assert [each.kind for each in outcome.findings if each.subject == "web-3"] == ["action"]
 
 
 def test_a_pool_without_nodes_is_not_tested() -> None:
