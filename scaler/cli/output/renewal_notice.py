@@ -6,8 +6,6 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from scaler.app.certs import last_seen
-from scaler.cli.output.console import out, paragraph
-from scaler.cli.output.hints import add_cluster_option
 from scaler.gateways.kube import kubeconfig
 from scaler.install.workers import CERTIFICATES_END
 from scaler.model.findings import Finding
@@ -58,13 +56,3 @@ def finding(cluster: Cluster, end: datetime) -> Finding:
         fix=f"add a job with the action {{do: certs, renew: true}} to {jobs_file}, "
         "or run in the weeks before: scaler certs renew",
     )
-
-
-def show(cluster: Cluster, end: datetime) -> None:
-    """Print that a certificate expires at ``end``, and how to renew it."""
-    note = (
-        f"note: no job renews certificates, and the earliest known one expires on {end:%Y-%m-%d}. Add a job with "
-        f"the action {{do: certs, renew: true}} to {cluster.directory / 'jobs.yaml'}, or run in the weeks before: "
-        "scaler certs renew"
-    )
-    paragraph(out(), add_cluster_option(note), "yellow")

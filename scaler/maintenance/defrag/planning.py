@@ -85,7 +85,8 @@ def _omissions(state: EtcdState, databases: Mapping[Member, Database], hosts: Ma
             # etcd defragments no learner; one that would raise the alarm again was refused before.
             yield Finding.note("learner-not-defragmented", message, subject=name)
         elif member.id not in state.healthy or member.id not in state.status:
-            yield Finding.unmet("member-unhealthy", message, fix="find the cause: scaler status", subject=name)
+            fix = "fix the cause, then: scaler defrag"
+            yield Finding.unmet("member-unhealthy", message, fix=fix, subject=name)
         elif recipe.why_needless(database) and not state.is_full:
             continue
         elif member.id not in hosts:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -32,21 +31,9 @@ if TYPE_CHECKING:
 
 def changed_files(cluster: Cluster, change: EndpointChange, new_hosts: Sequence[Host]) -> tuple[str, ...]:
     """Return the files that the step will change; raises InputError if it could not."""
-    for host in (*cluster.masters, *cluster.standby) if change.old != change.new else ():
-        _must_keep_issuer(host)
     for host in change.applied_to(cluster, new_hosts).loadbalancers if change.installs_balancers else ():
         _must_listen(host, str(cluster.variables_of(host).get("lb_bind", "")), change)
     return tuple(dict.fromkeys(map(os.path.abspath, _edit(cluster, change, new_hosts, write=False)[1])))
-
-
-def _must_keep_issuer(host: Host) -> None:
-    """Refuse flags that follow the endpoint: scaler evaluates no Jinja, but a playbook that is run alone does."""
-    for name, value in host.variables.items():
-        if name.startswith("kube_apiserver") and re.search(r"\{\{[^}]*\b(api_endpoint|vip)\b", str(value)):
-            raise InputError(
-                f"{host.name}: {name} depends on the endpoint, so later masters could reject the present tokens",
-                hint="replace its Jinja expression by the value that the API servers run with; nothing was changed",
-            )
 
 
 def _must_listen(host: Host, bind: str, change: EndpointChange) -> None:

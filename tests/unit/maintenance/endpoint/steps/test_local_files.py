@@ -210,8 +210,6 @@ def test_a_host_joins_a_group_that_has_the_masters_as_a_child(tmp_path: Path) ->
         ({ALL: 'vip: 10.0.0.5\napi_endpoint: "{{ vip }}:6443"'}, "api_endpoint"),
         ({ALL: f"api_endpoint: &old {OLD}\nkube_apiserver_issuer: *old"}, "api_endpoint"),
         ({"group_vars/masters.yml": f"api_endpoint: {OLD}"}, "api_endpoint"),
-        ({"group_vars/masters.yml": 'kube_apiserver_issuer: "https://{{ api_endpoint }}"'}, "kube_apiserver_issuer"),
-        ({"host_vars/s1.yml": "kube_apiserver_extra_args: {api-audiences: '{{ vip }}'}"}, "kube_apiserver_extra_args"),
         ({"host_vars/s1.yml": "lb_bind: '*:6443'"}, "lb_bind"),
         ({"host_vars/s1.yml": "lb_bind: 10.0.0.7:8443"}, "lb_bind"),
     ],
