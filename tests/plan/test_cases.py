@@ -16,6 +16,7 @@ import yaml
 
 from scaler.errors import ScalerError
 from scaler.plan.recipes import add_etcd, add_master, add_node
+from tests.messages import texts
 from tests.unit.examples import M1, N1, N2, W1, cluster, host, node, settings, state
 
 if TYPE_CHECKING:
@@ -75,7 +76,7 @@ def _holds(case: dict[str, Any], planned: Callable[[list[Host]], Plan]) -> None:
     assert [{spec.step: list(spec.hosts)} for spec in plan.steps] == case["steps"]
     assert list(plan.present) == case.get("present", [])
     for phrase in case.get("warnings", []):
-        assert phrase in "\n".join(plan.warnings)
+        assert phrase in "\n".join(texts(plan.warnings))
     assert bool(plan.warnings) is bool(case.get("warnings"))
 
 

@@ -19,6 +19,7 @@ from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.summaries import host_list, shown
 from scaler.plan.recipes.prepare_hosts import planned_preparations
 from scaler.steps.control_plane.move_endpoint import with_endpoint
+from scaler.steps.control_plane.restart_api_servers import POSTPONED_RESTART
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -26,9 +27,10 @@ if TYPE_CHECKING:
     from scaler.app.change import Change
     from scaler.app.runs.commit import Committer
     from scaler.app.session import Session
+    from scaler.engine.run import Outcome
     from scaler.maintenance.apply.planning import ApplyOptions, PlannedRound
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import CombinedPlan
+    from scaler.plan.plan import CombinedPlan, Plan
 
 _PLAN_AGAIN = "run the same command again: it plans the rest"
 
@@ -149,9 +151,16 @@ class Applier:
                 self.change.report.warn(*current.plan.findings)
             else:
                 outcome = self.change.run_round(current.session, current.plan, committer)
+                self._retract_finished_restarts(current.plan, outcome)
                 result.runs.append((current.plan, outcome))
                 result.skipped |= still_unhealthy(current.plan, outcome)
             self._update_cluster(current)
+
+    def _retract_finished_restarts(self, plan: Plan, outcome: Outcome) -> None:
+        """Drop the restarts of API servers that an earlier round has postponed, and that this run has made."""
+        if plan.has_step("restarts-api-servers") and not outcome.failed:
+            restarts = {POSTPONED_RESTART.about(master.name) for master in self.session.cluster.masters}
+            self.change.report.retract(restarts.difference(outcome.findings))
 
     def _plan_again(self, planner: RoundPlanner, confirmed: PlannedRound, result: CombinedResult) -> PlannedRound:
         """Plan a later round on the cluster that the earlier ones have left; refuse what was not confirmed."""

@@ -40,8 +40,8 @@ def failure() -> str:
     return " ".join(apply(succeeds=False)["error"]["message"].split())
 
 
-def printed_plan() -> str:
-    return " ".join(invoke_cli("apply", "--plan").output.split())
+def printed_plan(*options: str) -> str:
+    return " ".join(invoke_cli("apply", "--plan", *options).output.split())
 
 
 def change_settings(cluster: FakeControlPlane, **values: object) -> None:

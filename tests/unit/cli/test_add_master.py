@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.fakes.control_plane import FakeControlPlane
+from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli, opened, run_json
 
 if TYPE_CHECKING:
@@ -90,7 +91,8 @@ def test_a_failed_step_is_rolled_back_with_exit_code_nine(plane: FakeControlPlan
 
 def test_members_of_an_etcd_of_its_own_are_added(members: FakeControlPlane) -> None:
     result = run_json("add-etcd", "e2", "e3", "--yes")
-    assert result["exit_code"] == 0
+    # The only API server keeps its old --etcd-servers.
+    assert (result["exit_code"], result["error"]["hint"]) == (2, naming("systemctl restart"))
     assert result["data"]["added"] == ["e2", "e3"]
     assert members.groups()["etcd"] == ["e1", "e2", "e3"]
 

@@ -46,6 +46,10 @@ def refuse_logins(cluster: WholeCluster, name: str, kind: type[AccessError]) -> 
         ("lb2", "add-loadbalancer w4"),
         ("lb2", "add-master m6 --allow-even"),
         ("lb2", "remove-master m2 --allow-even"),
+        ("lb1", "replace-master m2 m6"),
+        ("lb1", "reboot m2"),
+        ("m3", "add-master m6 --allow-even"),
+        ("m3", "remove-master m2 --allow-even"),
     ],
 )
 def test_a_change_is_refused_with_the_cause(

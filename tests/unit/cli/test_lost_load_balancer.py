@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.gateways.ansible.playbooks import Lost
+from scaler.gateways.ssh import LoginError
 from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.reboots import FakeReboots
@@ -20,6 +21,8 @@ from tests.unit.cli.load_balancers import at, bring_back, interrupt, lose, nginx
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
+
+    from scaler.model.inventory import Host
 
     Build = Callable[..., FakeControlPlane]
 
@@ -74,7 +77,8 @@ def test_a_change_leaves_it_out_and_the_advice_updates_it(
     fault(plane, "lb1")
     data = run(command)
     masters = set(plane.groups()["masters"])
-    assert f"lb1: {data['later']['lb1']}" in data["plan"]["warnings"]
+    assert naming("lb1", "left out", "scaler add-master") in data["plan"]["warnings"]
+    assert data["later"]["lb1"] == naming("left out", "scaler add-master")
     assert (served(plane, "lb1"), served(plane, "lb2"), plane.outages) == ({"m1", "m2", "m3"}, masters, [])
     bring_back(plane, "lb1")
     follow(data["later"]["lb1"])
@@ -86,7 +90,7 @@ def test_a_load_balancer_that_is_lost_for_good_is_deleted_from_the_inventory(bui
     lose(plane, "lb1")
     advice = run("remove-master m1 --dead --allow-even")["later"]["lb1"]
     run(re.findall(r"scaler (remove-loadbalancer lb1 --dead)", advice)[0])
-    assert (run("add-master m4")["later"], served(plane, "lb2")) == ({}, REPLACED)
+    assert ("lb1" in run("add-master m4")["later"], served(plane, "lb2")) == (False, REPLACED)
 
 
 @pytest.mark.parametrize("vip", [True, False])
@@ -156,7 +160,8 @@ def test_an_interrupted_run_ends_without_it(build: Build, command: str, event: s
     lose(plane, "lb1")
     [unfinished] = json.loads(invoke_cli("runs", "list", "--output", "json").stdout)["data"]["runs"]
     data = run(f"runs {way} {unfinished['run']}")
-    assert f"lb1: {data['later']['lb1']}" in data["plan"]["warnings"]
+    assert naming("lb1", "left out", "scaler add-master") in data["plan"]["warnings"]
+    assert data["later"]["lb1"] == naming("left out", "scaler add-master")
     assert served(plane, "lb2") == set(plane.groups()["masters"])
 
 
@@ -208,3 +213,33 @@ def test_the_plan_lists_no_change_of_a_load_balancer_that_is_left_out(build: Bui
     lose(build(command), "lb2")
     changes = invoke_cli(*command.split(), "--plan").stdout.partition("Changes on existing hosts")[2]
     assert re.findall(r"(?m)^  (lb.*?):", changes) == ["lb1"]
+
+
+def build_with_local_balancers(build: Build) -> FakeControlPlane:
+    return build(workers=2, vip=False, loadbalancer="local", balancers=0)
+
+
+def test_a_ready_worker_without_ssh_keeps_stale_backends_so_the_change_is_not_done(build: Build) -> None:
+    plane = build_with_local_balancers(build)
+    plane.fakes.ssh.machines["w1"].unreachable = True
+    error = run("remove-master m3 --allow-even", 2)
+    assert (error["message"], served(plane, "w1")) == (naming("w1", "old backends"), {"m1", "m2", "m3"})
+    plane.fakes.ssh.machines["w1"].unreachable = False
+    follow(error["hint"])
+    assert served(plane, "w1") == {"m1", "m2"}
+
+
+def test_a_worker_that_begins_to_refuse_the_login_during_the_run_is_not_down(build: Build) -> None:
+    plane = build_with_local_balancers(build)
+
+    def refuse(host: Host, _argv: list[str], _stdin: str) -> None:
+        if host.name == "w2":
+            raise LoginError("w2: the key is not accepted")
+
+    def lock_out() -> None:
+        plane.fakes.ssh.programs.insert(0, refuse)
+        plane.fakes.playbooks.fail = lambda _, name: Lost("Permission denied") if name == "w2" else ""
+
+    at(plane, "put w1 m1,m2", lock_out)
+    assert run("remove-master m3 --allow-even", 9)["message"] == naming("w2", "Permission denied")
+    assert "m3" in plane.etcd.voters

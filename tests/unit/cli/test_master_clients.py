@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.app.control_plane import api_clients
-from scaler.gateways.ssh import SshResult
+from scaler.gateways.ssh import LoginError, SshResult
 from tests.fakes.api_clients import report
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.ssh import request_of
@@ -26,6 +26,14 @@ if TYPE_CHECKING:
 
 M3, ADMIN = "10.0.0.3", "/root/.kube/config"
 REMOVE = ("remove-master", "m3", "--allow-even", "--plan")
+CAUSES = {
+    "direct-api-client",
+    "outdated-kubeconfig",
+    "api-clients-unchecked",
+    "kubeconfig-search-limited",
+    "last-admin-kubeconfig",
+}
+LOSES = "a direct connection loses the API"
 
 
 class Site(FakeControlPlane):
@@ -66,11 +74,11 @@ def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Site
 
 
 def lines(*argv: str) -> list[str]:
-    """Return the lines of the plan's warnings, without those about quorum."""
+    """Return the subject and the message of each finding about the master's clients."""
     result = run_json(*(argv or REMOVE))
     assert result["exit_code"] == 0, result
-    found = [line.strip() for each in result["data"]["plan"]["warnings"] for line in each.splitlines()]
-    return [line for line in found if "voting member" not in line and "still holds" not in line]
+    found = [each for each in result.get("findings", ()) if each["cause"] in CAUSES]
+    return [f"{each['subject']}: {each['message']}".removeprefix(": ") for each in found]
 
 
 @pytest.mark.parametrize(
@@ -102,14 +110,15 @@ def test_programs_and_hosts_with_a_direct_connection_are_named(
     site.run("m4", "kubectl")
     site.connect("192.0.2.7")
     site.connect("192.0.2.8", to="172.16.0.3")
-    assert lines(*argv)[:7] == [
-        "these clients are connected to m3 directly and would lose the API; use https://10.0.0.100:6443:",
-        "w2: haproxy, to m3",
-        "m4: kubectl, to m3",
-        "lb1: nginx, to m3",
-        "w2: operator in a pod, to m3",
-        "w1, w3: python3 of backup.service, to m3",
-        "192.0.2.7, 192.0.2.8: not in the inventory, to m3",
+    assert lines(*argv) == [
+        f"192.0.2.7: {LOSES}: not in the inventory, to m3",
+        f"192.0.2.8: {LOSES}: not in the inventory, to m3",
+        f"lb1: {LOSES}: nginx, to m3",
+        f"m4: {LOSES}: kubectl, to m3",
+        f"w1: {LOSES}: python3 of backup.service, to m3",
+        f"w2: {LOSES}: haproxy, to m3",
+        f"w2: {LOSES}: operator in a pod, to m3",
+        f"w3: {LOSES}: python3 of backup.service, to m3",
     ]
 
 
@@ -122,20 +131,19 @@ def test_kubeconfigs_are_named_by_any_name_of_the_master_also_on_hosts_without_a
     site.write("w2", "/home/ann/.kube/config", "https://other.example", "https://M3.:6443")
     site.write("w2", "/srv/ci.yaml", "https://first.example:6443", used_by="runner")
     site.more["w2"]["resolved"] = {"first.example": [M3]}
-    assert lines() == [
-        "these kubeconfigs name m3 and are not changed; use https://10.0.0.100:6443:",
-        "w2: /home/ann/.kube/config has server: https://M3.:6443",
-        f"lb1, m1, w1, w3: {ADMIN} has server: https://{M3}:6443",
-        "w2: /srv/ci.yaml has server: https://first.example:6443, used by runner",
+    assert [line for line in lines() if line.startswith("w2")] == [
+        "w2: not changed: /home/ann/.kube/config has server: https://M3.:6443",
+        "w2: not changed: /srv/ci.yaml has server: https://first.example:6443, used by runner",
     ]
-    assert f"\n  lb1, m1, w1, w3: {ADMIN}" in invoke_cli(*REMOVE).stdout
+    action = f"later: lb1, m1, w1, w3: not changed: {ADMIN} has server: https://{M3}:6443; use https://10.0.0.100:6443"
+    assert action in invoke_cli(*REMOVE).stdout.splitlines()
 
 
 def test_kubeconfigs_that_name_a_lost_master_are_named(start: Callable[..., Site]) -> None:
     site = start()
     site.write("w1", ADMIN, f"https://{M3}:6443")
     power_off(site, "m3")
-    assert f"w1: {ADMIN} has server: https://{M3}:6443" in lines(*REMOVE, "--dead")
+    assert f"w1: not changed: {ADMIN} has server: https://{M3}:6443" in lines(*REMOVE, "--dead")
 
 
 def test_a_kubelet_that_uses_another_name_of_the_master_is_refused(start: Callable[..., Site]) -> None:
@@ -146,7 +154,7 @@ def test_a_kubelet_that_uses_another_name_of_the_master_is_refused(start: Callab
     assert (refused["exit_code"], refused["error"]["message"]) == (5, naming("kubelet", "w1"))
     assert "server: https://127.0.0.1:6443#" in refused["error"]["hint"]
     site.more["w1"]["resolved"] = {"first.example": [M3, "10.0.0.2"]}
-    assert "used by kubelet" in lines()[1]
+    assert "used by kubelet" in lines()[0]
 
 
 def test_an_endpoint_whose_name_also_leads_to_the_master_is_a_warning(start: Callable[..., Site], dns: Dns) -> None:
@@ -161,12 +169,26 @@ def test_hosts_that_cannot_be_read_are_named_as_not_checked(start: Callable[...,
     for name in ("w2", "w3", "m4"):
         site.fakes.ssh.machines[name].unreachable = True
     site.more["w1"]["complete"] = False
-    assert lines()[1:] == [
-        "w2: an unknown program, to m3",
-        "these hosts were not checked for clients of m3:",
-        "w2, w3: SSH does not answer: no answer",
-        "w1: the search for kubeconfigs timed out",
+    assert lines() == [
+        f"w2: {LOSES}: an unknown program, to m3",
+        "w2: not checked for clients of m3: SSH does not answer: no answer",
+        "w3: not checked for clients of m3: SSH does not answer: no answer",
+        "w1: not checked for clients of m3: the search for kubeconfigs timed out",
     ]
+
+
+def test_a_connected_node_that_refuses_the_login_is_refused(start: Callable[..., Site]) -> None:
+    site = start()
+
+    def refuse(host: Host, _argv: list[str], _stdin: str) -> None:
+        if host.name == "w2":
+            raise LoginError("w2: the key is not accepted")
+
+    site.fakes.ssh.programs.insert(0, refuse)
+    assert lines() == [naming("w2", "not checked")]
+    site.connect("10.0.0.42")
+    refused = run_json("remove-master", "m3", "--allow-even", "--yes")
+    assert (refused["error"]["kind"], site.events) == ("login", [])
 
 
 def test_of_many_workers_only_the_connected_ones_and_a_limited_number_are_read(
@@ -175,13 +197,10 @@ def test_of_many_workers_only_the_connected_ones_and_a_limited_number_are_read(
     site = start(workers=9)
     monkeypatch.setattr(api_clients, "SEARCHED_WORKERS", 3)
     site.run("w9", "agent")
-    assert lines()[1::2] == [
-        "w9: agent, to m3",
-        "w4, w5, w6, w7, w8: not connected now, and beyond the limit of the search",
-    ]
+    assert lines() == [f"w9: {LOSES}: agent, to m3", naming("w4, w5, w6, w7, w8", "beyond the limit")]
     assert {name for name in site.fakes.ssh.answered if name.startswith("w")} == {"w1", "w2", "w3", "w9"}
     monkeypatch.setattr(api_clients, "SEARCH_SECONDS", 0)
-    assert lines()[3].startswith("w1, w2, w3, w4, w5, w6, w7, w8: not connected")
+    assert lines()[1] == naming("w1, w2, w3, w4, w5, w6, w7, w8", "not connected")
 
 
 @pytest.mark.parametrize(("others", "warned"), [((), True), (("w1",), True), (("m2",), False)])

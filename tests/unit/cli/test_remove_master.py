@@ -10,6 +10,7 @@ from scaler.plan.quorum import quorum
 from scaler.steps.etcd.snapshot import SnapshotSaved
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
 from tests.fakes.etcd import FakeEtcd, FakeMember
+from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli, opened, run_json
 from tests.unit.cli.masters import power_off, removed
 
@@ -47,9 +48,9 @@ def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane
 )
 @pytest.mark.usefixtures("members")
 def test_an_unknown_name_gets_a_similar_one_suggested(command: str, name: str, ending: str) -> None:
-    [warning] = removed(command, name)["plan"]["warnings"]
-    assert warning.startswith(f"{name} is unknown: ")
-    assert warning.endswith(ending)
+    ended = run_json(command, name, "--yes")
+    assert (ended["exit_code"], ended["error"]["message"]) == (4, naming(name))
+    assert ending.lower() in f"{ended['error']['message']} {ended['error']['hint']}".lower()
 
 
 def test_the_leader_is_removed_from_every_list_of_members(plane: FakeControlPlane) -> None:
@@ -125,9 +126,10 @@ def test_the_same_command_again_finds_it_absent(plane: FakeControlPlane) -> None
     assert plane.events == events
 
 
-def test_an_unknown_name_is_absent(plane: FakeControlPlane) -> None:
-    assert removed("remove-master", "m9")["present"] == ["m9"]
-    assert plane.events == []
+def test_a_mistyped_name_is_refused_and_a_finished_removal_can_be_repeated(plane: FakeControlPlane) -> None:
+    assert (run_json("remove-master", "m3", "m22", "--allow-even", "--yes")["exit_code"], plane.events) == (4, [])
+    removed("remove-master", "m3", "--allow-even")
+    assert removed("remove-master", "m3", "--allow-even")["present"] == ["m3"]
 
 
 @pytest.mark.parametrize("also", ["etcd's voters has it", "etcd's member list has it", "a Node exists"])
@@ -209,10 +211,10 @@ def test_a_master_whose_api_server_is_stopped_is_removed(
     plane = opened(FakeControlPlane(tmp_path, masters=masters, **shape), monkeypatch, tmp_path)
     plane.machines["m1"].units.discard(APISERVER)
     plane._endpoints()
-    data = removed("remove-master", "m1", "--allow-even")
+    ended = run_json("remove-master", "m1", "--allow-even", "--yes")
     assert plane.etcd.voters == plane.groups()["masters"] == ["m2", "m3"][: masters - 1]
     # The only API server that is left is not restarted.
-    assert ("m2" in data["later"], plane.outages) == (masters == 2, [])
+    assert (ended["exit_code"], plane.outages) == (2 if masters == 2 else 0, [])
 
 
 def test_an_unreachable_master_is_not_assumed_to_be_lost(plane: FakeControlPlane) -> None:

@@ -184,7 +184,7 @@ def test_an_unreachable_host_without_a_bmc_is_reported_and_others_are_repaired(f
     fleet.kube.add_pod("db-0", "w1", "StatefulSet/db")
     break_nodes(fleet, "w1", "w3")
     code, data = change("repair", "--max-unhealthy", "2")
-    assert (code, data["rebooted"], data["message"]) == (2, ["w3"], naming("scaler replace-node w1 --dead"))
+    assert (code, data["rebooted"], data["hint"]) == (2, ["w3"], naming("scaler replace-node w1 --dead"))
     assert (workers(fleet), fleet.kube.of("Pod")["db-0"]["spec"]["nodeName"]) == ({"w1", "w2", "w3"}, "w1")
     assert (change("replace-node", "w1", "--dead")[0], workers(fleet)) == (0, {"w2", "w3", "w6"})
 

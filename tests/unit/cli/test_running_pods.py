@@ -1,4 +1,4 @@
-"""No command kills pods by restarting their kubelet, or takes their network or GPUs without notice."""
+"""No command kills pods by restarting their kubelet, or takes their network or GPUs."""
 
 from __future__ import annotations
 
@@ -25,6 +25,8 @@ REFUSED = 4
 SELECTOR = {"nodeSelector": {"tier": "shop"}}
 AFFINITY = {"affinity": {"nodeAffinity": {REQUIRED: terms("tier", "shop")}}}
 KUBELET = {"kubelet_max_pods": 200}
+KUBELET_FLAG = {"kubelet_extra_args": {"v": 3}}
+GPU_POD = {"containers": [{"resources": {"requests": {"nvidia.com/gpu": "1"}}}]}
 LABEL_COMMAND = "scaler kubectl --cluster prod -- label node w1 tier=shop --overwrite"
 
 
@@ -154,10 +156,52 @@ def test_a_label_must_not_delete_the_daemon_of_the_network(build: Build) -> None
     assert failure() == naming("w1", "shop/cart")
 
 
-def test_only_a_changed_unit_warns_about_gpus(build: Build) -> None:
+def add_gpus(cluster: Any, *names: str) -> None:
+    for name in names:
+        cluster.kube.of("Node")[name]["status"]["allocatable"]["nvidia.com/gpu"] = "1"
+
+
+def test_apply_drains_a_node_with_gpus_only_for_a_changed_unit(build: Build) -> None:
     cluster = build()
-    cluster.kube.of("Node")["w1"]["status"]["allocatable"]["nvidia.com/gpu"] = "1"
+    add_gpus(cluster, "w1")
     cluster.role_variables["all"] = KUBELET
-    assert "GPUs" not in printed_plan()
-    cluster.role_variables["all"] = {"kubelet_extra_args": {"v": 3}}
-    assert printed_plan() == naming("warning: w1: systemd is reloaded", "GPUs")
+    assert drained("apply") == []
+    cluster.role_variables["all"] = KUBELET_FLAG
+    assert drained("apply") == [["w1"]]
+
+
+def test_a_gpu_pod_that_fits_nowhere_else_is_refused_with_the_reason_for_the_drain(build: Build) -> None:
+    cluster = build()
+    add_gpus(cluster, "w1")
+    add_pod(cluster, GPU_POD)
+    cluster.role_variables["all"] = KUBELET_FLAG
+    assert refusal("apply").replace("\n", " ") == naming("w1", "GPUs", "shop/cart", "--allow-pending")
+    assert cluster.files_on_hosts.log == []
+
+
+def test_a_gpu_pod_that_no_drain_moves_is_an_action(build: Build) -> None:
+    cluster = build()
+    add_gpus(cluster, "w1")
+    add_pod(cluster, GPU_POD, "DaemonSet/exporter")
+    cluster.role_variables["all"] = KUBELET_FLAG
+    assert apply()["data"]["later"]["w1"] == naming("shop/cart", "delete pod cart")
+
+
+def test_a_new_unit_of_the_control_plane_is_refused_under_a_gpu_pod(build: Build) -> None:
+    cluster = build()
+    add_gpus(cluster, "m1")
+    cluster.kube.add_pod("train", "m1", "ReplicaSet/train", **GPU_POD)
+    cluster.role_variables["all"] = {"kube_scheduler_extra_args": {"v": 3}}
+    assert refusal("apply") == naming("m1", "default/train", "drain m1")
+    assert cluster.files_on_hosts.log == []
+
+
+def test_a_patch_upgrade_that_writes_a_unit_drains_a_node_with_gpus(build: Build) -> None:
+    cluster = build(UpgradingCluster)
+    add_gpus(cluster, "w1")
+    assert drained("upgrade", "--to", "1.26.9") == []
+    unit = "/etc/systemd/system/kubelet.service"
+    for name in ("w1", "w2"):
+        texts = cluster.software[name].texts
+        texts[unit] = texts[unit].replace("--v=2", "--network-plugin=cni --v=2")
+    assert drained("upgrade", "--to", "1.26.9") == [["w1"]]

@@ -16,6 +16,7 @@ from tests.fakes.clock import BEGIN
 from tests.fakes.control_plane import APISERVER, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
 from tests.fakes.etcd import FakeMember
 from tests.fakes.session import VerifiedStore, facts
+from tests.messages import texts
 from tests.unit.examples import settings
 
 if TYPE_CHECKING:
@@ -80,7 +81,8 @@ def test_two_new_masters_are_prepared_together_join_etcd_one_at_a_time_and_nothi
         *((step, "m2") for step in MEMBER),
         *((step, "m3") for step in ("etcd_steady", "etcd_snapshot", *MEMBER)),
     ]
-    assert plan.warnings[-1].startswith("once m2 votes there are 2 voting members and quorum is 2")
+    (impact,) = [each.message for each in plan.findings if each.is_impact]
+    assert impact.startswith("once m2 votes there are 2 voting members and quorum is 2")
     assert plane.events == []
 
 
@@ -230,7 +232,7 @@ def test_a_backend_that_is_not_in_the_inventory_is_refused(plane: FakeControlPla
 
 def test_a_missing_backend_is_a_warning_since_the_run_adds_it(plane: FakeControlPlane) -> None:
     plane.balancers["lb2"].servers = {}
-    assert "backends of lb2: m1 is missing; this run adds it" in prepared(plane).warnings
+    assert "backends of lb2: m1 is missing; this run adds it" in texts(prepared(plane).warnings)
 
 
 @pytest.mark.parametrize(
@@ -245,7 +247,7 @@ def test_a_missing_backend_is_a_warning_since_the_run_adds_it(plane: FakeControl
 def test_the_plan_says_that_new_masters_cannot_hold_the_vip(
     tmp_path: Path, shape: dict[str, Any], hosts: list[str]
 ) -> None:
-    warnings = prepared(FakeControlPlane(tmp_path, "m4", "m5", vip=True, **shape)).warnings
+    warnings = texts(prepared(FakeControlPlane(tmp_path, "m4", "m5", vip=True, **shape)).warnings)
     assert [each.partition("scaler add-loadbalancer ")[2] for each in warnings if "VIP" in each] == hosts
 
 

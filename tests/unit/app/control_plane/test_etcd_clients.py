@@ -16,13 +16,14 @@ from scaler.gateways.local.process import run
 from scaler.plan import health
 from scaler.plan.plan import Drain
 from tests.fakes.control_plane import FakeControlPlane
-from tests.messages import naming
+from tests.messages import naming, texts
 from tests.unit import calico as manifests
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.engine.run import Outcome
+    from scaler.model.findings import Finding
     from scaler.plan.plan import Plan
 
 QUIET: dict[str, Any] = {"progress": lambda _: None}
@@ -109,7 +110,7 @@ class WithCalico(FakeControlPlane):
     def run(self, command: str) -> Outcome:
         return self.session().run(self.plan(command), [])
 
-    def problems(self) -> list[health.Problem]:
+    def problems(self) -> list[Finding]:
         return [each for each in health.problems(status.collect(self.session())) if "Calico" in each.message]
 
 
@@ -135,7 +136,7 @@ def test_the_list_follows_the_members(tmp_path: Path, command: str, size: int, l
     if "--dead" in command:
         cluster.lose(command.split()[1])
     plan = cluster.plan(command)
-    assert not [each for each in plan.warnings if "not this cluster's" in each]
+    assert not [each for each in texts(plan.warnings) if "not this cluster's" in each]
 
     def a_worker_has_only_voting_members() -> None:
         voting = {member.url.replace(":2380", ":2379") for member in cluster.etcd.all if not member.learner}
@@ -156,7 +157,7 @@ def test_status_names_the_command_that_repairs_the_list(tmp_path: Path, etcd: in
     cluster.config["data"]["cni_network_config"] = placeholder = '{"etcd_endpoints": "__ETCD_ENDPOINTS__"}'
     (problem,) = cluster.problems()
     assert problem.message == naming(urls(second), urls(third), urls("m9"))
-    command = problem.next.partition("scaler ")[2]
+    command = problem.fix.partition("scaler ")[2]
     assert cluster.run(command).failed == {}
     assert [*cluster.config["data"].values()] == [urls(f"{first} {second} {third}"), placeholder]
     assert cluster.plan(command).empty
@@ -165,9 +166,9 @@ def test_status_names_the_command_that_repairs_the_list(tmp_path: Path, etcd: in
 def test_status_finds_an_old_copy_in_the_cni_configuration(tmp_path: Path) -> None:
     cluster = WithCalico(tmp_path, urls("m3"), masters=3)
     cluster.config["data"]["etcd_endpoints"] = urls("m1 m2 m3")
-    assert [each.warning for each in cluster.problems()] == [True]
+    assert [each.kind for each in cluster.problems()] == ["action"]
     cluster.lose("m3")
-    assert [each.warning for each in cluster.problems()] == [False]
+    assert [each.kind for each in cluster.problems()] == ["unmet"]
 
 
 def test_the_plan_names_the_list_and_the_nodes(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -263,7 +264,7 @@ def test_the_plan_counts_each_restart(tmp_path: Path, command: str, size: int, l
     if "--dead" in command:
         cluster.lose("m3")
     plan = cluster.plan(command)
-    (announced,) = re.findall("restarts the (.*) pods", "\n".join(plan.warnings))
+    (announced,) = re.findall("restarts the (.*) pods", "\n".join(texts(plan.warnings)))
     assert cluster.session().run(plan, []).failed == {}
     restarts = sum(len(starts) - 1 for name, starts in cluster.started.items() if name not in plan.dead)
     assert sum(map(int, re.findall(r"\d+", announced))) == restarts

@@ -24,7 +24,7 @@ from scaler.steps.control_plane import stage_master, start_control_plane, valida
 from scaler.steps.etcd import learner, promote
 from tests.fakes.clock import BEGIN
 from tests.fakes.control_plane import FakeControlPlane
-from tests.messages import naming
+from tests.messages import causes, naming
 
 if TYPE_CHECKING:
     from scaler.plan.plan import Plan
@@ -256,7 +256,7 @@ def test_a_new_master_gets_the_names_of_all_running_ones_and_of_the_inventory(tm
     certificate(plane, "m2", CERTIFICATE, "other.example.test")
     certificate(plane, "m1", "/etc/etcd/pki/server.crt", ca="etcd-ca")
     certificate(plane, "m2", "/etc/etcd/pki/server.crt", "etcd.example.test", ca="etcd-ca")
-    assert any(each.startswith("m2: ") and "api.example.test" in each for each in plan(plane).warnings)
+    assert naming("m2", "api.example.test", "scaler certs renew --all m2") in plan(plane).findings
     assert stage_master.STAGE_MASTER.apply(plane.context, plane.new) == {}
     files = plane.machines["m3"].files
     names = names_in(files[CERTIFICATE].encode())
@@ -287,7 +287,7 @@ def start_member(plane: FakeControlPlane) -> None:
 def test_a_new_member_gets_the_quota_of_the_running_ones(plane: FakeControlPlane) -> None:
     plane.etcd.all[0].quota, plane.etcd.db_size = 8 * GIB, 3 * GIB
     plane.machines["m1"].etcd_lines = f"quota-backend-bytes: {8 * GIB}\n"
-    assert not any("quota" in each for each in plan(plane).warnings)
+    assert "action: etcd-quotas-differ" not in causes(plan(plane).findings)
     start_member(plane)
     promote.PROMOTE_MEMBER.apply(plane.context, [M2])
     assert [member.quota for member in plane.etcd.all] == [8 * GIB, 8 * GIB]
@@ -296,7 +296,8 @@ def test_a_new_member_gets_the_quota_of_the_running_ones(plane: FakeControlPlane
 def test_a_smaller_quota_in_the_inventory_is_refused_and_a_larger_one_is_a_warning(plane: FakeControlPlane) -> None:
     plane.etcd.all[0].quota = 4 * GIB
     assert "remove quota-backend-bytes" in refusal(plane, {"etcd_config": {"quota-backend-bytes": 3 * GIB}}).hint
-    assert any("differ in quota" in w for w in plan(plane, {"etcd_config": {"quota-backend-bytes": 8 * GIB}}).warnings)
+    larger = plan(plane, {"etcd_config": {"quota-backend-bytes": 8 * GIB}})
+    assert "action: etcd-quotas-differ" in causes(larger.findings)
 
 
 def test_the_smallest_quota_of_the_running_members_limits_the_database(tmp_path: Path) -> None:

@@ -94,7 +94,7 @@ def test_archives_and_plugins_are_rolled_back_after_a_failed_import_and_follow_l
 
 def test_name_servers_follow_once_the_inventory_sets_them(cluster: WholeCluster) -> None:
     dns = CoreDns(cluster)
-    assert (check(), printed_plan()) == (0, naming(OLD, "coredns_forward"))
+    assert (check(), printed_plan("--verbose")) == (0, naming(OLD, "coredns_forward"))
     change_settings(cluster, coredns_forward=NEW)
     assert (check(), printed_plan()) == (DIFFERS, naming(f"-{OLD}", f"+{NEW}"))
     apply()
@@ -127,12 +127,13 @@ def test_the_run_after_a_killed_one_restores_the_verified_name_servers(cluster: 
     assert (failure(), dns.loaded) == (naming(LOOPING), naming(OLD))
 
 
-def test_an_edited_corefile_is_kept_and_named(cluster: WholeCluster) -> None:
+def test_an_edited_corefile_is_kept_so_new_name_servers_are_not_applied(cluster: WholeCluster) -> None:
     dns = CoreDns(cluster)
     dns.data["Corefile"] = edited = dns.data["Corefile"].replace("cache 30", "cache 60")
     change_settings(cluster, coredns_forward=NEW)
-    apply()
-    assert (dns.data["Corefile"], printed_plan(), check()) == (edited, naming("configmap/coredns"), 0)
+    ended = apply(succeeds=False)
+    assert (ended["exit_code"], ended["error"]["hint"]) == (2, naming("configmap/coredns"))
+    assert (dns.data["Corefile"], check()) == (edited, DIFFERS)
 
 
 @pytest.mark.parametrize(
@@ -154,11 +155,11 @@ def test_the_masters_taint_follows_the_inventory_but_an_edit_by_hand_is_kept(clu
         assert (bool(spec().get("taints")), check()) == (not is_worker, 0)
     spec()["taints"] = []
     apply()
-    assert (spec()["taints"], printed_plan(), check()) == ([], naming("taint node m1"), 0)
+    assert (spec()["taints"], printed_plan("--verbose"), check()) == ([], naming("taint node m1"), 0)
 
 
 def test_the_taint_of_a_master_without_a_record_is_only_named(cluster: WholeCluster) -> None:
     change_settings(cluster, master_is_worker=True)
-    apply()
+    assert apply(succeeds=False)["exit_code"] == 2
     assert cluster.kube.of("Node")["m1"]["spec"]["taints"]
     assert (printed_plan(), check()) == (naming("taint node m1"), DIFFERS)

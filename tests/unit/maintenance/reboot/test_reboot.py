@@ -22,10 +22,19 @@ if TYPE_CHECKING:
     from tests.fakes.reboots import FakeReboots
 
 __all__ = ["fleet_of"]
+# The only load balancer and the only master.
+NEVER = ["lb1", "m1"]
 
 
 def reboot(*argv: str) -> dict[str, Any]:
     return run_json("reboot", *argv, "--yes")
+
+
+def left_out(ended: dict[str, Any]) -> list[str]:
+    """Return the hosts that make the command end with 2, in which no host has failed."""
+    names = [each["subject"] for each in ended.get("findings", ()) if each["kind"] == "unmet"]
+    assert (ended["exit_code"], ended["data"]["failed"]) == (2 if names else 0, {}), ended
+    return names
 
 
 def assert_unharmed(fleet: FakeReboots) -> None:
@@ -41,11 +50,28 @@ def test_all_hosts_reboot_workers_first_and_without_an_outage(fleet_of: Fleet) -
     fleet.kube.add_pod("web", "w1", "ReplicaSet/web")
     ended = reboot("--all", "--run", "apt-get -y upgrade")
     emptiest_first = ["w2", "w1", "w3", *MASTERS]
-    assert (ended["exit_code"], ended["data"]["rebooted"]) == (0, emptiest_first), ended
+    assert (left_out(ended), ended["data"]["rebooted"]) == (["lb1"], emptiest_first), ended
     assert (fleet.log, fleet.most_down) == (emptiest_first, 1)
     assert fleet.commands == [(name, "apt-get -y upgrade") for name in fleet.log]
     assert ended["data"]["plan"]["warnings"] == [naming("lb1", "API")]
     assert_unharmed(fleet)
+
+
+@pytest.mark.parametrize("option", [(), ("--skip-unhealthy",)])
+def test_leaving_out_the_only_master_ends_with_2_and_says_how_to_reboot_it(
+    fleet_of: Fleet, option: tuple[str, ...]
+) -> None:
+    fleet = fleet_of(workers=1, loadbalancer="local", balancers=0)
+    assert run_json("reboot", "--all", "--plan")["exit_code"] == 0
+    ended = reboot("--all", *option)
+    assert (left_out(ended), fleet.log) == (["m1"], ["w1"])
+    assert ended["error"]["hint"] == naming("m1", "systemctl reboot")
+
+
+def test_it_never_says_that_no_host_needs_a_reboot_while_it_leaves_one_out(fleet_of: Fleet) -> None:
+    fleet_of(workers=0, loadbalancer="local", balancers=0)
+    ended = invoke_cli("reboot", "--all", "--yes")
+    assert (ended.exit_code, "nothing to do" in ended.output) == (2, False)
 
 
 def test_one_worker_goes_first_then_batches_and_masters_stay_single(fleet_of: Fleet) -> None:
@@ -69,7 +95,8 @@ def test_one_worker_goes_first_then_batches_and_masters_stay_single(fleet_of: Fl
 def test_each_shape_of_control_plane_keeps_serving(fleet_of: Fleet, shape: dict[str, Any], expected: list[str]) -> None:
     fleet = fleet_of(workers=1, **shape)
     ended = reboot("--all")
-    assert (ended["exit_code"], fleet.log) == (0, ["w1", *expected]), ended
+    single_balancer = [] if shape.get("vip") or shape.get("balancers") == 0 else ["lb1"]
+    assert (left_out(ended), fleet.log) == (single_balancer, ["w1", *expected]), ended
     assert_unharmed(fleet)
     if shape.get("vip"):
         assert all(KEEPALIVED in fleet.plane.machines[name].units for name in fleet.plane.balancers)
@@ -88,7 +115,7 @@ def test_open_requests_are_answered_while_the_vip_may_return(fleet_of: Fleet) ->
 
 def test_each_move_of_the_vip_reports_connections_that_cannot_be_kept(fleet_of: Fleet) -> None:
     fleet_of(masters=3, workers=0, vip=True, balancers=2).plane.no_handover = 1
-    printed = invoke_cli("reboot", "lb1", "--yes").output
+    printed = invoke_cli("reboot", "lb1", "--yes", "--verbose").output
     for name in ("lb1", "lb2"):
         assert f"connections through {name} may break when the VIP moves: {name}: no TEE target" in printed
 
@@ -117,7 +144,7 @@ def test_the_host_on_which_scaler_runs_is_never_rebooted(fleet_of: Fleet) -> Non
     fleet = fleet_of()
     fleet.facts["w2"] = {"boot_id": facts.BOOT_ID.read_text().strip()}
     assert reboot("w2")["exit_code"] == 5
-    assert (reboot("--all")["exit_code"], fleet.log) == (0, ["w1", "w3"])
+    assert (left_out(reboot("--all")), fleet.log) == (["w2", *NEVER], ["w1", "w3"])
 
 
 @pytest.mark.parametrize("broken", ["etcd", "API server"])
@@ -165,7 +192,7 @@ def test_a_run_that_is_killed_twice_reboots_no_host_twice(fleet_of: Fleet) -> No
     kill_at(fleet, "reboot w3", "--all")
     assert (reboot("--all")["data"]["present"], fleet.log) == (["w1", "w2"], WORKERS)
     assert_unharmed(fleet)
-    assert (reboot("--all")["exit_code"], fleet.log) == (0, WORKERS * 2)
+    assert (left_out(reboot("--all")), fleet.log) == (NEVER, WORKERS * 2)
 
 
 @pytest.mark.parametrize(("by", "expected"), [("resume", WORKERS), ("the same command", ["w1", "w2", "w1", "w3"])])
@@ -174,7 +201,7 @@ def test_after_a_day_only_resume_leaves_out_rebooted_hosts(fleet_of: Fleet, by: 
     kill_at(fleet, "reboot w2", "--all")
     fleet.clock.sleep(2 * 86400)
     ended = run_json("runs", "resume", "--yes") if by == "resume" else reboot("--all")
-    assert (ended["exit_code"], fleet.log) == (0, expected)
+    assert (left_out(ended), fleet.log) == (NEVER, expected)
 
 
 def test_a_resume_counts_on_the_room_of_the_node_that_it_uncordons_first(fleet_of: Fleet) -> None:
@@ -212,9 +239,9 @@ def test_another_machine_continues_and_reboots_no_host_twice(
     machines.kill(lambda _: len(fleet.log) == 2, "reboot", "--all", *run)
     machines.take_over("second")
     # The command of --run is not in the shared journal.
-    machines.scaler("runs", "resume", "--yes", exit_code=3 if run else 0)
+    machines.scaler("runs", "resume", "--yes", exit_code=3 if run else 2)
     if run:
-        machines.scaler("reboot", "--all", *run, "--yes")
+        machines.scaler("reboot", "--all", *run, "--yes", exit_code=2)
     assert fleet.log == WORKERS
     assert_unharmed(fleet)
 
@@ -241,7 +268,7 @@ def test_a_failure_before_the_reboot_stops_the_rest_and_leaves_no_cordon(fleet_o
     assert_unharmed(fleet)
     fleet.results, fleet.kube.pod_ends = {}, lambda _: True
     fleet.kube.objects.pop(("Pod", "default", "slow"), None)
-    assert (reboot("--all", "--run", "upgrade")["exit_code"], fleet.log) == (0, [*WORKERS, "w4"])
+    assert (left_out(reboot("--all", "--run", "upgrade")), fleet.log) == (NEVER, [*WORKERS, "w4"])
 
 
 @pytest.mark.parametrize("fault", ["does not boot", "is not Ready", "starts no pod"])
@@ -263,7 +290,7 @@ def test_cordons_of_people_and_of_other_changes_stay(fleet_of: Fleet) -> None:
     fleet.kube.cordon(["w1", "w2"])
     fleet.kube.annotate(["w2"], {LEAVING_ANNOTATION: "a-removal-with-keep-cordon"})
     fleet.heard = lambda event: fleet.kube.cordon(["w4"]) if event == "reboot w3" else None
-    assert (reboot("--all")["exit_code"], fleet.cordoned()) == (0, {"w1", "w2", "w4"})
+    assert (left_out(reboot("--all")), fleet.cordoned()) == (NEVER, {"w1", "w2", "w4"})
 
 
 def test_if_required_takes_only_hosts_that_ask_and_finishes_one_that_no_longer_does(fleet_of: Fleet) -> None:

@@ -175,7 +175,7 @@ def test_workers_with_a_fault_are_named_and_follow_later(build: Build) -> None:
     cluster.role_variables["all"] = KUBELET
     cluster.power_off("w1")
     cluster.reboots.set_ready("w2", "False")
-    assert failure() == naming("w1", "w2", "not Ready")
+    assert failure() == naming("w2", "not Ready", "w1", "left out")
     assert_settled(cluster, "m1", "w2", "w3")
     cluster.power_on("w1")
     cluster.reboots.set_ready("w2", "True")
@@ -333,6 +333,7 @@ def test_a_taint_that_evicts_pods_drains_first_or_is_refused(build: Build) -> No
     apply(succeeds=False)
     assert not cluster.kube.of("Node")["w1"]["spec"].get("taints")
     cluster.kube.of("Node")["m1"]["spec"]["taints"] = []
+    change_settings(cluster, master_is_worker=True)
     apply()
     assert {pod["spec"].get("nodeName") for pod in cluster.kube.of("Pod").values()} == {"m1"}
     assert cluster.kube.of("Node")["w1"]["spec"]["taints"] == [{"key": "only", "value": "batch", "effect": "NoExecute"}]

@@ -12,6 +12,7 @@ from typer.testing import CliRunner
 
 from scaler.cli.main import app
 from scaler.cli.output.progress import ProgressPrinter
+from scaler.errors import ScalerError
 from scaler.gateways.local.process import run
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, NODE
 from tests.fakes.controllers import PowerCutError
@@ -317,6 +318,17 @@ def test_apis_that_clients_request_and_the_new_version_removes_are_refused(clust
     error = refusal(cluster, "--to", NEXT)
     assert error["message"] == "clients request csistoragecapacities of storage.k8s.io/v1beta1, which 1.27 removes"
     assert upgrade("--to", NEXT, "--allow-removed-apis")["data"]["plan"]["warnings"][0] == error["message"]
+
+
+def test_a_new_minor_is_refused_if_the_requests_for_removed_apis_cannot_be_read(
+    cluster: UpgradingCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def forbid(_: object) -> str:
+        raise ScalerError("/metrics is forbidden")
+
+    monkeypatch.setattr("scaler.gateways.kube.Kube.metrics", forbid)
+    assert refusal(cluster, "--to", NEXT)["hint"] == naming("--allow-removed-apis")
+    assert run_json("upgrade", "--to", PATCH, "--plan")["exit_code"] == 0
 
 
 def test_a_node_on_standby_is_named_and_counts_for_the_skew(cluster: UpgradingCluster) -> None:

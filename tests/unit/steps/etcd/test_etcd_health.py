@@ -214,7 +214,7 @@ def test_members_that_name_different_leaders_are_refused(etcd: FakeEtcd) -> None
     status = {**seen.status, 2: MemberStatus.model_validate({**seen.status[2].model_dump(by_alias=True), "leader": 2})}
     refusal = etcd_health.addition_refusal(seen.model_copy(update={"status": status}), ())
     assert refusal is not None
-    assert refusal.text == "the voting members do not agree on a leader"
+    assert refusal.message == "the voting members do not agree on a leader"
 
 
 def test_the_step_changes_nothing(tmp_path: Path) -> None:
