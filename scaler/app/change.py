@@ -96,7 +96,7 @@ class ChangeReport(Protocol):
     def say(self, message: str) -> None:
         """Report the progress."""
 
-    def warn(self, *findings: Finding | str) -> None:
+    def warn(self, *findings: Finding) -> None:
         """Keep ``findings`` for the result."""
 
     def retract(self, findings: Collection[Finding]) -> None:
@@ -321,7 +321,7 @@ class Change:
         plan = plan.model_copy(update={"allow_untested": self.options.allow_untested})
         plan = _with_inventory_mode(session, plan)
         installer_tracker, committer = self.check_inventory(session, plan)
-        plan = _with_findings(plan, _check_running_workers(session, plan))
+        plan = plan.with_warnings(*_check_running_workers(session, plan))
         installer_update = self._check_plan(session, plan, installer_tracker)
         self._predict_admission(session, plan)
         if plan.empty:
@@ -400,7 +400,7 @@ class Change:
 
     def resume(self, session: Runner, plan: AnyPlan) -> Outcome | None:
         """Check, confirm and run the rest of an earlier run; an empty ``plan`` records that the run is complete."""
-        plan = _with_findings(plan, _check_running_workers(session, plan))
+        plan = plan.with_warnings(*_check_running_workers(session, plan))
         plan = _with_inventory_mode(session, plan)
         if isinstance(session, sessions.Session) and is_round_of_apply(plan):
             plan = InventoryReview(session).annotate(plan, is_reviewed=self.options.is_reviewed)
@@ -643,10 +643,6 @@ def _check_running_workers(session: Runner, plan: AnyPlan) -> list[Finding]:
     if not (isinstance(session, sessions.Session) and isinstance(plan, Plan)):
         return []
     return [*plan_check.check(session, plan), *running_pods.check(session, plan)]
-
-
-def _with_findings(plan: AnyPlan, findings: Sequence[Finding]) -> AnyPlan:
-    return plan.model_copy(update={"warnings": (*plan.warnings, *findings)})
 
 
 def _installer_tracker(session: sessions.Session, plan: Plan) -> Tracker | None:

@@ -145,7 +145,7 @@ def build_plan(cluster: Cluster) -> Plan:
         f"step 'Wait for the API' is done. {cluster.masters[0].name} is not Ready before, and is waited for "
         f"{scaled(JOIN_SECONDS):g} s"
     )
-    return plan.model_copy(update={"warnings": (*plan.warnings, Finding.impact("network-by-hand", message))})
+    return plan.with_warnings(Finding.impact("network-by-hand", message))
 
 
 def must_be_new(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> set[str]:

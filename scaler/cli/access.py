@@ -138,7 +138,7 @@ def kubeconfig(
         report.warn(*warnings)
         path = None if file is None or file == Path("-") else file.expanduser().absolute()
         changed = path is not None and use_case.write(found, path)
-        data = {
+        data: dict[str, object] = {
             "context": found.name,
             "server": found.cluster.get("server"),
             "file": path and str(path),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.model import drain
 from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
@@ -55,8 +56,7 @@ _MANAGED_RULES = (
         "it is for the hosts of self-managed clusters",
     ),
     _Unused(
-        "--timeout --force --allow-volume-loss --allow-emptydir-loss --allow-pending --no-outage "
-        "--surge-for-budgets --ignore-budgets",
+        " ".join(option.flag for option in drain.OPTIONS),
         ("add-master",),
         "no worker of a managed cluster becomes a master",
     ),

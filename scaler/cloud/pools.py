@@ -21,8 +21,8 @@ from scaler.model.pools import Autoscaling, PoolSpec
 
 if TYPE_CHECKING:
     from scaler.cloud.session import CloudSession
+    from scaler.model.drain import Drain
     from scaler.model.pools import Instance, Pool
-    from scaler.plan.plan import Drain
     from scaler.plan.pool_plan import PoolPlan
 
 

@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from scaler.cloud.session import CloudSession
+    from scaler.model.drain import Drain
     from scaler.model.pools import Autoscaling, Instance, Pool
     from scaler.model.workload import Workload
-    from scaler.plan.plan import Drain
     from scaler.plan.pool_plan import Autoscaler, PoolPlan
 
 

@@ -11,11 +11,11 @@ from scaler.cloud.replace import runs as replacements
 from scaler.engine import history
 from scaler.engine.earlier_runs import earlier_runs
 from scaler.errors import ConflictError, InputError
+from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import NodesReported, OperationStarted, facts_of_type
 from scaler.model.sizes import SizeRange
 from scaler.plan.catalog.steps import has_tag
-from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:

@@ -14,12 +14,12 @@ from scaler.engine.last_endpoints import EndpointReader
 from scaler.engine.pod_evictions import check_drain, read_workload
 from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import nodes_with_label
+from scaler.model.drain import Drain
 from scaler.model.findings import Finding, refuse
 from scaler.model.sizes import SizeRange
 from scaler.plan import zones
 from scaler.plan.drain import cordons
 from scaler.plan.node_choice.choose import Candidate, ChoiceRules, apply_choice, choose, with_choice
-from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import NodesToVerify
 from scaler.plan.standby import Sizing
 

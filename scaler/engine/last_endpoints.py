@@ -17,11 +17,11 @@ from scaler.plan.drain.obstacles import Cause
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from scaler.model.drain import Drain
     from scaler.model.services import KubeService
     from scaler.model.workload import Workload
     from scaler.plan.drain.endpoints import Endpoints
     from scaler.plan.drain.forecast import Forecast
-    from scaler.plan.plan import Drain
     from scaler.plan.pods import Leaving
 
 

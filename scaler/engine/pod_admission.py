@@ -74,7 +74,7 @@ def try_test_pods(session: Connected, plan: AnyPlan, run: str) -> list[Finding]:
         # This returns a warning about tests that cannot run. It is dropped, since the steps report those tests too.
         _try_all(plan, needed, submit, will_run=True)
     finally:
-        clean_up_warning = ""
+        clean_up_warning = None
         # A namespace that the user has configured is never deleted.
         if opened and namespace.temporary:
             clean_up_warning = namespace.clean_up()

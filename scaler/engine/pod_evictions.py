@@ -16,9 +16,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from scaler.engine.runner import Runner
+    from scaler.model.drain import Drain
     from scaler.model.state import ClusterState
     from scaler.model.workload import Workload
-    from scaler.plan.plan import Drain
 
 # In a cluster with more nodes, the pods of all are read only if the newest ones have too little room.
 _MANY = 100

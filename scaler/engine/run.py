@@ -15,7 +15,7 @@ from scaler.engine.journal import VERSION
 from scaler.engine.undo import commit_reason, has_undo, undo
 from scaler.errors import AbortedError, ScalerError
 from scaler.model import roster
-from scaler.model.findings import Finding, later_of, warnings_of
+from scaler.model.findings import Finding, later_of
 from scaler.plan.plan import StepSpec
 from scaler.steps.context import UntestedError
 
@@ -57,11 +57,6 @@ class Outcome:
     def later(self) -> dict[str, str]:
         """Return the work that is left for later, by subject."""
         return later_of(self.findings)
-
-    @property
-    def warnings(self) -> tuple[str, ...]:
-        """Return the texts of the other findings."""
-        return tuple(warnings_of(self.findings))
 
 
 class Engine:

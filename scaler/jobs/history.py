@@ -126,7 +126,7 @@ class JobRecord(AliasedValue):
     notified: dict[str, str] = Field(default={}, validation_alias="told", serialization_alias="told")
 
     @field_serializer("findings")
-    def _store_as_in_envelopes(self, findings: tuple[Finding, ...]) -> list[dict[str, str]]:
+    def _store_as_in_envelopes(self, findings: tuple[Finding, ...]) -> list[dict[str, str | bool]]:
         return [each.to_json() for each in findings]
 
     @property

@@ -65,17 +65,6 @@ class Drain:
     # The nodes return, as after a reboot, so their local volumes are not lost.
     nodes_return: bool = False
 
-    # TRANSITION
-    def model_copy(self, update: Mapping[str, Any]) -> Self:
-        """Use dataclasses.replace."""
-        return replace(self, **update)
-
-    # TRANSITION
-    def model_dump(self, *, by_alias: bool) -> dict[str, Any]:
-        """Use risky_options."""
-        del by_alias
-        return dict(vars(self))
-
     @classmethod
     def of_options(cls, values: Mapping[str, Any], spell: Callable[[str], str] = str) -> Self:
         """Return the drain that a user has requested; a ValueError has the options as ``spell`` writes them."""

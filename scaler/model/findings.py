@@ -108,12 +108,6 @@ class Finding:
         return asdict(self)
 
 
-# TRANSITION: text that has no kind yet.
-def as_finding(text: Finding | str, subject: str = "") -> Finding:
-    """Return ``text`` as a finding."""
-    return text if isinstance(text, Finding) else Finding(FindingKind.action, "unclassified", text, subject=subject)
-
-
 def of_kind(findings: Iterable[Finding], *kinds: FindingKind) -> list[Finding]:
     """Return those of ``findings`` that have one of ``kinds``, each once."""
     return [each for each in dict.fromkeys(findings) if each.kind in kinds]

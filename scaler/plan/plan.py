@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from datetime import date
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, ClassVar, Literal
+from typing import TYPE_CHECKING, Any, ClassVar, Literal, Self
 
 from pydantic import Field, field_serializer, field_validator
 
 from scaler.host.unit_paths import is_unit_file
 from scaler.model.base import AliasedValue, Value
 from scaler.model.certificates import Renewal
-from scaler.model.drain import OPTIONS
-from scaler.model.drain import Drain as Drain  # noqa: PLC0414 - TRANSITION
+from scaler.model.drain import Drain
 from scaler.model.etcd import Database
 from scaler.model.etcd_data import Restore
-from scaler.model.findings import Finding, as_finding
+from scaler.model.findings import Finding
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks, MarksChange
@@ -104,10 +103,6 @@ class StepSpec(Value):
         return has_tag(self.step, *tags)
 
 
-# TRANSITION: use Drain.risky_options.
-RISKY_DRAIN_OPTIONS = tuple(each.name for each in OPTIONS if each.offered.is_risky and each.name != "keep_cordon")
-
-
 class Reboots(Value):
     """How hosts are rebooted; timeouts are in seconds, and ``command`` is a shell line that runs before the reboot.
 
@@ -162,7 +157,7 @@ class AnyPlan(AliasedValue):
     # Requested hosts that are in the wanted state already.
     present: tuple[str, ...] = ()
     # What planning has found. A journal has only the texts, which are notes when they are read back.
-    warnings: tuple[Finding | str, ...] = ()
+    warnings: tuple[Finding, ...] = ()
     # What stays as it is whichever steps the plan has; ``not_changed`` is the text that is printed and stored.
     untouched: str = ""
     on_failure: Literal["isolate", "undo", "undo-all", "stop"] = "isolate"
@@ -196,7 +191,16 @@ class AnyPlan(AliasedValue):
     @property
     def findings(self) -> tuple[Finding, ...]:
         """Return what planning has found about all that the plan does."""
-        return tuple(map(as_finding, self.warnings))
+        return self.warnings
+
+    def with_warnings(self, *findings: Finding) -> Self:
+        """Return the plan with ``findings`` after its own, each once."""
+        return self.model_copy(update={"warnings": tuple(dict.fromkeys((*self.warnings, *findings)))})
+
+    @field_validator("warnings", mode="before")
+    @classmethod
+    def _read_texts(cls, stored: Iterable[object]) -> list[object]:
+        return [Finding.note("planned", each) if isinstance(each, str) else each for each in stored]
 
     @field_validator("drain", mode="before")
     @classmethod
@@ -207,7 +211,7 @@ class AnyPlan(AliasedValue):
         return {key: value for key, value in stored.items() if key != "respect_annotations"}
 
     @field_serializer("warnings")
-    def _store_texts(self, findings: tuple[Finding | str, ...]) -> tuple[str, ...]:
+    def _store_texts(self, findings: tuple[Finding, ...]) -> tuple[str, ...]:
         return tuple(map(str, findings))
 
     @field_serializer("untouched")

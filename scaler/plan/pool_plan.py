@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar, Literal
+from typing import Any, ClassVar, Literal
 
 from pydantic import Field
 
@@ -12,9 +12,6 @@ from scaler.model.pools import Autoscaling, Instance, Operation, Pool, PoolSpec
 from scaler.model.servers import ServerRequest
 from scaler.plan.plan import AnyPlan, Plan
 from scaler.plan.standby import Sizing  # noqa: TC001 - pydantic reads it
-
-if TYPE_CHECKING:
-    from scaler.model.findings import Finding
 
 Autoscaler = Literal["", "keep", "pin", "disable"]
 
@@ -194,10 +191,6 @@ class PoolPlan(AnyPlan):
     def command(self) -> str:
         """Return the command for the plan's title: ``scale`` shrinks a pool by the change ``remove-node``."""
         return "scale" if self.sizing else self.change
-
-    def with_warnings(self, *warnings: Finding) -> PoolPlan:
-        """Return this plan with further ``warnings``; each appears once."""
-        return self.model_copy(update={"warnings": tuple(dict.fromkeys((*self.warnings, *warnings)))})
 
     def wanting(self, **changes: object) -> PoolPlan:
         """Return this plan with ``changes`` to its ``wants``."""

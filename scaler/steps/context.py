@@ -10,13 +10,13 @@ from threading import RLock
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from scaler.errors import StepError
-from scaler.model.findings import Finding, as_finding
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Subject
     from scaler.model.journal_facts import Fact
     from scaler.model.roster import Roster
@@ -89,15 +89,15 @@ class RunContext:
         """Report the progress of work in the background, as that of the step that is running by then."""
         self.say(message)
 
-    def warn(self, *findings: Finding | str) -> None:
+    def warn(self, *findings: Finding | None) -> None:
         """Keep ``findings``, which do not stop the run, for its result."""
-        for finding in map(as_finding, filter(None, findings)):
+        for finding in filter(None, findings):
             if finding not in self.findings:
                 self.findings.append(finding)
 
-    def postpone(self, name: str, finding: Finding | str) -> None:
+    def postpone(self, name: str, finding: Finding) -> None:
         """Report that work on ``name`` is left undone, which later steps can read in ``postponed``."""
-        left_undone = as_finding(finding).about(name)
+        left_undone = finding.about(name)
         self.postponed.setdefault(name, []).append(left_undone)
         self.warn(left_undone)
 

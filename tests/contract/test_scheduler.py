@@ -14,9 +14,9 @@ import pytest
 from scaler.gateways import kube
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.kube import pods
+from scaler.model.drain import Drain
 from scaler.plan.drain.forecast import forecast
 from scaler.plan.drain.obstacles import Cause
-from scaler.plan.plan import Drain
 from tests.servers import kubernetes
 from tests.unit.workloads import HOSTNAME, REQUIRED, claimed, terms
 

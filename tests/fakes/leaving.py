@@ -4,7 +4,8 @@ import hashlib
 import json
 from typing import TYPE_CHECKING, Any
 
-from scaler.plan.plan import Drain, RecordedIdentity
+from scaler.model.drain import Drain
+from scaler.plan.plan import RecordedIdentity
 from tests.fakes import context
 from tests.fakes.context import Fakes, hosts
 

@@ -87,7 +87,7 @@ class InventoryReview:
         else:
             findings = [Finding.impact("undoes-change", f"this plan may undo a change: {line}") for line in self.lines]
             findings.append(Finding.impact("undoes-change", f"to keep what was applied: {self.update_advice}"))
-        return plan.model_copy(update={"warnings": (*plan.warnings, *findings)})
+        return plan.with_warnings(*findings)
 
     def is_settled_by(self, plan: Plan) -> bool:
         """Return whether ``plan`` shows that the cluster has this inventory, where the record could not."""

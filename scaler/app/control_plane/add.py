@@ -12,8 +12,8 @@ from scaler.app.joining import amendments
 from scaler.app.load_balancers import checks as load_balancer_checks
 from scaler.errors import InputError
 from scaler.gateways.inventory import preview
+from scaler.model.drain import Drain
 from scaler.plan.membership import RowKind
-from scaler.plan.plan import Drain
 from scaler.plan.recipes import add_etcd, add_master
 from scaler.plan.recipes.load_balancers import with_balancers
 

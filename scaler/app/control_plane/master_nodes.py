@@ -38,7 +38,7 @@ def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host], progress: C
     to_repair = [host for host in hosts if host.name in finder.rejoins]
     not_repaired = [host for host in hosts if host not in to_repair]
     _must_have_nodes(state, not_repaired)
-    plan = plan.model_copy(update={"warnings": (*plan.warnings, *_not_ready_warnings(state, not_repaired))})
+    plan = plan.with_warnings(*_not_ready_warnings(state, not_repaired))
     if not to_repair:
         return plan
     must_be_same(session, state, to_repair, group="masters")

@@ -14,9 +14,10 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.app.session import Session
+    from scaler.model.drain import Drain
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
-    from scaler.plan.plan import Drain, Plan
+    from scaler.plan.plan import Plan
 
 
 def must_be_possible(cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> None:

@@ -40,11 +40,11 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.install.masters import Group
+    from scaler.model.drain import Drain
     from scaler.model.etcd import EtcdState
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
     from scaler.plan.membership import MembershipTable
-    from scaler.plan.plan import Drain
 
 # The API may not answer for a moment after a load balancer lost a master, or while a VIP moves.
 API_SECONDS = 30.0

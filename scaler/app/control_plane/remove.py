@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.app.control_plane import etcd_clients, later_steps, removal
 from scaler.app.inventory import running
 from scaler.errors import InputError
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.plan.recipes import remove_etcd, remove_master
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.app.control_plane import add, etcd_clients, later_steps, removal, remove
 from scaler.engine import history
 from scaler.errors import GuardError, InputError, PreflightError
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.plan.recipes import remove_master, replace_master
 from scaler.steps.etcd.health import Reason, UnstableError
 

@@ -15,12 +15,12 @@ from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError
 from scaler.gateways import kube
 from scaler.install.workers import route_warnings
+from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.inventory import Connection, Host
 from scaler.model.names import NodeName
 from scaler.model.state import MASTER_ROLES
 from scaler.model.summaries import host_list
-from scaler.plan.plan import Drain
 from scaler.plan.recipes import remove_node
 from scaler.plan.recipes.remove_node import RequestedHosts
 from scaler.steps.workers import kept_marks

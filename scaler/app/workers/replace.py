@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import new_hosts
@@ -14,6 +15,7 @@ from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
 from scaler.gateways.kube import pods
 from scaler.model import node_marks, versions
+from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.node_marks import Marks
 from scaler.model.summaries import as_lines, host_list
@@ -21,7 +23,7 @@ from scaler.plan import inheritance, pool_marks
 from scaler.plan.drain import outages
 from scaler.plan.drain.forecast import outage_obstacles
 from scaler.plan.drain.obstacles import Cause, refuse
-from scaler.plan.plan import Drain, Plan
+from scaler.plan.plan import Plan
 from scaler.plan.recipes import replace_node
 from scaler.plan.recipes.add_node import must_not_be_master
 from scaler.plan.standby import failure_rank, natural_key
@@ -110,7 +112,7 @@ def _with_untested_warning(session: Session, plan: Plan, name: str) -> Plan:
         return plan
     message = "it joined with --allow-untested, so it may be untested"
     warning = Finding.action("joined-untested", message, fix=f"test it: scaler verify {name}", subject=name)
-    return plan.model_copy(update={"warnings": (*plan.warnings, warning)})
+    return plan.with_warnings(warning)
 
 
 def _with_marks(session: Session, state: ClusterState, plan: Plan, request: WorkerReplacement) -> Plan:
@@ -151,7 +153,7 @@ def _with_forecast(session: Session, state: ClusterState, plan: Plan, old: Node,
     like = pool_marks.without_outdated(session.cluster, plan.leaving[0], old)
     new = inheritance.expected_node(host.name, like, marks, request.no_inherit)
     after = state.model_copy(update={"nodes": (new, *(node for node in state.nodes if node.name != new.name))})
-    allowing = drain.model_copy(update={"allow_pending": True, "no_outage": False})
+    allowing = replace(drain, allow_pending=True, no_outage=False)
     predicted = check_drain(session, after, [old.name], allowing, dead=request.dead).pods
     pending = {pod.key: pod for pod in predicted if pod.pending}
     if old.ready and not drain.allow_pending:
@@ -260,7 +262,7 @@ def _addition(
             refusals[host.name] = e.message
         else:
             passed_over = [standby_passed_over(name, why.splitlines()[0]) for name, why in refusals.items()]
-            return plan.model_copy(update={"warnings": (*plan.warnings, *passed_over)})
+            return plan.with_warnings(*passed_over)
     hint = f"repair that, or name another host: scaler replace-node {old.name} HOST; nothing was changed"
     raise PreflightError(as_lines(refusals.values()), hint=hint)
 

@@ -17,13 +17,14 @@ from scaler.engine.pod_evictions import read_workload
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
 from scaler.gateways.inventory import preview
+from scaler.model.drain import Drain
 from scaler.model.findings import Finding, FindingKind, of_kind
 from scaler.model.summaries import host_list, without_name
 from scaler.plan import standby
 from scaler.plan.drain import cordons
 from scaler.plan.node_choice import choose
 from scaler.plan.node_choice.choose import apply_choice
-from scaler.plan.plan import Drain, Plan
+from scaler.plan.plan import Plan
 from scaler.plan.recipes import add_node as recipe
 from scaler.plan.standby import Sizing, StandbyCandidate
 

@@ -23,7 +23,7 @@ from scaler.cli import typed, unused_options
 from scaler.cli.output import findings_view, hints, streams
 from scaler.errors import AbortedError, NotNowError, ScalerError, UnmetError
 from scaler.gateways import pins
-from scaler.model.findings import Finding, FindingKind, as_error, as_finding, later_of, of_kind, warnings_of
+from scaler.model.findings import Finding, FindingKind, as_error, later_of, of_kind, warnings_of
 from scaler.model.redaction import SECRETS
 from scaler.model.summaries import shown
 
@@ -108,9 +108,9 @@ class Report:
             self.err.file.write(f"{one_line}{_CLEAR_TO_END_OF_LINE}\r")
             self.err.file.flush()
 
-    def warn(self, *findings: Finding | str) -> None:
+    def warn(self, *findings: Finding) -> None:
         """Keep ``findings`` for the result; their kinds decide what ``result`` does with them."""
-        self.findings = list(dict.fromkeys([*self.findings, *map(as_finding, findings)]))
+        self.findings = list(dict.fromkeys([*self.findings, *findings]))
 
     def retract(self, findings: Collection[Finding]) -> None:
         """Drop ``findings``, which a later run has made needless."""

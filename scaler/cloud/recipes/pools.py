@@ -14,8 +14,9 @@ from scaler.plan.recipes.remove_node import pod_start_steps
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from scaler.model.drain import Drain
     from scaler.model.pools import Autoscaling, Pool, PoolSpec
-    from scaler.plan.plan import Drain, RecordedIdentity, StepSpec
+    from scaler.plan.plan import RecordedIdentity, StepSpec
     from scaler.plan.pods import Leaving
 
 

@@ -22,8 +22,9 @@ from scaler.plan.recipes.remove_node import pod_start_steps
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
+    from scaler.model.drain import Drain
     from scaler.model.pools import Autoscaling, Pool
-    from scaler.plan.plan import Drain, RecordedIdentity, StepSpec
+    from scaler.plan.plan import RecordedIdentity, StepSpec
     from scaler.plan.pods import Leaving
     from scaler.plan.pool_plan import Autoscaler, NodeMachine
 

@@ -19,9 +19,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from scaler.cloud.session import CloudSession
+    from scaler.model.drain import Drain
     from scaler.model.pools import Pool
     from scaler.model.state import ClusterState
-    from scaler.plan.plan import Drain
 
 # The size of the new machines is not known: a step checks the room when they are there.
 _UNLIMITED = "1Ei"

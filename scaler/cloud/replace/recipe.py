@@ -13,11 +13,12 @@ from scaler.cloud.recipes import step_for
 from scaler.cloud.replace import effects
 from scaler.cloud.servers.kept import with_kept_servers
 from scaler.errors import GuardError
+from scaler.model.drain import Drain
 from scaler.model.pools import Autoscaling
 from scaler.model.traffic_signal import is_out_of_service
 from scaler.plan.catalog.changes import ROLLBACK
 from scaler.plan.drain.forecast import Forecast
-from scaler.plan.plan import Drain, RecordedIdentity
+from scaler.plan.plan import RecordedIdentity
 from scaler.plan.pool_plan import Growth, NodesToVerify, PoolPlan, PoolUnit, Wants
 from scaler.plan.recipes import service
 from scaler.plan.recipes.remove_node import pod_start_steps

@@ -13,7 +13,7 @@ from scaler.cloud.replace.recipe import ReplaceOptions, ReplaceRequest
 from scaler.cloud.steps.replacement import parts_of
 from scaler.engine import history
 from scaler.errors import GuardError, InputError
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:

@@ -12,11 +12,11 @@ from scaler.gateways import kube
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import pods
 from scaler.gateways.timeouts import Exact
+from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.forecast import forecast
-from scaler.plan.plan import Drain
 from scaler.steps.context import FixedDescription, NoUndo
 from scaler.steps.service import traffic
 from scaler.steps.service.start_daemons import ready_on

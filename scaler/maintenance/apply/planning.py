@@ -33,8 +33,9 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.maintenance.apply.differences import HostDifferences, RoundRequest
+    from scaler.model.drain import Drain
     from scaler.model.inventory import Host
-    from scaler.plan.plan import Drain, Plan, StepSpec
+    from scaler.plan.plan import Plan, StepSpec
 
 
 class ApplyOptions(NamedTuple):

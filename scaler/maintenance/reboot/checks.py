@@ -27,9 +27,10 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.engine.run_summary import Run
     from scaler.maintenance.reboot.facts import CurrentBoot
+    from scaler.model.drain import Drain
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState, Node
-    from scaler.plan.plan import Drain, Reboots
+    from scaler.plan.plan import Reboots
 
 
 class RebootRequest(NamedTuple):

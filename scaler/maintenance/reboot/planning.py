@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING
@@ -16,10 +17,11 @@ from scaler.maintenance.reboot import checks, recipe
 from scaler.maintenance.reboot.checks import RebootRequest
 from scaler.maintenance.rolling import workloads
 from scaler.maintenance.rolling.batches import in_batches
+from scaler.model.drain import Drain
 from scaler.model.summaries import host_list
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.obstacles import Cause
-from scaler.plan.plan import Drain, Plan, Reboots
+from scaler.plan.plan import Plan, Reboots
 from scaler.plan.recipes.remove_node import pod_start_steps
 
 if TYPE_CHECKING:
@@ -106,7 +108,7 @@ def _plan(
     how = request.reboots.model_copy(update={"boot_ids": found.boot_ids})
     nodes = {name: node for name in found.names if (node := state.node(name))}
     ready = {name for name, node in nodes.items() if node.ready} - found.rebooted
-    drain = request.drain.model_copy(update={"nodes_return": True})
+    drain = replace(request.drain, nodes_return=True)
     control_plane = cluster.control_plane
     workers_first = sorted(found.names, key=lambda name: name in control_plane)
     batching = partial(in_batches, size=how.max_unavailable, begun=found.begun, alone=control_plane)

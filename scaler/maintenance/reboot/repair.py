@@ -25,13 +25,14 @@ from scaler.model import traffic_signal
 from scaler.model.findings import Finding, FindingKind, as_error, of_kind
 from scaler.model.names import NUMBER_OR_SHARE
 from scaler.model.summaries import host_list
-from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
+from scaler.plan.plan import Plan, Reboots, RecordedIdentity
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.engine.run_summary import Run
+    from scaler.model.drain import Drain
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState, Node
     from scaler.plan.candidates import Effect

@@ -29,10 +29,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
+    from scaler.model.drain import Drain
     from scaler.model.pods import Pod
     from scaler.model.state import ClusterState, Node
     from scaler.model.workload import Workload
-    from scaler.plan.plan import Drain
     from scaler.plan.pods import Leaving
 
 # The pods of a batch are first packed into this many other nodes, so that a batch costs the same in a large cluster.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -23,13 +24,14 @@ from scaler.maintenance.settings import checks, recipe
 from scaler.maintenance.settings.compare.hosts import HostComparison, compare_hosts
 from scaler.maintenance.settings.steps import unhealthy
 from scaler.maintenance.settings.steps.files import settings_in
+from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.model.summaries import without_name
 from scaler.plan import pool_marks
 from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.drain import new_marks, obstacles
-from scaler.plan.plan import Drain, Plan
+from scaler.plan.plan import Plan
 from scaler.plan.recipes.remove_node import pod_start_steps
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.load_balancers import backends
@@ -355,7 +357,7 @@ class _Planner:
 
     def plan(self) -> Plan:
         """Return the plan for the differences that were found."""
-        drain = self.request.drain.model_copy(update={"nodes_return": True})
+        drain = replace(self.request.drain, nodes_return=True)
         with_gpus = self._drain_for_gpus()
         restarts = self._drain_for_kubelets()
         work = self._node_work()

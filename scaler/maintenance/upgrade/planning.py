@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -26,6 +27,7 @@ from scaler.maintenance.upgrade.steps.components import upgrade_in
 from scaler.maintenance.upgrade.steps.files import write_versions
 from scaler.maintenance.upgrade.versions import Patches, choose
 from scaler.model import versions
+from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.summaries import by_host, host_list
 from scaler.model.upgrade import (
@@ -43,7 +45,7 @@ from scaler.plan import standby_nodes
 from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.catalog.untouched import spare
 from scaler.plan.drain import obstacles
-from scaler.plan.plan import Drain, Plan
+from scaler.plan.plan import Plan
 from scaler.plan.recipes.remove_node import pod_start_steps
 
 if TYPE_CHECKING:
@@ -299,7 +301,7 @@ class _Planner:
         return last.name if last and not self.refused and self.nodes >= set(last.hosts) - self.serving else ""
 
     def _with_steps(self, upgrade: Upgrade, warnings: Sequence[Finding]) -> Plan:
-        cluster, drain = self.cluster, self.request.drain.model_copy(update={"nodes_return": True})
+        cluster, drain = self.cluster, replace(self.request.drain, nodes_return=True)
         begun = {n for n in upgrade.hosts if self._has_begun(n, "cordons-for-maintenance", "upgrades-node")}
         names = [name for name, each in upgrade.hosts.items() if each.among(NODE) or name in begun]
         drained = {name for name in upgrade.with_any(NODE) if self._needs_drain(name, upgrade)}

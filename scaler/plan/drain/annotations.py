@@ -11,10 +11,10 @@ from scaler.plan.pods import Fate
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping
 
+    from scaler.model.drain import Drain
     from scaler.model.findings import Finding
     from scaler.model.pods import Pod
     from scaler.model.state import Node
-    from scaler.plan.plan import Drain
     from scaler.plan.pods import Leaving
 
 SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"

@@ -45,4 +45,4 @@ def add_to_plan(plan: P, pool: str, nodes: Collection[Node]) -> P:
     if not names:
         return plan
     cordoned = Finding.action("nodes-cordoned", describe(names, len(nodes)), fix="see scaler status", subject=pool)
-    return plan.model_copy(update={"warnings": (*plan.warnings, cordoned)})
+    return plan.with_warnings(cordoned)

@@ -16,10 +16,10 @@ from scaler.plan.pods import Fate
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
+    from scaler.model.drain import Drain
     from scaler.model.pods import Pod
     from scaler.model.workload import Workload
     from scaler.plan.drain.budgets import Blocked
-    from scaler.plan.plan import Drain
     from scaler.plan.pods import Leaving
 
 

@@ -12,10 +12,10 @@ from scaler.plan.drain.obstacles import Cause
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
+    from scaler.model.drain import Drain
     from scaler.model.pods import Pod
     from scaler.model.state import Node
     from scaler.model.workload import Workload
-    from scaler.plan.plan import Drain
 
 # Controllers set these taints for a while, so they keep no pod on its node.
 _PASSING_TAINTS = ("node.", "startup-taint.", "ToBeDeleted")

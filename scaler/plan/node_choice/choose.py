@@ -21,9 +21,9 @@ from scaler.plan.standby import natural_key
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
+    from scaler.model.drain import Drain
     from scaler.model.findings import Finding
     from scaler.model.workload import Workload
-    from scaler.plan.plan import Drain
     from scaler.plan.standby import Sizing
 
 

@@ -60,7 +60,7 @@ def _with_manual_update(plan: Plan, etcd_list: EtcdList, staying: Sequence[str],
         f"{etcd_list.difference(urls)}; {reason}",
         fix=f"after this run, {etcd_list.manual_update(urls)}",
     )
-    return plan.model_copy(update={"warnings": (*plan.warnings, list_action, tool_action(etcd_list, urls))})
+    return plan.with_warnings(list_action, tool_action(etcd_list, urls))
 
 
 def tool_action(etcd_list: EtcdList, urls: Collection[str]) -> Finding:

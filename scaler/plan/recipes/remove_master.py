@@ -15,9 +15,10 @@ from scaler.plan.recipes.remove_node import pod_start_steps, reset_steps
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
+    from scaler.model.drain import Drain
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.endpoint import EndpointMove
-    from scaler.plan.plan import Drain, NodeEntries, RecordedIdentity
+    from scaler.plan.plan import NodeEntries, RecordedIdentity
     from scaler.plan.pods import Leaving
 
 # etcd does not need the API; nothing else can be changed without it.

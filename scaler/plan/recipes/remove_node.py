@@ -18,9 +18,10 @@ from scaler.plan.recipes import hooks, service, together
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
+    from scaler.model.drain import Drain
     from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.plan import Drain, NodeEntries, RecordedIdentity
+    from scaler.plan.plan import NodeEntries, RecordedIdentity
     from scaler.plan.pods import Leaving
 
 

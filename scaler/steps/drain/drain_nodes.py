@@ -19,13 +19,14 @@ from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.kube import KubeError, NotFoundError, nodes, pods, resources
 from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import Exact
+from scaler.model.drain import Drain
 from scaler.model.workload import Workload
 from scaler.plan import pods as plan_pods
 from scaler.plan.drain import node_data, obstacles
 from scaler.plan.drain.annotations import node_obstacles, pod_obstacles
 from scaler.plan.drain.fates import classify_pods, operated_kinds
 from scaler.plan.drain.node_data import NodeData
-from scaler.plan.plan import Drain, Plan
+from scaler.plan.plan import Plan
 from scaler.steps.context import NoUndo
 from scaler.steps.drain import replacements
 from scaler.steps.drain.evicted import EVICTED

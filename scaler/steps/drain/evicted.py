@@ -15,10 +15,10 @@ from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes, pods
 from scaler.gateways.timeouts import Exact
+from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.plan.drain import batches, scheduling
-from scaler.plan.plan import Drain
 from scaler.steps.drain import replacements
 from scaler.steps.drain.replacements import Controller
 from scaler.steps.host_identity import LEAVING_ANNOTATION

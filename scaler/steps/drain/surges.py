@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.kube import ForbiddenError, InvalidError, pods, released_pods
 from scaler.gateways.parallel import run_each
+from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.plan.drain import surge
-from scaler.plan.plan import Drain
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

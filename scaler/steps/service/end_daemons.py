@@ -11,11 +11,11 @@ from scaler.gateways.kube import KubeError, nodes, pods
 from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import Exact, scaled
 from scaler.model import traffic_signal
+from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.node_agents import DaemonRole
 from scaler.model.services import as_selector, is_serving
 from scaler.plan.drain.annotations import loses_empty_dirs
-from scaler.plan.plan import Drain
 from scaler.steps.host_identity import is_same
 from scaler.steps.service import placeholders, traffic
 from scaler.steps.service.exposure import EXPOSURE

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.gateways.kube import nodes, pods
 from scaler.gateways.timeouts import Exact
 from scaler.model import traffic_signal
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.drain import evicted
 from scaler.steps.service import end_daemons, placeholders, traffic

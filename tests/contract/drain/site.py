@@ -13,7 +13,7 @@ from scaler.gateways.kube import Kube, KubeError, nodes, pods, resources
 from scaler.gateways.local.process import run
 from scaler.model.findings import later_of
 from scaler.model.state import ClusterState
-from scaler.plan.plan import Drain, RecordedIdentity, StepSpec
+from scaler.plan.plan import RecordedIdentity, StepSpec
 from scaler.plan.pool_plan import PoolPlan, PoolUnit, Wants
 from scaler.steps.context import RunContext
 from scaler.steps.drain.cordon import CORDON_NODES
@@ -25,6 +25,7 @@ from tests.unit.workloads import HOSTNAME
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from scaler.model.drain import Drain
     from scaler.model.pods import Pod
     from scaler.plan.drain.forecast import Forecast
     from tests.servers.kubernetes import ApiServer

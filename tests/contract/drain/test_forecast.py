@@ -15,9 +15,9 @@ import pytest
 from scaler.errors import PreflightError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes, pods
+from scaler.model.drain import Drain
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.forecast import forecast
-from scaler.plan.plan import Drain
 from tests.contract.drain import objects
 from tests.contract.drain.shapes import SHAPES
 from tests.contract.drain.site import CLOCK, Site

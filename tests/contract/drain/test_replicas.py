@@ -6,8 +6,8 @@ import pytest
 
 from scaler.errors import PreflightError
 from scaler.gateways.kube import nodes, released_pods, resources
+from scaler.model.drain import Drain
 from scaler.model.pods import released_on
-from scaler.plan.plan import Drain
 from tests.contract.drain import objects
 from tests.contract.drain.objects import budget, deployment
 from tests.contract.drain.site import until

@@ -13,9 +13,9 @@ from scaler.gateways.etcd import EtcdError
 from scaler.gateways.ssh import HostKeyError
 from scaler.jobs import health as job_health
 from scaler.lint import service
+from scaler.model.drain import Drain
 from scaler.plan.health import problems
 from scaler.plan.membership import MembershipTable, RowKind, backends, etcd_list, voting_members
-from scaler.plan.plan import Drain
 from scaler.steps.etcd import health
 from tests.fakes import kube
 from tests.fakes.clock import FakeClock

@@ -17,8 +17,8 @@ from scaler.app.workers import remove as remove_node
 from scaler.errors import UNREACHABLE_HINT, ScalerError, UnreachableError
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import LoginError, SshResult
+from scaler.model.drain import Drain
 from scaler.model.inventory import Connection
-from scaler.plan.plan import Drain
 from tests.fakes.control_plane import FakeControlPlane
 from tests.unit.cli.commands import opened, run_json
 from tests.unit.cli.masters import power_off

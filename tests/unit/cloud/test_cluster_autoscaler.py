@@ -10,8 +10,8 @@ import pytest
 from scaler.cloud import cluster_autoscaler, recipes
 from scaler.errors import GuardError, InputError, NotOfferedError
 from scaler.gateways.kube import KubeError, resources
+from scaler.model.drain import Drain
 from scaler.model.pools import Pool
-from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.messages import naming, texts

@@ -10,7 +10,7 @@ import pytest
 from scaler.cloud import remove_nodes, scale
 from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import resources
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import WEB, FakeCloud

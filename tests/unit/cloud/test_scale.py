@@ -12,9 +12,9 @@ from scaler.cloud.old_machines import OldMachines
 from scaler.cloud.scale import ScaleOptions, prepare
 from scaler.engine.run import Outcome
 from scaler.errors import InputError, NotOfferedError, PreflightError
+from scaler.model.drain import Drain
 from scaler.model.pools import Autoscaling
 from scaler.model.sizes import SizeRange
-from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import NodesToVerify
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import WEB, FakeCloud

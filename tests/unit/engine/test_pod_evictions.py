@@ -6,7 +6,7 @@ import pytest
 
 from scaler.cloud.remove_nodes import read_state
 from scaler.engine.pod_evictions import check_drain
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from tests.fakes.managed import Managed
 
 if TYPE_CHECKING:

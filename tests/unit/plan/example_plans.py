@@ -17,6 +17,7 @@ from scaler.maintenance.settings import recipe as new_settings
 from scaler.maintenance.upgrade import recipe as upgrade
 from scaler.maintenance.worker_backends import recipe as worker_backends
 from scaler.model.certificates import DueCertificate, Renewal
+from scaler.model.drain import Drain
 from scaler.model.etcd import Database
 from scaler.model.etcd_data import Restore
 from scaler.model.inventory import Cluster, Host
@@ -27,7 +28,7 @@ from scaler.model.upgrade import COMPONENTS, NODE, DnsUpgrade, HostUpgrade, Upgr
 from scaler.model.worker_backends import WorkerBackend
 from scaler.plan.drain.forecast import Forecast
 from scaler.plan.endpoint_change import EndpointChange
-from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
+from scaler.plan.plan import Plan, Reboots, RecordedIdentity
 from scaler.plan.pods import Fate, Leaving
 from scaler.plan.pool_plan import NodeMachine, NodesToVerify, PoolPlan, PoolUnit, Replacement
 from scaler.plan.recipes import (

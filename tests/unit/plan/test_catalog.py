@@ -23,10 +23,11 @@ from scaler.engine.events import Event
 from scaler.engine.shared.content import NOT_SHARED, Filter
 from scaler.jobs.actions import Action
 from scaler.jobs.cronjob import rbac
+from scaler.model.drain import Drain
 from scaler.plan.catalog.changes import HOST_CHANGES, POOL_CHANGES
 from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS, SHARED_MAPPINGS
 from scaler.plan.catalog.steps import STEPS, Right, Tag
-from scaler.plan.plan import Drain, Plan
+from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes import together
 from tests.declared_plans import undeclared_parts

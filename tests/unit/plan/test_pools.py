@@ -8,8 +8,9 @@ from scaler.cloud import pool_rules, recipes
 from scaler.cloud.recipes import MachineRemoval
 from scaler.cloud.sizes import size_of
 from scaler.errors import ConflictError, GuardError, InputError
+from scaler.model.drain import Drain
 from scaler.model.pools import Autoscaling, Instance, Pool, PoolSpec
-from scaler.plan.plan import Drain, RecordedIdentity, StepSpec
+from scaler.plan.plan import RecordedIdentity, StepSpec
 from scaler.plan.pool_plan import NodeMachine
 from tests.messages import causes
 

@@ -9,12 +9,12 @@ from hypothesis import strategies as st
 
 from scaler.app.workers.scale import removal_candidates
 from scaler.errors import GuardError, InputError
+from scaler.model.drain import Drain
 from scaler.model.machine_pools import MachinePool
 from scaler.model.state import ClusterState
 from scaler.model.workload import Workload
 from scaler.plan import standby
 from scaler.plan.node_choice.choose import ChoiceRules, choose
-from scaler.plan.plan import Drain
 from scaler.plan.standby import StandbyCandidate, pick
 from tests.messages import naming
 from tests.unit.examples import M1, cluster, host, settings

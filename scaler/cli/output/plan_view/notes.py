@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model.drain import flag
 from scaler.model.node_marks import Marks
 from scaler.plan import pods
-from scaler.plan.plan import RISKY_DRAIN_OPTIONS, Plan
+from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes import prepare_hosts
 
@@ -16,10 +17,6 @@ if TYPE_CHECKING:
     from scaler.app.change_view import ChangeView
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import AnyPlan
-
-
-# A reviewer must see these options, even if no pod needs them yet.
-_RISKY_OPTIONS = (*RISKY_DRAIN_OPTIONS, "keep_cordon", "allow_untested")
 
 
 def risks(view: ChangeView) -> Iterator[str]:
@@ -42,11 +39,11 @@ def risks(view: ChangeView) -> Iterator[str]:
 
 
 def _risky_options(plan: AnyPlan) -> list[str]:
-    """Return the options with which the user accepts a loss, as on the command line."""
-    values = plan.drain.model_dump(by_alias=False) if plan.drain else {}
-    values["allow_untested"] = plan.allow_untested
-    enabled = [name for name in _RISKY_OPTIONS if values.get(name)]
-    return ["--" + name.replace("_", "-") for name in enabled]
+    """Return the options with which the user accepts a loss; a reviewer must see them, even if no pod needs them."""
+    names = plan.drain.risky_options if plan.drain else []
+    if plan.allow_untested:
+        names.append("allow_untested")
+    return [flag(name) for name in names]
 
 
 def _is_at_risk(pod: pods.Leaving) -> bool:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import StepError
 from scaler.gateways.kube import nodes
 from scaler.gateways.timeouts import Exact
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.drain.cordon import CORDON_NODES, CordonNodes
 from scaler.steps.drain.evicted import EVICTED, forget_hint

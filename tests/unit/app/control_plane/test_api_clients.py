@@ -11,9 +11,9 @@ from scaler.app.control_plane import remove as remove_master
 from scaler.errors import GuardError
 from scaler.facts.components.model import Component, Location, Setting
 from scaler.lint import service
+from scaler.model.drain import Drain
 from scaler.plan.departure import masters_by_alias
 from scaler.plan.health import problems
-from scaler.plan.plan import Drain
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
 from tests.unit.cli.masters import power_off
 

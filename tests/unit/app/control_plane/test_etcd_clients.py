@@ -13,8 +13,8 @@ from scaler.app.control_plane import add, remove, replace
 from scaler.cli.output import plan_view
 from scaler.errors import GuardError
 from scaler.gateways.local.process import run
+from scaler.model.drain import Drain
 from scaler.plan import health
-from scaler.plan.plan import Drain
 from tests.fakes.control_plane import FakeControlPlane
 from tests.messages import naming, texts
 from tests.unit import calico as manifests
@@ -201,7 +201,7 @@ def test_a_node_that_is_down_and_a_pod_that_was_broken_block_nothing(tmp_path: P
     cluster.broken.add("w3")
     cluster.ready_at["w3"] = float("inf")
     outcome = cluster.run("add-master m1")
-    assert (outcome.failed, outcome.warnings) == ({}, (naming("calico-node", "w3"),))
+    assert (outcome.failed, outcome.findings) == ({}, (naming("calico-node", "w3"),))
     assert {each[-1] for each in cluster.started.values()} == {urls("m1 m2 m3")}
 
 

@@ -18,7 +18,7 @@ from scaler.app.runs import resume, rollback
 from scaler.app.workers import add as add_node
 from scaler.engine import history
 from scaler.errors import StepError
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.verify.objects import verification_namespace
 from tests.fakes import context
 from tests.fakes.control_plane import APISERVER, CONTROLLERS, MEMBER, REHEARSAL, SERVICE, FakeControlPlane

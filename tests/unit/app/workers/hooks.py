@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.app.workers import remove
 from scaler.gateways.kube import resources
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, session

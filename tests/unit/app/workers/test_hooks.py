@@ -49,7 +49,7 @@ def calls(directory: Path) -> list[str]:
 def test_hooks_run_around_each_drain_and_removal_and_are_journaled(tmp_path: Path) -> None:
     live = cluster_with(tmp_path, LOG)
     outcome = live.run(removal(live, "n1", "n2"), [])
-    assert (outcome.succeeded, outcome.warnings) == (("n1", "n2"), ())
+    assert (outcome.succeeded, outcome.findings) == (("n1", "n2"), ())
     each = [f"{action} {name}" for name in ("n1", "n2") for action in ("before-drain", "after-drain", "after-remove")]
     assert calls(tmp_path) == ["before-remove n1", "before-remove n2", *each]
     facts = facts_of_type(HookRan, history.runs("prod")[0].facts)

@@ -6,7 +6,7 @@ import pytest
 
 from scaler.app.workers.remove import prepare
 from scaler.errors import PreflightError
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
 from tests.fakes import context
 from tests.fakes.leaving import inhabit

@@ -10,7 +10,8 @@ from scaler.errors import InputError, PreflightError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import HostKeyError, LoginError
-from scaler.plan.plan import Drain, RecordedIdentity
+from scaler.model.drain import Drain
+from scaler.plan.plan import RecordedIdentity
 from scaler.plan.pods import Fate
 from tests.fakes import context
 from tests.fakes.leaving import inhabit

@@ -10,7 +10,7 @@ import pytest
 from scaler.app.workers.remove import prepare
 from scaler.errors import PreflightError
 from scaler.gateways.kube import pods
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.steps.drain import drain_nodes
 from scaler.steps.workers import delete_nodes
 from tests.fakes import context

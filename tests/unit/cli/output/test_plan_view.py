@@ -21,10 +21,11 @@ from scaler.cloud import recipes
 from scaler.install import settings_record
 from scaler.model.base import Detail
 from scaler.model.clouds import MANAGED, CloudCluster
+from scaler.model.drain import Drain
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
 from scaler.model.worker_model import WorkerModel
 from scaler.plan.catalog.steps import has_tag
-from scaler.plan.plan import Drain, FromModel, NodeEntries, Plan, StepSpec
+from scaler.plan.plan import FromModel, NodeEntries, Plan, StepSpec
 from scaler.plan.pods import Fate, Leaving
 from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.control_plane import FakeControlPlane

@@ -12,8 +12,8 @@ from scaler.cloud.replace import runs
 from scaler.cloud.replace.recipe import ReplaceOptions
 from scaler.engine import history
 from scaler.errors import GuardError
+from scaler.model.drain import Drain
 from scaler.model.pools import Autoscaling, PoolSpec
-from scaler.plan.plan import Drain
 from tests.fakes.managed import Managed
 from tests.unit.cloud.replace.pools import unfinished, with_pods
 

@@ -12,8 +12,9 @@ from scaler.cloud import recipes
 from scaler.engine.run import Engine
 from scaler.errors import AmbiguousError, ConflictError, ScalerError
 from scaler.model.clouds import MANAGED, CloudCluster
+from scaler.model.drain import Drain
 from scaler.model.pools import Instance, Operation, Pool, PoolError, Progress
-from scaler.plan.plan import Drain, RecordedIdentity
+from scaler.plan.plan import RecordedIdentity
 from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.cloud import WEB, FakeCloud, context

@@ -13,9 +13,9 @@ from scaler.cloud.steps.verify_nodes import VERIFY_NODES as STEP
 from scaler.engine.run import Engine
 from scaler.errors import PartialError
 from scaler.model.clouds import MANAGED, CloudCluster
+from scaler.model.drain import Drain
 from scaler.model.findings import later_of
 from scaler.model.pools import PoolSpec
-from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import NodesToVerify
 from scaler.verify.objects import verification_namespace
 from tests.fakes.clock import FakeClock

@@ -2,6 +2,7 @@
 
 import base64
 from pathlib import Path
+from typing import TYPE_CHECKING
 from unittest.mock import Mock
 
 import pytest
@@ -18,6 +19,9 @@ from tests.messages import naming
 from tests.unit import examples
 from tests.unit.examples import host
 from tests.unit.install.reference.workers import model_of, worker
+
+if TYPE_CHECKING:
+    from scaler.model.findings import Finding
 
 
 def with_pod(image_id: str, owner: str = "DaemonSet", *, host_network: bool = True) -> FakeKube:

@@ -7,13 +7,13 @@ import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
+from scaler.model.drain import Drain
 from scaler.model.pods import Pod, PodStatus
 from scaler.model.state import Condition, Node
 from scaler.model.workload import Budget, Workload
 from scaler.plan.drain.forecast import forecast
 from scaler.plan.node_choice import choose as choose_module
 from scaler.plan.node_choice.choose import Candidate, ChoiceRules, choose
-from scaler.plan.plan import Drain
 from tests.fakes.kube import node
 from tests.messages import naming
 

@@ -3,7 +3,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import resources
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.steps.drain.cordon import CORDON_NODES as STEP
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from tests.fakes.context import RUN

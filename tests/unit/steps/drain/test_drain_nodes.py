@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
 from tests.fakes.kube import Status
 from tests.fakes.leaving import leaving

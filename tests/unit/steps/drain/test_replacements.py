@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.plan.plan import Drain
+from scaler.model.drain import Drain
 from scaler.plan.pods import wanted_replicas
 from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
 from tests.fakes.leaving import leaving
