@@ -70,13 +70,15 @@ def test_requests_run_add_node_and_remove_node(start: Callable[[Fleet], Server])
     assert server.ran == [("add-node", 0), ("remove-node", 0)]
 
 
-def test_a_run_with_an_unmet_finding_is_logged_and_fails_no_host(start: Callable[[Fleet], Server]) -> None:
+def test_a_run_with_an_unmet_finding_is_logged_and_fails_no_host(
+    start: Callable[[Fleet], Server], monkeypatch: pytest.MonkeyPatch
+) -> None:
     fleet = Fleet()
     hook = Finding.unmet("hook-failed", "hook lb failed", subject="web-2")
     key = Finding.action("key-left", "has a key", fix="delete it", subject="web-2")
     results = iter([with_findings(hook, key)])
     # The first snapshot after the run does not show the new node yet.
-    fleet.run = lambda verb, hosts: next(results, None) or Fleet.run(fleet, verb, hosts)
+    monkeypatch.setattr(fleet, "run", lambda verb, hosts: next(results, None) or Fleet.run(fleet, verb, hosts))
     server = start(fleet).starts()
     server.groups.increase("web", 1)
     for _ in range(2):

@@ -74,7 +74,9 @@ def leaks(own: OwnCluster, *lines: str) -> dict[str, set[str]]:
 
 def test_a_failed_reboot_job(own: OwnCluster) -> None:
     assert leaks(own, "job run night", *VIEWS) == {}
-    assert "update" in history.last("prod", "night").action
+    record = history.last("prod", "night")
+    assert record
+    assert "update" in record.action
 
 
 def test_a_command_that_quotes_the_secrets(own: OwnCluster, monkeypatch: pytest.MonkeyPatch) -> None:

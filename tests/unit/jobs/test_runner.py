@@ -565,6 +565,7 @@ def test_the_action_follows_a_resumed_run_with_an_unmet_finding(bench: Bench) ->
 @pytest.mark.parametrize(("subject", "result"), [("n3", "failed"), ("n4", "done")])
 def test_a_retry_solves_only_what_is_unmet_on_its_hosts(bench: Bench, subject: str, result: str) -> None:
     first = failed(2, "n4 failed", changed=True, removed=["n3"], failed={"n4": "timeout"})
+    assert first.envelope
     envelope = first.envelope.model_copy(update={"findings": (HOOK.about(subject),)})
     bench.scaler.answers["scale"] = [first._replace(envelope=envelope), success(changed=True, removed=["n4"])]
     assert bench.run(on_failure={"retry": 1}).result == result

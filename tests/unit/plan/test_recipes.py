@@ -6,6 +6,7 @@ import pytest
 
 from scaler import steps
 from scaler.errors import InputError, PreflightError
+from scaler.model.findings import Finding
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import add_etcd, add_master, add_node, init, remove_master
 from scaler.plan.recipes.add_node import RUN_ANNOTATION, NodeState
@@ -100,7 +101,7 @@ def test_a_cluster_whose_network_gives_no_ranges_is_not_counted() -> None:
 
 
 def test_a_plan_is_the_same_each_time_and_survives_json() -> None:
-    plans = [add_node.plan(cluster(), state(*OLD), [N2, N1], warnings=["w"]) for _ in range(2)]
+    plans = [add_node.plan(cluster(), state(*OLD), [N2, N1], warnings=[Finding.note("c", "w")]) for _ in range(2)]
     assert plans[0] == plans[1]
     assert Plan.model_validate(plans[0].to_json()).to_json() == plans[0].to_json()
 

@@ -99,7 +99,7 @@ def test_nodes_that_were_lost_with_a_dead_master_are_a_warning(tmp_path: Path) -
     plane = plane_with_clients(tmp_path)
     power_off(plane, "m3")
     plane.fakes.kube.objects["Node", "", "w1"]["status"]["conditions"][0]["status"] = "False"
-    (warning,) = [line for line in planned(plane, dead=True).warnings if KUBELET in line]
+    (warning,) = [line for line in map(str, planned(plane, dead=True).warnings) if KUBELET in line]
     assert "kubelet of w1: " in warning
     assert MOVE in warning
 

@@ -86,6 +86,6 @@ def test_only_a_request_with_the_name_and_address_of_the_inventory_is_approved(
     for name, address in {"w1": addresses["w1"], "w2": "10.0.0.1", "foreign": "10.0.0.99", "gone": "10.0.0.98"}.items():
         kube.submit(f"of-{name}", **serving_spec(name, address))
     found = serving.approve(plane.session(), plan_only=plan_only)
-    assert (found.matching, set(found.refused)) == ({"w1": "of-w1"}, {"w2", "foreign"})
+    assert (found.matching, {each.subject for each in found.refused}) == ({"w1": "of-w1"}, {"w2", "foreign"})
     signed = [name for name, csr in kube.of("CertificateSigningRequest").items() if csr["status"].get("certificate")]
     assert signed == ([] if plan_only else ["of-w1"])

@@ -97,7 +97,7 @@ class Site:
         found = with_pod_files(self.ssh, self.kube, login, Workers((worker(1), worker(2)), self.model))
         assert found.model
         stored.replace(self.directory, found.model)
-        return found.errors
+        return tuple(map(str, found.findings))
 
     def source(self, compared: str) -> FromModel:
         return FromModel(model=ModelWorkers(self.directory).usable_model(), expires=date.max, compared=compared)
