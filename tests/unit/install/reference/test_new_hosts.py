@@ -14,6 +14,7 @@ from scaler.install.reference import stored
 from scaler.install.reference.build import differences
 from scaler.install.reference.component_files import FoundFile
 from scaler.install.reference.workers import ModelWorkers, entries_to_add
+from scaler.model.findings import Finding
 from scaler.model.worker_model import ControlPlane, placeholder
 from tests.fakes.context import host
 from tests.fakes.ssh import FakeMachine, FakeSsh
@@ -183,7 +184,7 @@ def test_a_master_that_is_down_but_still_ready_gets_no_route() -> None:
 
 
 def test_a_master_that_is_down_keeps_no_worker_from_joining() -> None:
-    errors, warnings = {"m1": UnreachableError("no answer")}, list[str]()
+    errors, warnings = {"m1": UnreachableError("no answer")}, list[Finding]()
 
     def run(master: Host, argv: list[str]) -> SshResult:
         if master.name in errors:
