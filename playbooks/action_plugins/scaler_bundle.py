@@ -85,7 +85,7 @@ class ActionModule(HostModule):
             names = ", ".join(edit["dest"] for edit in answer["edits"])
             raise AnsibleActionFail(f"somebody has just changed {names}; nothing was changed: try again")
         answer["notices"] = [*notices, *answer.get("notices", ())]
-        for notice in (*answer["notices"], *answer.get("faults", ())):
+        for notice in answer["notices"]:
             _warn(variables, notice)
         _hide_secrets(answer.get("diff", []), args["files"])
         return answer

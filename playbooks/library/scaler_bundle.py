@@ -344,8 +344,7 @@ class Bundle(Staging):
             run([sys.executable if word == PYTHON else word for word in command], timeout=60)
         if self.module.params["pods"]:
             end_pods()
-            for why in remove_chains(containers):
-                self.module.warn(f"rules of Kubernetes are left in the packet filter: {why}")
+            self.faults += remove_chains(containers)
             remove_networks(self.module.params["networks"])
         stays = remove_docker_bridge(files)
         remove(KNOWN)
@@ -361,13 +360,13 @@ class Bundle(Staging):
         restore_files(files, self.kept, receipt["directories"])
         systemctl("daemon-reload")
         systemctl("reset-failed", *units)
-        faults = start_again(own_units, foreign)
+        self.faults += start_again(own_units, foreign)
         remove_accounts(receipt.get("users", []), receipt.get("groups", []))
         # Without the receipt, nothing could remove what a power cut brings back.
         disk.flush_file_systems([*filled, *map(os.path.dirname, (*filled, *files))])
         self.remove_records(written, sorted(files))
         self.module.exit_json(
-            changed=True, changed_files=sorted(files), units=units, notices=notices, faults=faults, stays=stays
+            changed=True, changed_files=sorted(files), units=units, notices=notices, faults=self.faults, stays=stays
         )
 
     def remove_records(self, written: Written, names: List[str]) -> None:

@@ -27,6 +27,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 changed_files: {description: Credentials that were, or would be, deleted, returned: success, type: list, elements: str}
+faults: {description: Rules that could not be deleted, returned: success, type: list, elements: str}
 leftovers: {description: Those of O(leftovers) where something is, returned: success, type: list, elements: str}
 stays: {description: What else stays of the node, returned: success, type: list, elements: str}
 routes: {description: Destinations of all routes, returned: success, type: list, elements: str}
@@ -66,8 +67,8 @@ def routes() -> List[str]:
     return [line.split()[0] for line in shown.splitlines() if line.strip() and " dev docker0 " not in line]
 
 
-def detach(module: Module) -> None:
-    """End what runs of the node; its files are still there."""
+def detach(module: Module) -> List[str]:
+    """End what runs of the node, and return what is left of it; its files are still there."""
     os.environ["PATH"] = os.pathsep.join([*module.params["programs"], os.environ["PATH"]])
     if "containerd" in module.params["runtime"]:
         os.environ["CONTAINERD_ADDRESS"] = module.params["runtime"].split("unix://", 1)[-1]
@@ -77,19 +78,20 @@ def detach(module: Module) -> None:
     unmount(mount for name in ("pods", "plugins") for mount in mounts_below(directory / name))
     for command in CLEANING:
         run(command, timeout=60)
-    for why in remove_chains(containers):
-        module.warn(f"rules of Kubernetes are left in the packet filter: {why}")
+    faults = remove_chains(containers)
     remove_networks(module.params["networks"])
+    return faults
 
 
 def main(module: Module) -> None:
     """Run the module."""
     there = [path for path in module.params["credentials"] if os.path.lexists(path)]
     stays = []
+    faults = []
     if not module.check_mode:
-        detach(module)
+        faults = detach(module)
         stays = restore_kernel(None)
         for path in there:
             remove(path)
     left = [path for path in module.params["leftovers"] if is_left(Path(path))]
-    module.exit_json(changed=True, changed_files=there, leftovers=left, routes=routes(), stays=stays)
+    module.exit_json(changed=True, changed_files=there, leftovers=left, routes=routes(), stays=stays, faults=faults)

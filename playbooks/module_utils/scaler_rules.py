@@ -65,7 +65,7 @@ def _of_plugins(rules: List[str], containers: Collection[str]) -> Set[str]:
 def remove_chains(containers: Collection[str] = ()) -> List[str]:
     """Delete these chains, a table at once, and leave all other rules alone; return why some are left."""
     left = [_remove(program, containers) for program in PROGRAMS if shutil.which(f"{program}-save")]
-    return [why for why in left if why]
+    return [f"rules of Kubernetes are left in the packet filter: {why}" for why in left if why]
 
 
 def _remove(program: str, containers: Collection[str]) -> str:

@@ -50,6 +50,11 @@ def detach(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Captu
     return run
 
 
+def test_rules_that_stay_are_in_the_result(detach: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("scaler_detach.remove_chains", lambda _: ["rules are left"])
+    assert detach()["faults"] == ["rules are left"]
+
+
 def test_credentials_go_and_leftovers_are_reported(tmp_path: Path, detach: Any) -> None:
     for name in ("kubelet.key", "kept"):
         (tmp_path / name).write_text(name)

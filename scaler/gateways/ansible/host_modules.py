@@ -73,6 +73,6 @@ class HostModule(ActionBase):  # type: ignore[misc]
         except (IndexError, ValueError):
             why = done["stderr"].strip() or f"exit status {done['rc']}"
             return {"failed": True, "msg": f"{self.module} did not finish: {why}"}
-        for warning in result.pop("warnings", ()):
-            Display().warning(str(warning))
+        for warning in (*result.pop("warnings", ()), *result.get("faults", ())):
+            Display().warning(f"{variables.get('inventory_hostname')}: {warning}")
         return result
