@@ -107,6 +107,7 @@ class Reboots(Value):
     """How hosts are rebooted; timeouts are in seconds, and ``command`` is a shell line that runs before the reboot.
 
     ``boot_ids`` has the old boot ID of each host that an earlier run began to reboot, or that does not answer.
+    ``left_out`` are the requested hosts whose reboot would be an outage.
     """
 
     command: str = ""
@@ -115,6 +116,7 @@ class Reboots(Value):
     max_unavailable: int = Field(default=1, ge=1)
     boot_ids: dict[NodeName, str] = Field(default={})
     by_power: bool = False
+    left_out: tuple[NodeName, ...] = Field(default=(), exclude_if=lambda names: not names)
 
 
 class InheritedSettings(Value):
@@ -423,8 +425,8 @@ class Plan(AnyPlan):
         return names
 
     @property
-    def hosts_with_new_units(self) -> set[str]:
-        """Return the running hosts on which a unit's file changes, so that systemd is reloaded."""
+    def new_units(self) -> dict[str, list[str]]:
+        """Return the files of units that change, by running host; systemd is reloaded there."""
         paths: dict[str, Iterable[str]] = {}
         if self.entries:
             paths |= dict.fromkeys(self.entries.routes_on, (self.entries.file,))
@@ -433,7 +435,8 @@ class Plan(AnyPlan):
         if self.settings_change:
             for name, change in self.settings_change.hosts.items():
                 paths[name] = [file.path for file in change.files]
-        return {name for name in paths if any(map(is_unit_file, paths[name]))}
+        units = {name: list(filter(is_unit_file, own)) for name, own in paths.items()}
+        return {name: own for name, own in units.items() if own}
 
     @property
     def named_hosts(self) -> set[str]:

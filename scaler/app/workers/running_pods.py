@@ -163,7 +163,7 @@ def _read_nodes(session: Session, names: Collection[str]) -> list[Node]:
 def _check_reloads(session: Session, plan: Plan, drained: Collection[str]) -> list[Finding]:
     """Refuse a reload of systemd under pods with GPUs; return an action for each pod that cannot be moved before it."""
     reloaded_in_service = _new_control_plane_units(session, plan)
-    reloaded = _read_nodes(session, plan.hosts_with_new_units | reloaded_in_service)
+    reloaded = _read_nodes(session, plan.new_units.keys() | reloaded_in_service)
     nodes = {node.name: node for node in reloaded if _has_gpus(session, node)}
     refusals = []
     actions = []
@@ -187,14 +187,9 @@ def _check_reloads(session: Session, plan: Plan, drained: Collection[str]) -> li
 
 def _new_control_plane_units(session: Session, plan: Plan) -> set[str]:
     """Return the hosts on which a unit of the control plane changes, which no drain precedes."""
-    names = set()
-    if plan.settings_change:
-        for name, change in plan.settings_change.hosts.items():
-            if any(file.group != "node" and is_unit_file(file.path) for file in change.files):
-                names.add(name)
-    if plan.upgrade:
-        units = {path for each in CONTROL_PLANE for path in component_files.text_files(each) if is_unit_file(path)}
-        names.update(name for name, change in plan.upgrade.hosts.items() if units.intersection(change.files))
+    # The path of a drop-in begins with that of its unit.
+    units = tuple(path for each in CONTROL_PLANE for path in component_files.text_files(each) if is_unit_file(path))
+    names = {name for name, paths in plan.new_units.items() if any(path.startswith(units) for path in paths)}
     if session.cluster.settings.adopted and plan.has_step("restarts-api-servers"):
         # Other installers write --etcd-servers into the unit.
         names.update(master.name for master in session.cluster.masters if master not in plan.leaving)

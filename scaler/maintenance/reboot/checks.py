@@ -54,6 +54,7 @@ class Rebootable(NamedTuple):
     boot_ids: dict[str, str]
     rebooted: set[str]
     warnings: list[Finding]
+    left_out: tuple[str, ...]
 
 
 def inspect(
@@ -103,7 +104,7 @@ def inspect(
     for name in names:
         if name not in begun:
             warnings += [each.about(name) for each in _warnings(boots[name], state.node(name))]
-    return Rebootable(names, begun - skipped, boot_ids, rebooted, warnings)
+    return Rebootable(names, begun - skipped, boot_ids, rebooted, warnings, tuple(never))
 
 
 def skipped_on_request(name: str, why: str, how: RebootRequest) -> Finding:

@@ -18,6 +18,7 @@ from scaler.maintenance.reboot.checks import RebootRequest
 from scaler.maintenance.rolling import workloads
 from scaler.maintenance.rolling.batches import in_batches
 from scaler.model.drain import Drain
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.obstacles import Cause
@@ -84,8 +85,13 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
     if how.command.startswith(HIDDEN_COMMAND):
         raise InputError("the command of this reboot's --run has a secret, which no journal keeps", hint=hint)
     request = RebootRequest(names, None, how, plan.drain or Drain(), were_ready=frozenset(plan.hosts_of("drains")))
-    rest = _plan(session, request, runs, done, progress)
+    rest = _plan(session, request, runs, done, progress).with_warnings(*map(_left_out, how.left_out))
     return rest.model_copy(update={"present": tuple(dict.fromkeys((*plan.present, *rest.present)))})
+
+
+def _left_out(name: str) -> Finding:
+    fix = f"see how to reboot it: scaler reboot {name} --plan"
+    return Finding.unmet("reboot-is-outage", "not rebooted: the run has left it out", fix=fix, subject=name)
 
 
 def _last_reboots(runs: Sequence[Run]) -> dict[str, Run]:
@@ -105,7 +111,9 @@ def _plan(
     hosts = [host for host in wanted if host.name not in done]
     progress("reading " + host_list(host.name for host in hosts))
     found = checks.inspect(session, state, hosts, open_runs_by_host(runs), request)
-    how = request.reboots.model_copy(update={"boot_ids": found.boot_ids})
+    how = request.reboots.model_copy(
+        update={"boot_ids": found.boot_ids, "left_out": (*request.reboots.left_out, *found.left_out)}
+    )
     nodes = {name: node for name in found.names if (node := state.node(name))}
     ready = {name for name, node in nodes.items() if node.ready} - found.rebooted
     drain = replace(request.drain, nodes_return=True)

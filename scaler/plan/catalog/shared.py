@@ -72,7 +72,7 @@ SHARED_KEYS = {
         "installs_balancers",
         "away",
     },
-    "plan.reboot": {"command_timeout", "boot_timeout", "max_unavailable", "boot_ids", "by_power"},
+    "plan.reboot": {"command_timeout", "boot_timeout", "max_unavailable", "boot_ids", "by_power", "left_out"},
     "plan.upgrade": {"versions", "before", "max_unavailable", "requested_dns"},
     "plan.settings_change": {"max_unavailable"},
     "plan.renewal": {"due", "restarts", "left", "away", "runtime_restarts"},
