@@ -64,10 +64,13 @@ def reboot(
     with changing("reboot", flags) as command:
         from scaler.maintenance.reboot import checks, planning
         from scaler.model.durations import of_option
+        from scaler.model.redaction import SECRETS
+        from scaler.model.redaction.commands import words_of
         from scaler.plan.plan import Reboots
 
         if bool(hosts) + bool(pool) + everything != 1:
             raise InputError("specify either hosts, or --pool, or --all", hint="scaler reboot --all --plan")
+        SECRETS.learn_command(words_of(run))
         how = Reboots(
             command=run,
             command_timeout=of_option("--run-timeout", run_timeout),

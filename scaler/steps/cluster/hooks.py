@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING, Protocol
 
@@ -13,6 +14,7 @@ from scaler.gateways.local import process
 from scaler.gateways.timeouts import Exact
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import Fact, HookRan
+from scaler.model.redaction import SECRETS
 from scaler.plan.recipes.hooks import UNDO
 from scaler.steps.base import NoUndo
 
@@ -126,12 +128,19 @@ def run_hooks(context: _HookContext, action: HookAction, hosts: Iterable[Mapping
             context.note(HookRan(hook=hook.name, action=action, host=name, status=status))
             if status == 0:
                 continue
+            SECRETS.learn_command(hook.command[1:])
             if may_refuse:
                 fix = "resolve what it reports" if status else "repair it, or raise its timeout in the inventory"
                 yield Finding.unmet("hook-refused", f"hook {hook.name} refused {action}: {why}", fix=fix, subject=name)
                 break
-            fix = f"run it by hand with this on its standard input: {json.dumps(request)}"
+            fix = f"no command runs it again; fix the cause, then run: {_by_hand(context, hook, request)}"
             yield Finding.unmet("hook-failed", f"hook {hook.name} failed at {action}: {why}", fix=fix, subject=name)
+
+
+def _by_hand(context: _HookContext, hook: Hook, request: Mapping[str, object]) -> str:
+    """Return the shell line that calls ``hook`` as the run has done."""
+    directory = shlex.quote(str(context.cluster.directory))
+    return f"cd {directory} && printf %s {shlex.quote(json.dumps(request))} | {shlex.join(hook.command)}"
 
 
 def _call_hook(

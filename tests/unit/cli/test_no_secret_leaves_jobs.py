@@ -13,7 +13,7 @@ from scaler.model.findings import Finding
 from scaler.model.redaction import SECRETS
 from tests.fakes.reboots import FakeReboots
 from tests.fakes.scheduled import OwnCluster
-from tests.unit.cli.test_no_secret_leaves import MARKED
+from tests.unit.cli.marked_secrets import MARKED
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -62,9 +62,9 @@ def printed(own: OwnCluster, line: str) -> str:
 
 
 def leaks(own: OwnCluster, *lines: str) -> dict[str, set[str]]:
-    """Return the secrets in the output of the commands, and in the records, metrics and notifications afterwards."""
+    """Return the secrets in the output of the commands, and in the stored files, metrics and notifications."""
     texts = {line: printed(own, line) for line in lines}
-    files = [*(own.directory / "state/prod/jobs").rglob("*"), own.directory / "mail"]
+    files = [*(own.directory / "state/prod").rglob("*"), own.directory / "mail"]
     texts |= {path.name: path.read_text() for path in files if path.is_file()}
     texts |= {"metrics": own.metrics(), "webhooks": json.dumps(own.notifications())}
     assert len(own.notifications()) > len(WEBHOOKS)
