@@ -280,7 +280,8 @@ def snapshot(
         }
         keys = "" if saved.keys is None else f", {saved.keys} keys"
         summary = f"{saved.path}: revision {saved.revision}{keys}, {saved.size >> 10} KiB"
-        report.result(data, lambda: typer.echo(summary))
+        lines = [summary, *(f"deleted {path}" for path in saved.removed)]
+        report.result(data, lambda: typer.echo("\n".join(lines)))
 
 
 def init(flags: Annotated[ChangeFlags, Without("allow_untested", "commit")]) -> None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.engine import history
 from scaler.engine.last_endpoints import EndpointReader, with_lost_endpoints
 from scaler.gateways.kube import pods
+from scaler.model.findings import Finding
 from scaler.plan.drain import fates, obstacles
 from scaler.plan.drain.forecast import Forecast, forecast
 from scaler.plan.pods import Fate
@@ -67,11 +68,18 @@ def check_drain(
     if may_read_more and not result.fits:
         result = _forecast_with_other_nodes(session, state, workload, leaving, drain)
     if dead:
-        return result
+        lost_data = [_lost_data(each) for each in result.obstacles if each.cause == obstacles.Cause.data]
+        return result._replace(warnings=(*result.warnings, *lost_data))
     warned = with_lost_endpoints(result, EndpointReader(session.kube).lost_with(workload, result.pods), drain)
     # A joining node runs the DaemonSets of the node that it replaces.
     obstacles.refuse(result.obstacles if joining else warned.obstacles)
     return warned
+
+
+def _lost_data(obstacle: Finding) -> Finding:
+    message = f"data is lost with the host: {obstacles.blocker_of(obstacle)}"
+    fix = "restore it from a backup; a pod with a local volume stays Pending until you delete its claim"
+    return Finding.action("data-on-lost-host", message, fix=fix, subject=obstacle.subject)
 
 
 def must_keep_data(session: Runner, state: ClusterState, name: str, drain: Drain) -> None:

@@ -13,6 +13,7 @@ from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
     from pathlib import Path
 
     from scaler.model.clouds import CloudCluster
@@ -26,10 +27,10 @@ _ENCRYPTED = r"^\$ANSIBLE_VAULT;|ENC\[AES256_GCM,"
 
 
 def check(cluster: Cluster | CloudCluster) -> tuple[list[InputError], list[Finding]]:
-    """Return a mistake for each secret that git tracks, and an action for each other one that it does not ignore."""
+    """Return a mistake if git tracks secrets, and an action for each other one that it does not ignore."""
     tracked = _find(cluster, is_staged=True)
     exposed = _find(cluster, is_staged=False) - tracked
-    return list(map(_tracked_error, sorted(tracked))), list(map(_not_ignored, sorted(exposed)))
+    return [_tracked_error(sorted(tracked))] if tracked else [], list(map(_not_ignored, sorted(exposed)))
 
 
 def _find(cluster: Cluster | CloudCluster, *, is_staged: bool) -> set[Path]:
@@ -55,12 +56,11 @@ def _places(cluster: Cluster | CloudCluster) -> list[tuple[Path, str]]:
     return places
 
 
-def _tracked_error(file: Path) -> InputError:
-    untrack = git_ignore.untrack_command(file)
-    return InputError(
-        f"{file}: git tracks this key or password",
-        hint=f"{untrack} && {_ignore_command(file)}; git's history keeps it, so replace it if others can read that",
-    )
+def _tracked_error(files: Sequence[Path]) -> InputError:
+    lines = [f"{file}: git tracks this key or password" for file in files]
+    commands = [f"{git_ignore.untrack_command(file)} && {_ignore_command(file)}" for file in files]
+    advice = "git's history keeps each, so replace them if others can read that; to stop tracking them, run:"
+    return InputError("\n".join(lines), hint="\n".join([advice, *commands]))
 
 
 def _not_ignored(file: Path) -> Finding:

@@ -8,8 +8,9 @@ from pkgutil import resolve_name
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.applied.values import read_text
+from scaler.app.runs import plain_secrets
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.inventory import fenced, plain_secrets
+from scaler.gateways.inventory import fenced
 from scaler.gateways.kube import endpoint
 from scaler.gateways.local.git import FileHistory, WorkTree
 from scaler.gateways.local.process import ProcessError
@@ -18,7 +19,7 @@ from scaler.model.summaries import host_list, shown
 from scaler.plan.catalog.steps import has_tag
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Collection, Mapping, Sequence
     from pathlib import Path
 
     from scaler.engine.events import Event
@@ -96,11 +97,12 @@ class Committer:
         """Return a finding for each file to commit that has a plain secret, which its last commit lacks."""
         leaks = []
         for file in self._tree.changed(self._files):
-            secrets = plain_secrets.find(read_text(file))
-            if secrets and secrets - plain_secrets.find(FileHistory(file).text_at("HEAD")):
+            text = read_text(file)
+            secrets = plain_secrets.find(text)
+            if secrets and (new := secrets - plain_secrets.find(FileHistory(file).text_at("HEAD"))):
                 leak = Finding.loss(
                     "secret-in-commit",
-                    "--commit would put a new password, token or key into git as plain text",
+                    f"--commit would put a new password, token or key into git as plain text{_place(text, new)}",
                     fix="encrypt it with ansible-vault encrypt_string, or leave --commit out",
                     subject=str(file),
                 )
@@ -153,3 +155,11 @@ class Committer:
         return ScalerError(
             f"the inventory was changed, but not committed: {reason}", hint=f"correct that, then commit it: {by_hand}"
         )
+
+
+def _place(text: str, secrets: Collection[str]) -> str:
+    """Return the first line of ``text`` with one of ``secrets``, for a message; empty for one that spans lines."""
+    for number, line in enumerate(text.splitlines(), 1):
+        if any(secret in line for secret in secrets):
+            return f" (line {number})"
+    return ""

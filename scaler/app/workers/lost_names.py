@@ -33,7 +33,7 @@ def findings(session: Session, joining: Sequence[Host]) -> Iterator[Finding]:
             yield Finding.impact("lost-host-returns", f"it is the same machine, so {_REGAINS}", subject=host.name)
         elif host.address == lost.address:
             yield Finding.impact("lost-host-returns", f"it has the same address, so {_REGAINS}", subject=host.name)
-            fix = "if the lost machine or its disk still exists, erase it"
+            fix = "if this is a new machine, erase the disk of the lost one"
             yield Finding.action("lost-certificate-admitted", _REGAINS, fix=fix, subject=host.name)
         else:
             message = f"{_REGAINS}; that host was another machine, at {lost.address}"

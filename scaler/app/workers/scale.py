@@ -96,9 +96,26 @@ def prepare(
     before = len(standby.present_workers(cluster, state, pool))
     size = standby.new_size(cluster.settings.pools, pool, wanted, before)
     sizing = Sizing(pool=pool, before=before, wanted=size)
-    if size > before:
+    plan = _plan_size(session, state, sizing, how, progress)
+    return plan.with_warnings(*_broken_workers(cluster.working(pool), state, plan))
+
+
+def _broken_workers(workers: Iterable[Host], state: ClusterState, plan: Plan) -> Iterator[Finding]:
+    """Yield the ``workers`` that count towards the size after ``plan``, although they are not Ready."""
+    for host in workers:
+        node = state.node(host.name)
+        if node and not node.ready and host.name not in plan.named_hosts:
+            message = "it is not Ready, but counts towards the size"
+            yield Finding.action("worker-not-ready", message, fix="see scaler status", subject=host.name)
+
+
+def _plan_size(
+    session: Session, state: ClusterState, sizing: Sizing, how: WorkerScaleOptions, progress: Callable[[str], None]
+) -> Plan:
+    cluster, pool = session.cluster, sizing.pool
+    if sizing.wanted > sizing.before:
         return _plan_growth(session, state, sizing, how, progress)
-    if size < before:
+    if sizing.wanted < sizing.before:
         try:
             return _plan_shrink(session, state, sizing, how, progress)
         except SilentHostError as e:

@@ -9,11 +9,8 @@ from scaler.app.change_view import format_count, section
 from scaler.app.inventory.groups import names_by_group
 from scaler.cli.output import findings_view, outcome, plan_view, renewal_notice
 from scaler.cli.output.console import out, paragraph
-from scaler.engine import history
 from scaler.errors import AbortedError, DiffersError, PartialError, ScalerError
-from scaler.maintenance.settings.planning import left_out
-from scaler.maintenance.settings.view import still_unhealthy
-from scaler.model.findings import Finding, FindingKind, of_kind
+from scaler.model.findings import FindingKind, of_kind
 from scaler.model.summaries import as_lines, by_host, host_list, shown
 
 if TYPE_CHECKING:
@@ -81,8 +78,6 @@ def report_result(report: Report, result: CombinedResult, cluster: Cluster, *, p
         if result.plan.empty and not result.skipped and not of_kind(report.findings, FindingKind.unmet):
             out().print(f"cluster {cluster.name}: nothing to do")
 
-    if not plan_only:
-        report.warn(*_left_out(result))
     report.result(data, show, None if plan_only else _error(result))
 
 
@@ -120,22 +115,6 @@ def _error(result: CombinedResult) -> ScalerError | None:
     if result.error:
         error.message = as_lines(["the earlier rounds are done; in the next one:", error.message])
     return error.recast(PartialError)
-
-
-def _left_out(result: CombinedResult) -> list[Finding]:
-    """Return the hosts that were left out, with the way out of each unfinished run that holds one."""
-    reasons = dict(result.skipped)
-    for plan, run in result.runs:
-        for name in still_unhealthy(plan, run):
-            # The run has reported it.
-            reasons.pop(name, None)
-    findings = left_out(reasons)
-    for open_run in history.summaries(result.plan.cluster):
-        if reasons.keys() & open_run.hosts:
-            findings.append(
-                Finding.unmet("held-by-unfinished-run", f"run {open_run.run} is unfinished", fix=open_run.next)
-            )
-    return findings
 
 
 def report_differences(

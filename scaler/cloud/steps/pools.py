@@ -196,8 +196,8 @@ class PoolAutoscalingSet(NoUndo):
             wanted = Autoscaling(on=True, min=pool.target, max=pool.target)
         if wanted != wants.autoscaling:
             message = f"pool {pool.name} still has {pool.target} nodes, so it gets {wanted.display_name}"
-            limits = f"--min {wants.autoscaling.min} --max {wants.autoscaling.max}"
-            context.warn(Finding.unmet("limits-not-set", message, fix=f"scaler scale --pool {pool.name} {limits}"))
+            fix = f"scaler scale --pool {pool.name} --min {wants.autoscaling.min} --max {wants.autoscaling.max}"
+            context.warn(Finding.unmet("limits-not-set", message, fix=fix))
         self.set_limits(context, pool, wanted)
         return {}
 

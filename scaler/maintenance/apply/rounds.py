@@ -10,12 +10,15 @@ from scaler.app.applied import record
 from scaler.app.applied.review import InventoryReview
 from scaler.app.change import CombinedResult, Proposal
 from scaler.app.inventory.groups import cluster_after, names_by_group, with_groups
+from scaler.engine import history
 from scaler.errors import GuardError, PartialError, ScalerError
 from scaler.gateways import inventory
 from scaler.maintenance.apply.fingerprint import fingerprint_files
 from scaler.maintenance.apply.inventory import read_differences
 from scaler.maintenance.apply.planning import RoundPlanner
+from scaler.maintenance.settings.planning import left_out
 from scaler.maintenance.settings.view import still_unhealthy
+from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
 from scaler.plan.recipes.prepare_hosts import planned_preparations
 from scaler.steps.control_plane.move_endpoint import with_endpoint
@@ -67,6 +70,8 @@ class Applier:
             if not result.runs:
                 raise
             result.error = e
+        if not self.change.options.plan_only:
+            self.change.report.warn(*_left_out(result))
         return result
 
     def _plan(self) -> tuple[RoundPlanner, CombinedPlan]:
@@ -208,3 +213,19 @@ def _effects_by_host(planned: PlannedRound) -> dict[str, Mapping[str, object]]:
         "change of settings": plan.settings_change.hosts if plan.settings_change else {},
         "change of labels and taints": plan.marks_changes,
     }
+
+
+def _left_out(result: CombinedResult) -> list[Finding]:
+    """Return the hosts that were left out, with the way out of each unfinished run that holds one."""
+    reasons = dict(result.skipped)
+    for plan, run in result.runs:
+        for name in still_unhealthy(plan, run):
+            # The run has reported it.
+            reasons.pop(name, None)
+    findings = left_out(reasons)
+    for open_run in history.summaries(result.plan.cluster):
+        if reasons.keys() & open_run.hosts:
+            findings.append(
+                Finding.unmet("held-by-unfinished-run", f"run {open_run.run} is unfinished", fix=open_run.next)
+            )
+    return findings

@@ -179,7 +179,9 @@ def _report_lost_hosts(context: StepContext, hosts: Sequence[Host]) -> None:
     for host in hosts:
         if host.name in context.plan.dead:
             context.retract(host.name)
-            context.postpone(host.name, _left_on_lost_host(context.plan))
+            # The plan reports a host of the control plane, with the ends of its certificates.
+            if context.plan.removes_from == "workers":
+                context.postpone(host.name, _left_on_lost_host(context.plan))
 
 
 def _refusal(context: StepContext, host: Host) -> str:
