@@ -7,7 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.contract.test_clouds_servers import ACK, TKE, add_in_console, cloud
+from tests.contract.existing_servers import ACK, TKE, add_in_console, cloud
 from tests.servers.tke import NATIVE
 
 if TYPE_CHECKING:

@@ -12,10 +12,10 @@ from unittest.mock import patch
 import pytest
 
 from scaler.gateways.kube import Kube, resources
-from tests.contract.test_clouds_servers import BOTH, cloud, ids
-from tests.contract.test_eks_commands import use_template
+from tests.contract.eks_templates import use_template
+from tests.contract.existing_servers import BOTH, cloud, ids
 from tests.servers import aks, aks_entra, eks, gke, gke_wire, kubernetes, tke
-from tests.unit.cli.test_no_secret_leaves import assert_no_secret, output_of
+from tests.unit.cli.marked_secrets import assert_no_secret, output_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -18,30 +18,18 @@ from scaler.gateways.kube import ForbiddenError, Kube, resources
 from scaler.gateways.kube import lease as leases
 from scaler.model.pools import Instance
 from scaler.steps.workers import smoke_tests
+from tests.contract.existing_servers import ACK, BOTH, TKE, add_in_console, cloud, ids
 from tests.servers.rig import run_here
 from tests.servers.tke import NATIVE
 
 if TYPE_CHECKING:
-    from tests.servers.ack import AckServer
     from tests.servers.rig import Rig
     from tests.servers.tke import TkeServer
 
 pytestmark = pytest.mark.cloud
 
-TKE = pytest.mark.parametrize("server", ["tke"], indirect=True)
-ACK = pytest.mark.parametrize("server", ["ack"], indirect=True)
-BOTH = pytest.mark.parametrize("server", ["ack", "tke"], indirect=True)
 PASSWORD = "Tr0ub4dor&horse"
 ADDITIONS = ("AddExistedInstances", "AttachInstancesToNodePool", "ScaleOutClusterMaster")
-
-
-def cloud(rig: Rig) -> TkeServer | AckServer:
-    return cast("TkeServer | AckServer", rig.provider)
-
-
-def ids(rig: Rig, count: int) -> list[str]:
-    prefix = "ins" if rig.provider.kind == "tke" else "i"
-    return [f"{prefix}-own{number:05}" for number in range(count)]
 
 
 def add(rig: Rig, *words: str, exit_code: int = 0) -> dict[str, Any]:
@@ -72,16 +60,6 @@ def printed_plan(rig: Rig, *words: str) -> str:
 
 def follow(rig: Rig, hint: str) -> None:
     rig.run(*shlex.split(hint.rpartition(": scaler ")[2]), "--yes")
-
-
-def add_in_console(rig: Rig) -> str:
-    server, pool = cloud(rig), rig.pools["web"]
-    if server.kind == "tke":
-        return cast("TkeServer", server).fleet.attach(pool).id
-    (machine,), _ = cast("AckServer", server).attach(pool, {"instances": ids(rig, 1)})
-    server.fleet.finish_all()
-    server.fleet.settle()
-    return machine.id
 
 
 def with_own_masters(rig: Rig) -> None:

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import base64
 import gzip
 import hashlib
 import json
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from tests.contract.eks_templates import aws, use_template
 from tests.messages import naming
 
 if TYPE_CHECKING:
-    from tests.servers.eks import EksServer
     from tests.servers.rig import Rig
 
 pytestmark = [pytest.mark.cloud, pytest.mark.parametrize("server", ["eks"], indirect=True)]
@@ -21,20 +20,6 @@ pytestmark = [pytest.mark.cloud, pytest.mark.parametrize("server", ["eks"], indi
 # eksctl drains by this label: https://github.com/eksctl-io/eksctl/blob/99984adb/pkg/apis/eksctl.io/v1alpha5/types.go
 EKSCTL = "alpha.eksctl.io/nodegroup-name"
 COPY = ("pool", "create", "web2", "--like", "web", "--size", "1")
-
-
-def aws(rig: Rig) -> EksServer:
-    return cast("EksServer", rig.provider)
-
-
-def use_template(rig: Rig, user_data: bytes) -> str:
-    """Give ``web`` a launch template with its own image; return the template's ID."""
-    data = {"UserData": base64.b64encode(user_data).decode()}
-    template = aws(rig).moto.ec2.create_launch_template(rig.home.name, "", data, {})
-    web = aws(rig).moto.nodegroup("web")
-    web.launch_template = {"id": template.id, "name": template.name, "version": "1"}
-    web.ami_type = "CUSTOM"
-    return str(template.id)
 
 
 def warnings(envelope: dict[str, Any]) -> str:

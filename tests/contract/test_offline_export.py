@@ -78,7 +78,7 @@ def images(
     Path("image.tar").write_bytes(docker_archive("a/b:1", [], ["/file"], "amd64"))
     with registry.serving(program, tmp_path, "127.0.0.1", Path("image.tar"), tokens=False) as running:
         images = Images(f"127.0.0.1:{running.port}", running.ca)
-        access = {"ca": str(running.ca), "username": registry.USERNAME, "password": registry.PASSWORD}
+        access = {"ca": str(running.ca), "username": registry.USERNAME, "password": "PLACEHOLDER"}
         variables = {
             "pause_image": f"{MIRRORED}/app:1",
             "verify_image": f"{images.server}/app@{images.push(b'first')}",
@@ -90,6 +90,8 @@ def images(
         hosts = ["--masters=192.0.2.11", "--workers=192.0.2.21"]
         done = CliRunner().invoke(app, ["inventory", "new", "./prod", *hosts, *options])
         assert done.exit_code == 0, done.output
+        written = Path("prod/group_vars/all.yml")
+        written.write_text(written.read_text().replace('"PLACEHOLDER"', registry.IN_INVENTORY))
         Path("prod/host_vars").mkdir()
         Path("prod/host_vars/w1.yml").write_text("kubernetes_arch: arm64")
         for path in scaler("offline export prod.tar --plan")["binaries"]:

@@ -59,7 +59,7 @@ class CertifiedCluster(FakeControlPlane):
         self._ticks = count(int(time.time()) - 10**6, 10)
         self._dated: dict[str, float] = {}
         cluster, self._ca = self.context.cluster, self.pair("ca")
-        shared = issue(self._ca, CertificateSubject("service-accounts"), [CLIENT], self.now).certificate
+        self._shared = issue(self._ca, CertificateSubject("service-accounts"), [CLIENT], self.now).certificate
         self.services: dict[str, list[str]] = {}
         for hosts, names in (
             (cluster.etcd, ["etcd"]),
@@ -69,7 +69,7 @@ class CertifiedCluster(FakeControlPlane):
             for host in hosts:
                 self.services.setdefault(host.name, []).extend(names)
         for name in self.services:
-            self._install_files(self.host(name), shared)
+            self._install_files(self.host(name), self._shared)
         self.fakes.ssh.programs.insert(0, self._run_script)
         self.cut_connections()
 
@@ -187,7 +187,16 @@ class CertifiedCluster(FakeControlPlane):
         self._load(host, name)
         return {"error": ""}
 
+    def _install_joined_worker(self, host: str) -> None:
+        self.services[host] = ["kubelet", "kube-proxy"]
+        self._install_files(self.host(host), self._shared)
+        self.date_files()
+        for name in self.services[host]:
+            self._load(host, name)
+
     def _read_host(self, host: str, records: str) -> dict[str, Any]:
+        if host not in self.services:
+            self._install_joined_worker(host)
         paths = {name: [str(self.place(host) / file) for file in FILES[name]] for name in self.services[host]}
         services = {}
         for name, (first, *_) in paths.items():

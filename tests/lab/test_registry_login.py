@@ -19,7 +19,7 @@ from scaler.lab.tools import within
 from tests.lab.judge import assert_cluster_works
 from tests.lab.workloads import existing
 from tests.messages import naming
-from tests.servers.registry import LOGIN, MARKER, PASSWORD, REPOSITORY, USERNAME, debian_program, serving
+from tests.servers.registry import IN_INVENTORY, LOGIN, MARKER, PASSWORD, REPOSITORY, USERNAME, debian_program, serving
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -150,6 +150,7 @@ def test_nodes_pull_with_a_login_and_a_ca(
     access = {"ca": str(registry.ca), "username": USERNAME, "password": PASSWORD}
     original = cluster.variables.read_text()
     added = f"registries: {json.dumps({server: access})}\npools: {json.dumps({'devices': pool})}\n"
+    added = added.replace(json.dumps(PASSWORD), IN_INVENTORY)
     cluster.variables.write_text(f"{original}\n{added}pool_resources_seconds: 90\n")
     cluster.inventory.write_text(cluster.inventory.read_text().replace(" n2: {", " n2: {pool: devices, "))
     assert scaler(cluster, "apply", "--plan", "--output", "json") == naming(PASSWORDS)

@@ -32,6 +32,8 @@ USERNAME = "robot$nodes"
 # No quoting changes this part of the password.
 MARKER = "Zq7hunter2"
 PASSWORD = MARKER + " \"'\\:@#%{{ ä }}$x"
+# The tag makes the braces literal in an inventory.
+IN_INVENTORY = f"!unsafe {json.dumps(PASSWORD)}"
 LOGIN = base64.b64encode(f"{USERNAME}:{PASSWORD}".encode()).decode()
 REPOSITORY = "team/app"
 # The registry's certificate has this name beside its address.

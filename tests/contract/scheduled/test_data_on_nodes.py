@@ -18,7 +18,7 @@ from tests.fakes.upgrades import UpgradingCluster
 from tests.fakes.whole_cluster import WholeCluster
 from tests.servers.tke import NATIVE
 from tests.unit.cli.commands import opened
-from tests.unit.cli.test_unhealthy_clusters import OPTIONS, Operator, give_reason, has_effect, run_for_job
+from tests.unit.cli.operator import OPTIONS, Operator, give_reason, has_effect, run_for_job
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

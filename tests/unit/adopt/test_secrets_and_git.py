@@ -96,7 +96,7 @@ def test_other_places_for_the_keys_are_ignored(prod: Path, tmp_path: Path, pki_d
     assert not [name for name in added if name.endswith(".key")]
 
 
-def test_no_secret_is_written_if_git_cannot_be_told_to_ignore_it(prod: Path) -> None:
+def test_no_secret_is_written_if_gitignore_cannot_be_written(prod: Path) -> None:
     adopt_like_an_old_release(prod)
     (prod / ".gitignore").mkdir()
     assert naming(".gitignore") in refresh()["warnings"]
@@ -127,9 +127,7 @@ def test_check_fails_while_git_tracks_a_secret_and_its_advice_ends_that(prod: Pa
     add_all(prod)
     error = check(exit_code=3)
     assert error["message"].splitlines() == [naming(name) for name in sorted(SECRETS)]
-    for command in error["hint"].split("; "):
-        if command.startswith("git -C"):
-            run(["sh", "-c", command])
+    run(["sh", "-ec", error["hint"].partition("\n")[2]])
     assert add_all(prod).isdisjoint(SECRETS)
     assert naming("git add") not in check()["warnings"]
 

@@ -16,7 +16,7 @@ from tests.fakes.context import hosts
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.session import FakeSession, session
 from tests.messages import causes, naming
-from tests.unit.cli.commands import opened, run_json
+from tests.unit.cli.commands import invoke_cli, opened, run_json
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -106,6 +106,7 @@ def test_the_command_deletes_nothing_without_keep(tmp_path: Path, monkeypatch: p
     for _ in range(8):
         assert run_json("snapshot", "--directory", str(place))["data"]["removed"] == []
     assert len(run_json("snapshot", "--directory", str(place), "--keep", "2")["data"]["removed"]) == 7
+    assert invoke_cli("snapshot", "--directory", str(place), "--keep", "2").stdout.count("deleted ") == 1
 
 
 def test_git_ignores_a_snapshot_in_a_work_tree(live: FakeSession, tmp_path: Path) -> None:

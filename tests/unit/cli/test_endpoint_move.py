@@ -101,9 +101,11 @@ def test_a_lost_master_is_removed_under_a_lease_through_another_one(
 def test_a_lost_endpoint_that_nodes_use_stays_with_a_warning(start: Callable[..., Site]) -> None:
     site = start(loadbalancer="haproxy")
     power_off(site, "m1")
-    warnings = removed(*REMOVE, "--dead")["plan"]["warnings"]
+    ended = run_json(*REMOVE, "--dead", "--yes")
     assert site.servers() == (M1, M2)
-    assert naming("api_endpoint", M1, "lost", "m1") in warnings
+    assert naming("api_endpoint", M1, "lost", "m1") in ended["data"]["plan"]["warnings"]
+    # No load balancer is left behind which the other API servers could restart.
+    assert (ended["exit_code"], ended["error"]["message"]) == (2, naming("m2", "not restarted"))
 
 
 def test_the_only_master_is_replaced(start: Callable[..., Site]) -> None:

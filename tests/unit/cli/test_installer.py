@@ -303,9 +303,13 @@ def test_a_replacement_edits_both_hosts(tmp_path: Path, monkeypatch: pytest.Monk
 
 def test_etcd_members_have_only_a_line_in_etcd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     there = Masters(tmp_path, monkeypatch, "e2", "e3", etcd=1)
-    assert lines(data("add-etcd", "e2", "e3", "--yes")) == [("add", "etcd", "10.0.0.32"), ("add", "etcd", "10.0.0.33")]
+    # The only API server is not restarted.
+    assert lines(data("add-etcd", "e2", "e3", "--yes", exit_code=2)) == [
+        ("add", "etcd", "10.0.0.32"),
+        ("add", "etcd", "10.0.0.33"),
+    ]
     there.settings["installer"] = "kubespray"
-    found = data("remove-etcd", "e3", "--allow-even", "--yes")
+    found = data("remove-etcd", "e3", "--allow-even", "--yes", exit_code=2)
     assert lines(found) == [("delete", "etcd", "e3 ansible_host=10.0.0.33 ip=10.0.0.33")]
     assert "etcd_member_name" in found["later"]["kubespray"]
 

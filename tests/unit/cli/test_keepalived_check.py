@@ -108,7 +108,7 @@ def test_a_running_load_balancer_is_reported_and_blocks_nothing(build: Build, rh
     confine(plane, "lb2", rhel, "haproxy", "keepalived")
     plane.lb_hosts.checks["lb2"] = "fails"
     assert messages(collect(plane)) == [naming("lb2", "Keepalived")]
-    assert run("add-loadbalancer lb3")["warnings"] == [naming("lb2", "setsebool -P keepalived_connect_any on")]
+    assert run("add-loadbalancer lb3")["later"] == {"lb2": naming("setsebool -P keepalived_connect_any on")}
     run("add-master m4 --allow-even")
     run("remove-loadbalancer lb1")
 

@@ -160,7 +160,7 @@ def test_a_kubelet_that_uses_another_name_of_the_master_is_refused(start: Callab
 def test_an_endpoint_whose_name_also_leads_to_the_master_is_a_warning(start: Callable[..., Site], dns: Dns) -> None:
     dns["api.example"] = ["10.0.0.2", M3]
     start(api_endpoint="api.example:6443")
-    assert lines() == [naming("api.example", M3, "m3", "DNS record")]
+    assert naming("api.example", M3, "m3", "DNS record") in run_json(*REMOVE)["data"]["plan"]["warnings"]
 
 
 def test_hosts_that_cannot_be_read_are_named_as_not_checked(start: Callable[..., Site]) -> None:

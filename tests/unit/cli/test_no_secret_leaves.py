@@ -30,6 +30,7 @@ from tests.unit.adopt.guides import M1
 from tests.unit.cli.applying import move
 from tests.unit.cli.command_tree import COMMANDS
 from tests.unit.cli.commands import invoke_cli, run_json
+from tests.unit.cli.marked_secrets import MARKED, assert_no_secret, output_of
 from tests.unit.cli.vault_cluster import VaultCluster, kill
 from tests.vault import encrypt, inline
 
@@ -39,7 +40,6 @@ if TYPE_CHECKING:
 
 __all__ = ["start"]
 pytestmark = pytest.mark.ansible
-MARKED = re.compile(r"zqx_\w+")
 VARIABLES = """
 ansible_user: <zqx_user1>
 ansible_password: zqx_Ssh
@@ -183,16 +183,6 @@ def arguments_of(command: str) -> list[str]:
     return shlex.split(ARGUMENTS.get(command, "").replace("RUN", run))
 
 
-def output_of(*argv: str) -> str:
-    """Run a command that knows no secret at its start, like a new process."""
-    SECRETS.forget()
-    result = CliRunner().invoke(app, argv, catch_exceptions=False)
-    assert "Usage:" not in result.output, "the command needs ARGUMENTS"
-    for line in result.stdout.splitlines() if {"json", "jsonl"} & set(argv) else ():
-        json.loads(line)
-    return result.output
-
-
 def stored(cluster: VaultCluster) -> Iterator[str]:
     """Yield journals, job records, reports, the input of hooks and of sendmail, and all objects in the API."""
     directory = cluster.directory.parent
@@ -211,10 +201,6 @@ def shown_runs(directory: Path) -> Iterator[str]:
         yield output_of(*show)
         yield output_of(*show, "--output", "json", "--html", "report.html")
         yield (directory / "report.html").read_text()
-
-
-def assert_no_secret(*texts: str) -> None:
-    assert [text[max(0, found.start() - 80) : found.end()] for text in texts for found in MARKED.finditer(text)] == []
 
 
 def fail_with_secrets(*_: object, **__: object) -> str:

@@ -125,3 +125,18 @@ def test_a_node_that_is_annotated_after_the_plan_is_not_drained(fleet: FakeReboo
     fleet.heard = lambda event: fleet.kube.annotate(["w2"], {DO_NOT_DISRUPT: "true"}) if event == "reboot w1" else None
     code, _ = change("reboot", "w1", "w2")
     assert (code, fleet.log) == (2, ["w1"])
+
+
+def test_the_removal_of_a_lost_host_names_the_data_that_it_had(fleet: FakeReboots) -> None:
+    add_database(fleet, "claim", "w2")
+    hang(fleet, "w2")
+    code, data = change("remove-node", "w2", "--dead")
+    assert (code, data["later"]["w2"]) == (0, naming("default/db-0", "/mnt/db", "backup"))
+
+
+@pytest.mark.parametrize("size", ["2", "3", "4"])
+def test_scale_names_a_broken_worker_that_stays(fleet: FakeReboots, size: str) -> None:
+    add_database(fleet, "claim", "w2")
+    hang(fleet, "w2")
+    code, data = change("scale", "--workers", size, "--plan")
+    assert (code, data["later"]["w2"]) == (0, naming("not Ready"))

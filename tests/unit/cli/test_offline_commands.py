@@ -86,7 +86,8 @@ def test_a_minor_version_means_the_imported_patch(tmp_path: Path, transfer: Tran
     [(0, "add-master m6 --allow-even"), (3, "add-etcd e6 --allow-even"), (0, "add-node w4"), (0, "prefetch w4")],
 )
 def test_new_hosts_get_their_files(tmp_path: Path, transfer: Transfer, etcd: int, command: str) -> None:
-    transfer(WholeCluster(tmp_path, masters=1, etcd=etcd))
+    # Without a second master, add-etcd could not restart the API server.
+    transfer(WholeCluster(tmp_path, masters=2 if etcd else 1, etcd=etcd))
     assert scaler(f"{command} --yes")["changed"]
 
 

@@ -50,9 +50,9 @@ def test_status_names_older_settings_and_stays_healthy(plane: WholeCluster) -> N
     assert compared() == {"outdated": [], "not_compared": ["m1", "w1", "w2", "w3"], "other_labels_or_taints": []}
     assert succeed("status") == naming("not compared yet on m1, w1, w2, w3", NEXT)
     edit_inventory(plane, pause_image="example.com/pause:4")
+    assert succeed("status") == naming("settings of w4 are older", NEXT)
     plane.fakes.ssh.machines["w4"].unreachable = True
     assert compared()["outdated"] == ["w4"]
-    assert succeed("status") == naming("settings of w4 are older", NEXT)
 
 
 @pytest.mark.parametrize(

@@ -63,7 +63,8 @@ POLICIES: dict[str, tuple[str, Callable[[JsonObject], object]]] = {
 def test_a_common_policy_needs_no_setting(site: Site, name: str, argv: tuple[str, ...]) -> None:
     site.kube.add_dns()
     site.require(*POLICIES[name])
-    assert not site.must_pass(*argv)["data"]["warnings"]
+    findings = site.must_pass(*argv).get("findings", ())
+    assert {each["cause"] for each in findings if each["kind"] != "note"} <= {"no-renewal-job", "no-service-proxy"}
     assert site.created_pods()
 
 

@@ -173,9 +173,10 @@ def test_a_repair_refuses_to_kill_a_pod_whose_label_the_node_has_lost(plane: Who
     assert "would kill shop/cart" in ended["error"]["message"]
 
 
-def test_add_master_warns_of_a_master_whose_node_is_not_ready(plane: WholeCluster) -> None:
+def test_add_master_is_not_done_for_a_master_whose_node_is_not_ready(plane: WholeCluster) -> None:
     condition = {"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting node status."}
     plane.kube.of("Node")["m1"]["status"]["conditions"] = [condition]
     ended = run_json("add-master", "m1", "--plan")
     assert naming("m1", "not Ready", "Kubelet stopped", "scaler status") in ended["data"]["plan"]["warnings"]
-    assert "warning: m1" in succeed("add-master", "m1")
+    ended = run_json("add-master", "m1")
+    assert (ended["exit_code"], ended["error"]["message"]) == (2, naming("m1", "not Ready"))

@@ -233,8 +233,8 @@ def test_a_dead_master_is_never_contacted(plane: FakeControlPlane) -> None:
     assert plane.lists() == {"m2": ["10.0.0.2", "10.0.0.3"], "m3": ["10.0.0.2", "10.0.0.3"]}
     assert plane.groups()["masters"] == ["m2", "m3"]
     assert plane.groups()["standby"] == ["m4"]
-    assert "still holds" in data["later"]["m1"]
-    assert any("m1 is not contacted and still holds certificates" in line for line in data["plan"]["warnings"])
+    assert data["later"]["m1"].count("still holds") == 1
+    assert naming("m1", "not contacted and still holds certificates") in data["plan"]["warnings"]
 
 
 def test_a_dead_master_leaves_etcd_though_the_api_is_down_and_the_rest_follows_once_it_answers(

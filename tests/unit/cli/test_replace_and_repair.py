@@ -201,4 +201,4 @@ def test_a_host_whose_bmc_does_not_answer_is_never_taken_for_off(fleet: FakeRebo
     hang(fleet, "w2")
     fleet.results["BMC"] = None  # type: ignore[assignment]
     code, data = change("repair")
-    assert (code, data["message"], workers(fleet)) == (4, naming("w2", "BMC"), {"w1", "w2", "w3"})
+    assert (code, data["message"], workers(fleet)) == (2, naming("w2", "BMC"), {"w1", "w2", "w3"})

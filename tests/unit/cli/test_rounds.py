@@ -93,7 +93,7 @@ def test_a_host_that_suits_only_after_the_plan_does_not_join(
     fleet.sick.add("w3")
     break_nodes(fleet, "w3")
     before(monkeypatch, WAIT_FOR_BOOT, lambda: monkeypatch.setitem(PLACES, "w4", ("web", "c")))
-    assert (change("repair")[0], workers(fleet)) == (4, {"w1", "w2", "w3"})
+    assert (change("repair")[0], workers(fleet)) == (2, {"w1", "w2", "w3"})
     fleet.clock.sleep(900)
     assert change("repair")[1]["added"] == ["w4"]
 
@@ -134,7 +134,7 @@ def test_a_repair_fails_if_the_rebooted_worker_stays_broken(
     }
     before(monkeypatch, WAIT_FOR_BOOT, events[event])
     code, data = change("repair")
-    assert (code, data.get("message")) == (4, naming("w1", event))
+    assert (code, data.get("message")) == (2, naming("w1", event))
 
 
 def test_a_node_that_recovers_just_before_fencing_keeps_its_power(
@@ -171,8 +171,8 @@ def test_a_host_that_an_unfinished_reboot_left_off_stops_no_other_repair(fleet: 
     run = change("reboot", "w2", "--boot-timeout", "10s")[1]["run"]
     break_nodes(fleet, "w1", "w2")
     code, data = change("repair")
-    assert (code, fleet.log) == (0, ["w2", "w1"]), data
-    assert naming("w2", f"scaler runs abandon {run}") in data["warnings"]
+    assert (code, fleet.log) == (2, ["w2", "w1"]), data
+    assert data["later"]["w2"] == naming(f"scaler runs abandon {run}")
 
 
 def test_the_hosts_of_an_unfinished_replacement_by_hand_are_left_alone(
@@ -184,7 +184,7 @@ def test_the_hosts_of_an_unfinished_replacement_by_hand_are_left_alone(
     fleet.sick.add("w1")
     break_nodes(fleet, "w1", "w3")
     code, data = change("repair", "--max-unhealthy", "2")
-    assert (code, fleet.log, data["added"], "w6" in data["plan"].get("candidates", ())) == (0, ["w1"], ["w7"], False)
+    assert (code, fleet.log, data["added"], "w6" in data["plan"].get("candidates", ())) == (2, ["w1"], ["w7"], False)
 
 
 def test_a_repair_finishes_the_replacement_that_a_killed_repair_began(
@@ -229,7 +229,7 @@ def test_max_change_counts_all_broken_workers(fleet: FakeReboots) -> None:
     assert (job(fleet, REPAIR, max_change=1).result, fleet.log) == ("refused", [])
 
 
-@pytest.mark.parametrize(("most", "code", "removed"), [(1, 5, ()), (2, 0, ("w2",))])
+@pytest.mark.parametrize(("most", "code", "removed"), [(1, 2, ()), (2, 0, ("w2",))])
 def test_a_worker_is_fenced_and_replaced_only_within_max_change(
     fleet: FakeReboots, most: int, code: int, removed: tuple[str, ...]
 ) -> None:

@@ -190,9 +190,9 @@ def test_a_gpu_pod_that_no_drain_moves_is_an_action(build: Build) -> None:
 def test_a_new_unit_of_the_control_plane_is_refused_under_a_gpu_pod(build: Build) -> None:
     cluster = build()
     add_gpus(cluster, "m1")
-    cluster.kube.add_pod("train", "m1", "ReplicaSet/train", **GPU_POD)
+    cluster.kube.add_pod("train", "m1", "ReplicaSet/train", namespace="shop", **GPU_POD)
     cluster.role_variables["all"] = {"kube_scheduler_extra_args": {"v": 3}}
-    assert refusal("apply") == naming("m1", "default/train", "drain m1")
+    assert refusal("apply") == naming("m1", "shop/train", "drain m1")
     assert cluster.files_on_hosts.log == []
 
 

@@ -145,3 +145,24 @@ def test_a_shrink_that_can_remove_no_node_still_lowers_the_autoscalers_minimum(s
     assert (steps(plan), plan.wants.autoscaling) == (["pool_autoscaling_set"], Autoscaling(on=True, min=1, max=3))
     error = pool_outcome.error_of(plan, Outcome("run", succeeded=(WEB.name,)))
     assert str(error).splitlines()[:2] == [naming("has 3 workers", "2 were requested"), naming("emptyDir cache")]
+
+
+DATA = [{"name": "data", "hostPath": {"path": "/data/mysql"}}]
+
+
+def test_a_shrink_passes_over_the_node_with_a_databases_files(session: FakeSession) -> None:
+    session.kube.add_pod("db-0", "web-3", "StatefulSet/db", volumes=DATA)
+    for number in range(4):
+        session.kube.add_pod(f"web-pod-{number}", f"web-{1 + number % 2}", "ReplicaSet/web")
+    assert sorted(leaving(session, "1", ScaleOptions())) == ["web-1", "web-2"]
+    with pytest.raises(PreflightError, match="hostPath /data/mysql") as error:
+        leaving(session, "0", ScaleOptions(drain=Drain(allow_pending=True)))
+    assert error.value.hint == naming("--allow-volume-loss")
+
+
+def test_a_pool_goes_to_zero_only_with_consent_to_its_pending_pods(session: FakeSession) -> None:
+    session.kube.add_pod("shop-1", "web-1", "ReplicaSet/shop")
+    with pytest.raises(PreflightError, match="default/shop-1") as error:
+        leaving(session, "0", ScaleOptions())
+    assert error.value.hint == naming("--allow-pending")
+    assert len(leaving(session, "0", ScaleOptions(drain=Drain(allow_pending=True)))) == 3

@@ -52,7 +52,8 @@ def hang(site: Site, uuid: object, *, rebooted: bool = False, running: bool = Tr
 def test_the_plan_of_a_repair_refuses_the_bmc_of_another_machine(site: Site, *, rebooted: bool, running: bool) -> None:
     hang(site, OTHER, rebooted=rebooted, running=running)
     code, data = scaler("repair --plan")
-    assert (code, data["error"]) == (4, naming("n1", str(OWN), str(OTHER), "power_address"))
+    assert (code, data["error"]) == (4, naming("n1", str(OWN), str(OTHER)))
+    assert data["hint"] == naming("power_address")
 
 
 @pytest.mark.parametrize("rebooted", [False, True])

@@ -14,7 +14,7 @@ ROOT = Path(__file__).parents[3]
 ON_HOSTS = ("scaler/host", "playbooks/library", "playbooks/module_utils")
 STEPS = ("scaler/steps", "scaler/maintenance", "scaler/install", "scaler/facts")
 READING_COMMAND = re.compile(
-    r'\["(cat|date|find|getent|journalctl|ls|test|true|uname)"|\["systemctl", "(cat|show|is-[\w-]+)"'
+    r'\["(cat|date|find|getent|journalctl|ls|sha256sum|test|true|uname)"|\["systemctl", "(cat|show|is-[\w-]+)"'
     r'|\["containerd", "--version"|\["ip", "route", "show"'
 )
 

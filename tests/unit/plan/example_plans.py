@@ -221,7 +221,6 @@ def _replace_machines(names: str, new: PoolSpec | None) -> PoolPlan:
         nodes=[node(each.name, each.address) for each in _hosts(names)],
         drained=Forecast(pods=_PODS),
     )
-    session = cast(
-        "CloudSession", SimpleNamespace(name="prod", kube=None, cloud=SimpleNamespace(offers={"autoscaler"}))
-    )
+    cloud = SimpleNamespace(offers={"autoscaler"}, instances=lambda _: ())
+    session = cast("CloudSession", SimpleNamespace(name="prod", kube=None, cloud=cloud))
     return replace.plan(session, replace.ReplaceRequest(replacement, replace.ReplaceOptions(verify=True)), work)

@@ -23,7 +23,8 @@ def test_the_simulated_demo_shows_each_main_flow_without_any_program(
     assert re.findall(r"(?m)^done: (.*) \(", printed.out) == ["w4, w5", "m2, m3", "w3"]
     assert naming("w6", "rolled back") in output.splitlines()
     assert naming("web", "▁ 3", "█ at least 5") in output.splitlines()
-    assert re.findall(r"(?m)^(?:warning|later): .*", output) == [naming("quorum")]
+    assert re.findall(r"(?m)^(?:not done|later): .*", output) == []
+    assert output == naming("tolerates no failure")
     reports = {
         "add-node": "Run smoke tests",
         "add-master": "Promote the learner",

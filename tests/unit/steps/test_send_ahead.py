@@ -95,5 +95,5 @@ def test_undo_deletes_the_archive_and_only_warns_about_an_unreachable_host(fakes
     assert ARCHIVE not in fakes.ssh.machines["n1"].files
     assert fakes.kube.of("Node") == {}
     (warning,) = texts(fakes.context.findings)
-    assert warning.startswith("n2 ")
+    assert warning.startswith("n2: ")
     assert SENT_AHEAD in warning

@@ -201,7 +201,7 @@ def test_a_node_that_is_down_and_a_pod_that_was_broken_block_nothing(tmp_path: P
     cluster.broken.add("w3")
     cluster.ready_at["w3"] = float("inf")
     outcome = cluster.run("add-master m1")
-    assert (outcome.failed, outcome.findings) == ({}, (naming("calico-node", "w3"),))
+    assert (outcome.failed, outcome.findings) == ({}, (naming("calicoctl"), naming("calico-node", "w3")))
     assert {each[-1] for each in cluster.started.values()} == {urls("m1 m2 m3")}
 
 

@@ -72,7 +72,7 @@ def test_a_change_that_an_older_release_has_reverted_is_not_demanded(machines: C
         (("add-master", "m4"), ("add-master", "m5"), {"masters": 3}),
         (("add-master", "m4"), ("add-master", "m5"), {"masters": 3, "masters_are_nodes": False}),
         (("remove-master", "m3"), ("add-master", "m5"), {"masters": 3}),
-        (("remove-etcd", "e3"), ("remove-etcd", "e2"), {"etcd": 3}),
+        (("remove-etcd", "e3"), ("remove-etcd", "e2"), {"etcd": 3, "masters": 3}),
     ],
 )
 def test_a_checkout_without_a_change_of_the_control_plane_is_refused(
@@ -125,7 +125,8 @@ def test_a_plan_commits_nothing_and_warns_of_uncommitted_changes(checkout: Contr
 def test_a_new_plain_password_is_refused_before_the_change(checkout: Controllers, mode: str) -> None:
     checkout.inventory.write_text(checkout.inventory.read_text() + "# ansible_become_password: hunter2\n")
     error = checkout.scaler("add-node", "n1", mode, "--commit", exit_code=4)["error"]
-    assert (error["message"], error["hint"]) == (naming("hosts.yml", "password"), naming("ansible-vault"))
+    line = f"line {len(checkout.inventory.read_text().splitlines())}"
+    assert (error["message"], error["hint"]) == (naming("hosts.yml", "password", line), naming("ansible-vault"))
     assert ("n1" in checkout.kube.of("Node"), git(checkout, "rev-list", "--count", "HEAD")) == (False, "1")
 
 

@@ -111,7 +111,8 @@ def scaler(line: str) -> tuple[int, dict[str, Any]]:
     result = CliRunner().invoke(app, [*line.split(), "--cluster", "prod", "--output", "json"])
     assert "s3cret" not in result.output
     envelope = json.loads(result.stdout)
-    return result.exit_code, {**envelope["data"], "error": envelope.get("error", {}).get("message")}
+    error = envelope.get("error", {})
+    return result.exit_code, {**envelope["data"], "error": error.get("message"), "hint": error.get("hint")}
 
 
 def killed(*_: object) -> None:

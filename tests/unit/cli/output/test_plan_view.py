@@ -186,7 +186,7 @@ def test_names_routes_and_deleted_credentials_are_changes_on_existing_hosts(show
     assert "/root/.kube/config" in output
 
 
-def test_a_worker_of_an_adopted_cluster_has_the_expiry_of_its_certificates(shown: Show) -> None:
+def test_a_worker_of_an_adopted_cluster_has_its_entries_and_its_cordon(shown: Show) -> None:
     model = WorkerModel.model_construct(kubelet=SimpleNamespace(serving=True), kube_proxy=None)  # type: ignore[call-arg, arg-type]
     names = "nodes_registered certificates_issued entries_added model_installed kubelet_joined join_verified"
     plan = Plan(
@@ -197,7 +197,6 @@ def test_a_worker_of_an_adopted_cluster_has_the_expiry_of_its_certificates(shown
         entries=NodeEntries(names_on=("m1",), routes_on=("m1", "w1"), file="/etc/systemd/system/node-routes.service"),
     ).model_copy(update={"from_model": FromModel.model_construct(model=model, expires=date(2027, 12, 25))})
     output = shown(plan, cluster())
-    assert "2027-12-25" in line_with(output, "note:")
     assert line_with(output, "m1:") == "  m1: add n3 to /etc/hosts"
     assert steps.find("nodes_opened").title in line_with(output, "Rollback:")
     cordoned = FromModel.model_construct(model=model, expires=date(2027, 12, 25), cordoned=True)

@@ -24,6 +24,7 @@ from scaler.gateways.local.process import run as run_program
 from scaler.gateways.local.scaler_process import JOB_VARIABLE, CommandResult, Commands, envelope
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
+from scaler.model.findings import Finding
 from scaler.steps.base import StepContext
 from tests.messages import naming
 from tests.released.shape import RELEASES
@@ -154,7 +155,8 @@ def test_a_successful_run_names_what_it_left_for_later(
     live: FakeSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     del live
-    monkeypatch.setattr(StepContext, "finish", lambda context: context.postpone("lb1", "it does not answer"))
+    down = Finding.action("load-balancer-down", "it does not answer", fix="start it")
+    monkeypatch.setattr(StepContext, "finish", lambda context: context.postpone("lb1", down))
     page = report(envelope_of("add-node", "n1", "--yes")["data"]["run"], tmp_path)
     assert page.text("next") == naming("lb1", "it does not answer")
 

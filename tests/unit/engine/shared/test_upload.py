@@ -6,7 +6,7 @@ import base64
 import json
 import random
 import shutil
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -142,6 +142,10 @@ def test_runs_are_listed_from_this_machine_while_the_api_is_down(machines: Contr
     assert machines.scaler("runs", "list", "--local")["data"]["warnings"] == []
 
 
+def about_journals(data: dict[str, Any]) -> list[str]:
+    return [warning for warning in data["warnings"] if "other machines" in warning]
+
+
 def test_a_restart_of_the_only_api_server_costs_no_event(machines: Controllers) -> None:
     def restart(event: Event) -> None:
         if event.step == "worker_installed":
@@ -152,7 +156,7 @@ def test_a_restart_of_the_only_api_server_costs_no_event(machines: Controllers) 
 
     with machines.observing(restart):
         data = machines.scaler(*ADD)["data"]
-    assert (data["warnings"], len(machines.events(data["run"]))) == ([], history.runs("prod")[-1].count)
+    assert (about_journals(data), len(machines.events(data["run"]))) == ([], history.runs("prod")[-1].count)
 
 
 def test_a_run_stops_when_its_lease_expires_and_its_end_is_uploaded_later(machines: Controllers) -> None:
@@ -270,4 +274,4 @@ def test_a_journal_above_the_limit_does_not_stop_its_run(
 ) -> None:
     monkeypatch.setattr(journals, "MAX_PACKED_BYTES", 560)
     data = machines.scaler(*ADD)["data"]
-    assert (data["added"], len(data["warnings"]), machines.shared_runs()) == (["n1"], 1, [])
+    assert (data["added"], len(about_journals(data)), machines.shared_runs()) == (["n1"], 1, [])

@@ -153,7 +153,7 @@ def test_a_workload_that_was_short_before_does_not_block(fleet: FakeReboots) -> 
 
 def test_nodes_with_tied_replicas_do_not_reboot_together(fleet_of: Fleet) -> None:
     db = Replicas(fleet_of(workers=4), "w2", "w3")
-    code, data = change("reboot", "--all", "--max-unavailable", "3", "--allow-pending")
+    code, data = change("reboot", "w1", "w2", "w3", "w4", "--max-unavailable", "3", "--allow-pending")
     batches = [step["hosts"] for step in data["plan"]["steps"] if step["step"] == "reboot_requested"]
     assert (code, batches, db.fewest) == (0, [["w1"], ["w2", "w4"], ["w3"]], 1)
 

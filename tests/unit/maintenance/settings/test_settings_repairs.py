@@ -143,7 +143,7 @@ def test_the_result_names_stopped_and_repaired_load_balancers(build: Build) -> N
     cluster = build(masters=1)
     break_and_revert(cluster, "haproxy", ("lb1", "lb2"))
     data = apply()["data"]
-    assert naming("lb2", "systemctl start haproxy") in data["warnings"]
+    assert data["later"]["lb2"] == naming("systemctl start haproxy")
     assert {"lb1", "lb2"} <= set(data["configured"])
 
 

@@ -125,7 +125,7 @@ def test_status_names_the_nodes_that_are_behind_and_the_command_for_them() -> No
     upgrade("--to", PATCH, "--control-plane-only")
     behind = run_json("status")["data"]["behind"]
     assert behind["nodes"] == dict.fromkeys(("w1", "w2", "w3"), naming(OLD, PATCH))
-    assert " ".join(invoke_cli("status").output.split()) == naming("! node w1 is behind", behind["next"])
+    assert " ".join(invoke_cli("status").output.split()) == naming("later: w1", "behind", behind["next"])
     upgrade(*behind["next"].partition("scaler upgrade")[2].split())
     assert run_json("status")["data"]["behind"] is None
 
