@@ -11,7 +11,14 @@ if TYPE_CHECKING:
 
 _SPECIAL_FILES = {"Socket", "CharDevice", "BlockDevice"}
 # A pod that mounts one of these works on the host itself. A directory below them may well have data.
-_SYSTEM_DIRECTORIES = {"/", "/tmp", "/usr", "/var", "/var/lib", "/var/lib/docker"}  # noqa: S108 - only compared
+_SYSTEM_DIRECTORIES = {"/", "/etc", "/tmp", "/usr", "/var", "/var/lib", "/var/lib/docker", "/var/lib/kubelet"}  # noqa: S108 - only compared
+# What the system has in two of them. Applications keep data there too, like /etc/APP.
+_IN_ETC = """
+    localtime timezone hosts hostname machine-id *-release passwd group *.conf default sysconfig
+    ssl pki ca-certificates systemd udev selinux apparmor.d modprobe.d modules-load.d sysctl.d
+    kubernetes cni calico containerd docker iscsi lvm multipath nvme ceph
+"""
+_OF_KUBELET = "pods pod-resources *plugins* pki seccomp config.yaml kubeconfig"
 # These paths, and all below them. /usr/local and /usr/share are not among them: databases keep their files there.
 _SYSTEM_TREES = (
     # The kernel, devices and sockets.
@@ -25,7 +32,7 @@ _SYSTEM_TREES = (
     # The host's settings, programs and logs.
     "/bin",
     "/boot",
-    "/etc",
+    *(f"/etc/{name}" for name in _IN_ETC.split()),
     "/lib",
     "/lib64",
     "/sbin",
@@ -50,7 +57,7 @@ _SYSTEM_TREES = (
     "/var/lib/containerd",
     "/var/lib/csi",
     "/var/lib/docker/containers",
-    "/var/lib/kubelet",
+    *(f"/var/lib/kubelet/{name}" for name in _OF_KUBELET.split()),
     "/var/lib/lxcfs",
     # The programs, sockets and logs of storage systems, beside their data.
     "/var/lib/longhorn/engine-binaries",

@@ -36,7 +36,7 @@ def findings(session: Session, joining: Sequence[Host]) -> Iterator[Finding]:
             fix = "if this is a new machine, erase the disk of the lost one"
             yield Finding.action("lost-certificate-admitted", _REGAINS, fix=fix, subject=host.name)
         else:
-            message = f"{_REGAINS}; that host was another machine, at {lost.address}"
+            message = f"another machine, at {lost.address}, was lost under this name and would get its access back"
             fix = f"use another name; or if the lost host's disk is erased: scaler kubectl -- delete {denial}"
             yield Finding.loss("lost-name-reused", message, fix=fix, subject=host.name)
 
