@@ -187,13 +187,15 @@ def up(
         from scaler.lab.components import store as component_store
         from scaler.lab.layout import Lab
         from scaler.lab.layouts import build, combinations, docker
-        from scaler.model.component_versions import parse_requested
+        from scaler.model.component_versions import DISTRIBUTION, parse_requested
 
+        with_components = parse_requested(components or ())
         installer = build.choose_layout(
             Lab(name),
             layout,
             {"--etcd": etcd, "--loadbalancer": loadbalancer, "--vip": vip, "--set": variables}
-            | {"--runtime": runtime is not LabRuntime.containerd, "--subnets": subnets > 1, "--vm": vm},
+            | {"--runtime": runtime is not LabRuntime.containerd, "--subnets": subnets > 1, "--vm": vm}
+            | {f"--with containerd={DISTRIBUTION}": with_components.get("containerd") == DISTRIBUTION},
         )
         loadbalancers = 0 if installer and not (vip or loadbalancer) else loadbalancers
         shape = roles.Shape(masters, loadbalancers, workers, etcd, loadbalancer or LabBalancer.haproxy, vip)
@@ -217,7 +219,7 @@ def up(
         inventory.must_agree(Lab(name), balancer=loadbalancer, vip=vip, given=given)
         store = cache_dir() / "store"
         requested = {network.component: ""} if network.component else {}
-        requested |= parse_requested(components or ()) | ({"kubernetes": kubernetes} if kubernetes else {})
+        requested |= with_components | ({"kubernetes": kubernetes} if kubernetes else {})
         versions = inventory.requested_versions(Lab(name), requested)
         if installer is LabLayout.kubeadm:
             versions["kubeadm"] = versions["kubernetes"]

@@ -161,6 +161,12 @@ def _high_targets(
     for pool in session.cloud.pools():
         leaving = sum(machine.pool == pool.id and machine.lowers_size for machine in rest.machines.values())
         remaining = first.sizes.get(pool.id, pool.target) + leaving
+        if pool.target > remaining:
+            # A rollback has kept these machines.
+            taken_over = {machine.instance for name, machine in first.machines.items() if name in changed_later}
+            remaining += sum(
+                each.id in taken_over and each.state != "leaving" for each in session.cloud.instances(pool)
+            )
         if pool.target <= remaining:
             continue
         message = f"pool {pool.name} has a target of {pool.target} nodes, {remaining} were to remain"

@@ -150,16 +150,17 @@ def denial(means: Means, node: RemovedNode) -> list[JsonObject]:
 
 
 def read_lost_hosts(kube: Kube, nodes: Collection[str], now: datetime) -> dict[str, tuple[LostHost, str]]:
-    """Return those of ``nodes`` that were lost with a certificate that may be valid, each with its denial's name."""
+    """Return those of ``nodes`` that were lost with a certificate that may be valid, with their denials."""
     node_by_name = {_object_name(node): node for node in nodes}
     lost = {}
-    for *_, kind in _DENIAL_RESOURCES if nodes else ():
+    for kinds in _DENIAL_RESOURCES if nodes else ():
+        plurals = ",".join(kind.plural for kind in kinds)
         # A user who may not read these resources cannot delete a denial either.
         with suppress(UnknownResourceError, ForbiddenError):
-            for metadata in (each["metadata"] for each in kube.get(kind, list(node_by_name))):
+            for metadata in (each["metadata"] for each in kube.get(kinds[-1], list(node_by_name))):
                 recorded = metadata.get("annotations", {}).get(_LOST_HOST)
                 if recorded and not _has_expired(metadata, now):
-                    lost[node_by_name[metadata["name"]]] = _parse(recorded), f"{kind.plural}/{metadata['name']}"
+                    lost[node_by_name[metadata["name"]]] = _parse(recorded), f"{plurals} {metadata['name']}"
     return lost
 
 

@@ -16,6 +16,7 @@ from scaler.gateways.local import scaler_process
 from tests.contract.scheduled import node_data
 from tests.fakes.upgrades import UpgradingCluster
 from tests.fakes.whole_cluster import WholeCluster
+from tests.servers.rig import ZONES
 from tests.servers.tke import NATIVE
 from tests.unit.cli.commands import opened
 from tests.unit.cli.operator import OPTIONS, Operator, give_reason, has_effect, run_for_job
@@ -143,7 +144,11 @@ def test_on_hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wanted: Reque
 def test_in_clouds(cloud: CloudCluster, wanted: Request, seed: int) -> None:
     # TKE can copy only a native pool.
     is_copied_on_tke = cloud.server.kind == "tke" and "pool replace" in wanted.what
-    cloud.add_pool(3, more={"type": "Native", "native": dict(NATIVE)} if is_copied_on_tke else {})
+    more: dict[str, Any] = {"more": {"type": "Native", "native": dict(NATIVE)}} if is_copied_on_tke else {}
+    if cloud.server.kind == "gke":
+        # GKE's zones must have equal sizes.
+        more["zones"] = ZONES["gke"][:1]
+    cloud.add_pool(3, **more)
     old = sorted(cloud.workers())
     data = draw_data(cloud.kube, old, wanted, seed)
     line = command_line(wanted, cloud.file, node=old[0])

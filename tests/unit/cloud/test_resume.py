@@ -39,6 +39,9 @@ class Session:
     def pools(self) -> list[Pool]:
         return [WEB]
 
+    def instances(self, _: Pool) -> tuple[()]:
+        return ()
+
     def find(self, ref: str) -> Pool:
         assert ref == WEB.id
         return WEB
