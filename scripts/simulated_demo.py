@@ -73,7 +73,7 @@ def main(reports: Path) -> None:
         _step("add-node", "w4", "w5", "--yes")
         _write_report(reports / "add-node.html")
 
-        _heading("Go from one master to three. The warning means: let nobody restart m1 or m2 meanwhile")
+        _heading("Go from one master to three. The impact means: let nobody restart m1 or m2 meanwhile")
         _step("add-master", "m2", "m3", "--yes")
         _write_report(reports / "add-master.html")
 

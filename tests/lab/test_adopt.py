@@ -222,7 +222,7 @@ def remove_the_first_master(cluster: Foreign) -> None:
     removed = cluster.does("remove-master", "m1", "--yes")
     assert [path.read_text() for path in own] == moved
     warnings = "\n".join(removed["plan"]["warnings"])
-    assert "n1: python3 of agent.service, to m1" in warnings
+    assert re.search(r"n1: .*python3 of agent.service, to m1", warnings), warnings
     assert re.search(rf"n1\b.*: /root/.kube/config has server: https://{m1}:6443", warnings), warnings
     assert "no master that stays has an administrator's kubeconfig" in warnings
     assert not re.search("nginx|kube-lb", warnings), warnings
@@ -232,8 +232,8 @@ def remove_the_first_master(cluster: Foreign) -> None:
     assert in_kubeasz(cluster) == {"etcd": ["m2"], "kube_master": ["m2"], "kube_node": ["n1", "n3"]}
     assert "create_kctl_cfg" in removed["later"]["kubeasz"]
     assert ":6443" not in cluster.shell("m1", "ss -ltn")
-    for left in ("/var/lib/etcd", "/etc/systemd/system/kube-scheduler.service"):
-        assert left in removed["later"]["m1"]
+    assert "/etc/systemd/system/kube-scheduler.service" in removed["later"]["m1"]
+    assert cluster.shell("m1", "find /var/lib/etcd -name member") == ""
 
 
 def names(hosts: str) -> set[str]:

@@ -56,7 +56,7 @@ def test_a_member_that_cannot_be_reached_is_rolled_back(cluster: Foreign) -> Non
 
 def test_a_member_joins_and_leaves(cluster: Foreign) -> None:
     before = cluster.files()
-    assert "is not restarted" in cluster.does("add-etcd", "e2", "--allow-even", "--yes")["later"]["m1"]
+    assert "is not restarted" in cluster.does("add-etcd", "e2", "--allow-even", "--yes", code=2)["later"]["m1"]
     lines = changed(before["m1"], cluster.files()["m1"])
     assert {(path, line.partition("=")[0]) for path in lines for line in lines[path]} == {
         ("/opt/kubernetes/cfg/kube-apiserver.conf", "--etcd-servers")
@@ -66,7 +66,7 @@ def test_a_member_joins_and_leaves(cluster: Foreign) -> None:
     variables.write_text(text.replace("masters_from_reference: true", ""))
     assert "scaler's own files would replace" in failure(cluster, 4, "remove-etcd", "e2", "--plan")
     variables.write_text(text)
-    cluster.does("remove-etcd", "e2", "--yes")
+    cluster.does("remove-etcd", "e2", "--yes", code=2)
     assert {name: changed(before[name], files) for name, files in cluster.files().items()} == {n: {} for n in before}
 
 

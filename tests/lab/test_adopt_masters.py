@@ -89,7 +89,8 @@ def test_the_leader_leaves_and_one_master_is_left(cluster: Foreign) -> None:
     with no_write_lost(cluster, "shrink"):
         removed = cluster.does("remove-master", *leaving, "--yes")
     assert members(cluster) == ([stays], stays)
-    assert "delete the data directory" in removed["later"]["m1"]
+    assert "etcd's data" not in removed["later"]["m1"]
+    assert cluster.shell("m1", "find /var/lib /opt -xdev -name member") == ""
     assert other_lines(before, cluster.files(), *leaving) == []
     added = next(name for name in leaving if name != "m1")
     assert cluster.shell(added, "find /var/lib/etcd /etc /opt /var/lib -xdev -name member -o -name '*key.pem'") == ""

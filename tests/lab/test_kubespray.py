@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 def test_workers_join_and_leave_kubesprays_inventory_too(tmp_path: Path) -> None:
     with adopted(LabLayout.kubeadm, tmp_path, [], ["--workers", "3"]) as cluster:
         cluster.put_on_standby("n3")
-        assert "kubeadm upgrade node" in "".join(cluster.does("add-node", "n3", "--plan")["warnings"])
+        assert "kubeadm upgrade node" in cluster.does("add-node", "n3", "--plan")["later"]["kubeadm"]
 
         def inventory(*workers: str) -> str:
             addresses = {name: cluster.hosts[name].address for name in ("m1", *workers)}

@@ -17,6 +17,7 @@ from scaler.lab.tools import wait_until
 from tests.lab.conftest import SCALER
 from tests.lab.foreign import Foreign, adopted
 from tests.lab.masters import read_until
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -59,12 +60,14 @@ def test_the_plan_names_programs_hosts_and_kubeconfigs_and_nothing_else(cluster:
             warnings = cluster.does(*REMOVE, "--plan")["plan"]["warnings"]
         finally:
             outside.kill()
-    assert [line.strip() for each in warnings for line in each.splitlines()[1:]] == [
-        "n1: python3 of agent.service, to m1",
-        f"{here}: not in the inventory, to m1",
-        f"n1: /root/.kube/config has server: https://{m1}:6443",
-        "m2: /srv/ann/.kube/config has server: https://first.example:6443",
-    ], warnings
+    expected = [
+        naming(here, "not in the inventory, to m1"),
+        naming("n1", "python3 of agent.service, to m1"),
+        naming("n1", f"/root/.kube/config has server: https://{m1}:6443"),
+        naming("m2", "/srv/ann/.kube/config has server: https://first.example:6443"),
+    ]
+    about_clients = [each for each in warnings if "to m1" in each or "has server" in each]
+    assert (len(about_clients), [each for each in expected if each not in about_clients]) == (4, []), warnings
     assert any(each.startswith("no master that stays has an administrator's kubeconfig") for each in warnings)
 
 

@@ -40,8 +40,15 @@ def test_the_vip_moves_to_a_new_load_balancer(cluster: Cluster) -> None:
     assert (holds_vip(cluster, "n1"), cluster.processes("lb1")) == (True, {})
 
 
+def change_members(cluster: Cluster, *argv: str) -> None:
+    """Change etcd's members, which leaves the restart of the only API server undone."""
+    code, envelope = cluster.change(*argv)
+    unmet = [each["cause"] for each in envelope["findings"] if each["kind"] == "unmet"]
+    assert (code, unmet) == (2, ["api-server-not-restarted"]), envelope
+
+
 def test_etcd_gets_a_second_member(cluster: Cluster) -> None:
-    cluster.does("add-etcd", "e2", "--allow-even")
+    change_members(cluster, "add-etcd", "e2", "--allow-even")
     assert voters(cluster, on="e2") == {"e1", "e2"}
 
 
@@ -51,7 +58,7 @@ def test_the_only_master_is_replaced(cluster: Cluster) -> None:
 
 
 def test_the_cluster_works_without_any_of_its_first_hosts(cluster: Cluster) -> None:
-    cluster.does("remove-etcd", "e1")
+    change_members(cluster, "remove-etcd", "e1")
     assert (voters(cluster, on="e2"), cluster.processes("e1")) == ({"e2"}, {})
     assert cluster.kubectl("get", "configmap", "kept", "--output=name")
     assert_cluster_works(cluster)
