@@ -73,10 +73,10 @@ class Foreign(NamedTuple):
         assert done.out, done.err
         return done.status, json.loads(done.out)
 
-    def does(self, *argv: str) -> Any:
-        """Run a command on prod that must succeed; return its data."""
-        code, result = self.json(*argv, "--cluster", "prod")
-        assert code == 0, (result["error"], (result["data"] or {}).get("problems"))
+    def does(self, *argv: str, code: int = 0) -> Any:
+        """Run a command on prod that must end with ``code``; return its data."""
+        status, result = self.json(*argv, "--cluster", "prod")
+        assert status == code, (result["error"], (result["data"] or {}).get("problems"))
         return result["data"]
 
     def kubectl(self, *argv: str) -> str:

@@ -26,12 +26,14 @@ VIP_ON_MASTERS = ("--vip", "--loadbalancers", "0")
 
 
 @contextmanager
-def own_cluster(state: Path, *up: str, grow: tuple[str, ...] = ("add-master", "m2", "m3")) -> Iterator[MovingCluster]:
+def own_cluster(
+    state: Path, *up: str, grow: tuple[str, ...] = ("add-master", "m2", "m3"), code: int = 0
+) -> Iterator[MovingCluster]:
     """Create a cluster with the worker n1, and grow its control plane; n2 and n3 are on standby."""
     with running_cluster(NAME, state, keep=keep_labs(), up=("--masters", "3", "--workers", "3", *up)) as cluster:
         found = MovingCluster(cluster.where, cluster.where.inventory, cluster.environment)
         found.does("add-node", "n1", "--yes")
-        found.does(*grow, "--yes")
+        found.does(*grow, "--yes", code=code)
         yield found
 
 

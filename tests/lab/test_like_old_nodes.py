@@ -77,9 +77,9 @@ def test_a_new_node_is_compared_with_an_old_one(cluster: Cluster, cleanup: ExitS
     for lacking in ("mount.nfs", "hosts.toml", "auth.password"):
         assert naming("n2", "n1", lacking) in data["plan"]["warnings"]
     assert "hunter2" not in json.dumps(envelope)
-    assert naming("n2", closed) in data["warnings"]
-    assert naming("n2", "default/pulls", IMAGE) in data["warnings"]
-    assert naming("n2", "default/mounts", "FailedMount") in data["warnings"]
+    assert data["later"]["n2"] == naming(closed)
+    assert data["later"]["n2"] == naming("default/pulls", IMAGE)
+    assert data["later"]["n2"] == naming("default/mounts", "FailedMount")
 
     cluster.variables.write_text(f"{variables}verify_daemonsets: require\n")
     code, envelope = cluster.add("n4")

@@ -71,9 +71,7 @@ def test_a_node_joins_though_the_only_worker_cannot_be_its_peer(silent: Cluster)
     silent.kubectl("create", "-f", "-", stdin=json.dumps(SERVICE))
     code, envelope = silent.add("n2")
     assert (code, envelope["data"]["added"]) == (0, ["n2"]), envelope
-    (peer,) = envelope["data"]["warnings"]
-    assert "node n1" in peer
-    assert " -- certificate approve" in peer
+    assert " -- certificate approve" in envelope["data"]["later"]["n1"]
     assert "scaler-verify" not in silent.kubectl("get", "namespaces")
 
 
@@ -81,4 +79,4 @@ def test_verify_warns_of_the_same_node(silent: Cluster) -> None:
     done = silent.scaler("verify", "n2", "--checks", "join", "--cluster", silent.where.name, "--output", "json")
     envelope = json.loads(done.out)
     assert (done.status, envelope["data"]["passed"]) == (0, ["n2"]), envelope
-    assert "node n1" in envelope["data"]["warnings"][0]
+    assert " -- certificate approve" in envelope["data"]["later"]["n1"]

@@ -25,7 +25,9 @@ EMPTY = "systemctl stop etcd; mv /var/lib/etcd/data/member /var/lib/etcd/lost"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MovingCluster]:
-    with restores.own_cluster(tmp_path_factory.mktemp("state"), "--etcd=4", grow=("add-etcd", "e2", "e3")) as found:
+    state = tmp_path_factory.mktemp("state")
+    # The only API server is not restarted for the new members, which ends with 2.
+    with restores.own_cluster(state, "--etcd=4", grow=("add-etcd", "e2", "e3"), code=2) as found:
         found.kubectl("create", "namespace", "shop")
         yield found
 

@@ -38,14 +38,16 @@ def filler(cluster: Cluster, node: str) -> dict[str, Any]:
 
 
 @pytest.mark.long
-def test_a_full_cluster_gets_another_node(cluster: Cluster) -> None:
+def test_a_node_that_no_old_node_can_test_waits_for_consent(cluster: Cluster) -> None:
     cluster.have_workers()
     with existing(cluster, filler(cluster, "m1")):
         cluster.kubectl("wait", "--for=condition=Ready", "pod/filler-m1", "--timeout=60s")
         code, envelope = cluster.add("n1")
+        assert (code, cluster.nodes()["n1"]["spec"].get("unschedulable")) == (9, True), envelope
+        assert naming("m1", "OutOfcpu") in envelope["data"]["warnings"]
+        code, envelope = cluster.change("runs", "resume", envelope["data"]["run"], "--allow-untested")
     assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
     assert envelope["data"]["later"] == {"n1": naming("reaches-old-node", "scaler verify n1")}
-    assert naming("m1", "OutOfcpu") in envelope["data"]["warnings"]
     assert not cluster.nodes()["n1"]["spec"].get("unschedulable")
 
 
@@ -67,7 +69,7 @@ def test_the_network_of_an_old_node_fails_no_new_one(cluster: Cluster) -> None:
     try:
         # The first old node that runs its pod becomes the peer. A full master makes sure that it is n1.
         with existing(cluster, filler(cluster, "m1")):
-            code, envelope = cluster.add("n2")
+            code, envelope = cluster.add("n2", "--allow-untested")
     finally:
         cluster.hosts["n1"].exec(["iptables", "-D", *rule])
     assert (code, "n2" in envelope["data"]["later"]) == (0, True), envelope
