@@ -23,6 +23,7 @@ from scaler.gateways.kube import (
 from scaler.install.workers import signing_request
 from scaler.pki.approval import CLIENT_SIGNER
 from scaler.pki.certificates import CertificateSubject, new_key, request
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -65,7 +66,8 @@ def test_a_removed_node_stays_out_until_it_is_added_again(cluster: Cluster, tmp_
     assert access(admin, copy, "n1") == (True, True)
 
     code, output = cluster.change("remove-node", "n1")
-    assert (code, output["data"]["warnings"]) == (0, []), output
+    assert (code, output["data"]["later"]) == (0, {}), output
+    assert output["data"]["warnings"] == [naming("n1", "keeps the images")]
     assert not wait_while(SystemClock(), lambda: any(access(admin, copy, "n1")), timeout=10, every=0.2)
     assert access(admin, master, "m1") == (True, True)
     assert admin.find(resources.NODES, "n1") is None
