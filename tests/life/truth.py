@@ -61,8 +61,6 @@ def unmet(cluster: LivingCluster, line: str, result: Result) -> Iterator[str]:
         found = _maintenance(cluster, command, hosts, options)
     # What the command has named as skipped, or as left for later, is not claimed to hold.
     excused = set(result.later)
-    if "skip-unhealthy" in options:
-        excused.update(warning.split()[0] for warning in result.data["plan"]["warnings"])
     yield from (fault for fault in found if excused.isdisjoint(fault.split()))
 
 
@@ -128,7 +126,8 @@ def _maintenance(cluster: LivingCluster, command: str, hosts: list[str], options
         case "defrag":
             yield from (f"{member.name} is fragmented" for member in cluster.etcd.all if member.unused)
         case "set-endpoint":
-            yield from _not_moved(cluster, set(nodes) & set(groups["workers"]), options["address"])
+            endpoint = options.get("address") or f"{options['vip']}:6443"
+            yield from _not_moved(cluster, set(nodes) & set(groups["workers"]), endpoint)
         case "restore" | "init" if not cluster.serves:
             yield "no API server is ready"
         case "restore":
