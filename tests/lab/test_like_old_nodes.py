@@ -81,6 +81,7 @@ def test_a_new_node_is_compared_with_an_old_one(cluster: Cluster, cleanup: ExitS
     assert data["later"]["n2"] == naming("default/pulls", IMAGE)
     assert data["later"]["n2"] == naming("default/mounts", "FailedMount")
 
+    variables = variables.replace(f', "{closed}"', "")
     cluster.variables.write_text(f"{variables}verify_daemonsets: require\n")
     code, envelope = cluster.add("n4")
     assert (code, cluster.nodes()["n4"]["spec"].get("unschedulable")) == (9, True), envelope

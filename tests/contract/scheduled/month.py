@@ -280,11 +280,21 @@ class Month:
         yield
         self.cluster.file.write_text(valid)
 
+    def _assert_only_names_the_broken_node(self, notifications: list[dict[str, Any]]) -> None:
+        """Assert that a job that is done notifies at most once, and only of the node that someone must replace."""
+        jobs = [each["job"] for each in notifications]
+        assert len(jobs) == len(set(jobs)), [each["text"] for each in notifications]
+        for each in notifications:
+            found = [(finding["cause"], finding["subject"]) for finding in each["findings"]]
+            assert found == [("old-node-broken", self.broken)], each["text"]
+
     def assert_is_accounted_for(self) -> None:
         """Assert that each failure was reported once, that nothing is left over, and that no workload was down."""
         cluster = self.cluster
-        notified = sorted((each["job"], each["result"]) for each in cluster.notifications())
+        sent = cluster.notifications()
+        notified = sorted((each["job"], each["result"]) for each in sent if each["result"] != "done")
         assert notified == sorted(self.failures), (notified, sorted(self.failures))
+        self._assert_only_names_the_broken_node([each for each in sent if each["result"] == "done"])
         for job in {due.job for due in self.delays}:
             count = sum(name == job for name, _ in self.failures)
             sample = f'scaler_job_failures_total{{cluster="prod",job="{job}",name="{job}"}} {count}.0\n'
