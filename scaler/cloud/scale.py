@@ -238,6 +238,9 @@ def _plan_removal(session: CloudSession, resize: _Resize, options: ScaleOptions)
     leaving = {name: present[name] for name in choice.chosen}
     how = remove_nodes.RemovalOptions(drain, options.max_unavailable, options.autoscaler, limits, give_up_missing=True)
     plan = remove_nodes.plan_for(session, pool, leaving, state, workload, how)
+    staying = [machine for machine in resize.instances if machine not in leaving.values()]
+    old = old_machines.find(session.name, pool, resize.size, staying, resize.nodes)
+    plan = plan.with_warnings(*old_machines.to_replace(pool.name, old.broken(staying, resize.nodes)))
     return plan.model_copy(update={"sizing": sizing})
 
 

@@ -15,6 +15,7 @@ from scaler.engine.shared import index
 from scaler.engine.shared.copies import merge_copies
 from scaler.engine.undo import commit_reason
 from scaler.errors import InputError
+from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.model.findings import Finding
 from scaler.model.status import RunSnapshot
 from scaler.plan.plan import AnyPlan, Plan
@@ -285,11 +286,20 @@ def summarize(all_runs: Sequence[Run]) -> tuple[RunSnapshot, ...]:
 
 
 def unfinished_findings(cluster: str) -> list[Finding]:
-    """Return a finding for each run that has ended and is unfinished."""
+    """Return a finding for each run that has ended and is unfinished.
+
+    A job of this machine has notified about its own run, so that is only a note for the other jobs.
+    """
+    history = History(runs(cluster))
+    is_job = bool(os.environ.get(JOB_VARIABLE))
     findings = []
-    for summary in summaries(cluster):
-        if not summary.running:
-            command = " ".join([summary.change, *summary.hosts])
-            message = f"run {summary.run} ({command}) is unfinished"
-            findings.append(Finding.action("run-unfinished", message, fix=summary.next))
+    for run in history.unfinished():
+        if run.running:
+            continue
+        command = " ".join([run.change, *run.hosts])
+        message = f"run {run.name} ({command}) is unfinished"
+        if is_job and run.job and not run.is_copy:
+            findings.append(Finding.note("run-unfinished", message))
+        else:
+            findings.append(Finding.action("run-unfinished", message, fix=history.next_step(run)))
     return findings

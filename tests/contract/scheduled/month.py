@@ -276,17 +276,19 @@ class Month:
     @contextmanager
     def _broken_file(self) -> Iterator[None]:
         valid = self.cluster.file.read_text()
-        self.cluster.file.write_text(self.random.choice([valid.replace("action", "actoin", 1), valid[:-9], ""]))
+        self.cluster.file.write_text(self.random.choice([valid.replace("action", "actoin"), f"{valid}[", ""]))
         yield
         self.cluster.file.write_text(valid)
 
-    def _assert_only_names_the_broken_node(self, notifications: list[dict[str, Any]]) -> None:
-        """Assert that a job that is done notifies at most once, and only of the node that someone must replace."""
-        jobs = [each["job"] for each in notifications]
-        assert len(jobs) == len(set(jobs)), [each["text"] for each in notifications]
+    def _assert_repeats_nothing(self, notifications: list[dict[str, Any]]) -> None:
+        """Assert that a job that is done names the broken node once, and otherwise only a failed shrink's cordons."""
+        naming_the_node = []
         for each in notifications:
-            found = [(finding["cause"], finding["subject"]) for finding in each["findings"]]
-            assert found == [("old-node-broken", self.broken)], each["text"]
+            causes = {finding["cause"] for finding in each["findings"] if finding["kind"] != "note"}
+            assert causes in ({"old-node-broken"}, {"nodes-cordoned"}, {"old-node-broken", "nodes-cordoned"}), each
+            if "nodes-cordoned" not in causes:
+                naming_the_node.append(each["job"])
+        assert len(naming_the_node) == len(set(naming_the_node)), naming_the_node
 
     def assert_is_accounted_for(self) -> None:
         """Assert that each failure was reported once, that nothing is left over, and that no workload was down."""
@@ -294,7 +296,7 @@ class Month:
         sent = cluster.notifications()
         notified = sorted((each["job"], each["result"]) for each in sent if each["result"] != "done")
         assert notified == sorted(self.failures), (notified, sorted(self.failures))
-        self._assert_only_names_the_broken_node([each for each in sent if each["result"] == "done"])
+        self._assert_repeats_nothing([each for each in sent if each["result"] == "done"])
         for job in {due.job for due in self.delays}:
             count = sum(name == job for name, _ in self.failures)
             sample = f'scaler_job_failures_total{{cluster="prod",job="{job}",name="{job}"}} {count}.0\n'

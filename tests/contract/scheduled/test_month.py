@@ -9,6 +9,7 @@ import pytest
 from tests.contract.scheduled.examples import example
 from tests.contract.scheduled.month import Fault, Month
 from tests.fakes.scheduled import CloudCluster, on
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -40,6 +41,14 @@ def test_a_pool_grows_while_another_one_waits_for_its_machines(cloud: CloudClust
     month.assert_is_accounted_for()
     assert month.failures == [("batch-mon-up", "failed")]
     assert month.overlaps
+
+
+@on("tke")
+def test_a_shrink_names_the_broken_node_that_stays_but_not_the_failed_run_of_another_job(cloud: CloudCluster) -> None:
+    month = Month(cloud, example("readme"), broken="batch")
+    month.live(month.shifts()[:2], {0: Fault("capacity", "web")})
+    (sent,) = [each for each in cloud.notifications() if each["job"] == "batch-mon-down"]
+    assert sent["later"] == [naming(f"scaler replace-node {month.broken}")]
 
 
 @pytest.mark.long

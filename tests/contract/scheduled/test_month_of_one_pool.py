@@ -123,7 +123,7 @@ class Month:
     @contextmanager
     def broken_file(self) -> Iterator[None]:
         valid = self.cluster.file.read_text()
-        self.cluster.file.write_text(self.random.choice([valid.replace("action", "actoin", 1), valid[:-9], ""]))
+        self.cluster.file.write_text(self.random.choice([valid.replace("action", "actoin"), f"{valid}[", ""]))
         yield
         self.cluster.file.write_text(valid)
 
