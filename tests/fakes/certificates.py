@@ -195,9 +195,10 @@ class CertifiedCluster(FakeControlPlane):
             self._load(host, name)
 
     def _read_host(self, host: str, records: str) -> dict[str, Any]:
-        if host not in self.services:
+        if host not in self.services and host in self.fakes.kube.of("Node"):
             self._install_joined_worker(host)
-        paths = {name: [str(self.place(host) / file) for file in FILES[name]] for name in self.services[host]}
+        installed = self.services.get(host, [])
+        paths = {name: [str(self.place(host) / file) for file in FILES[name]] for name in installed}
         services = {}
         for name, (first, *_) in paths.items():
             shown = certificates_of(Path(first)) if name == "etcd" else self.loaded[host, name]

@@ -191,7 +191,7 @@ def add_the_second_master(cluster: Foreign) -> None:
     assert added["added"] == ["m2"]
     assert in_kubeasz(cluster) == {"etcd": ["m1", "m2"], "kube_master": ["m1", "m2"], "kube_node": ["n1", "n3"]}
     assert BALANCER in added["plan"]["balancer_files"]
-    assert "m2 keeps its host name spare" in warnings
+    assert "m2: it keeps its host name spare" in warnings
     assert re.search(r"missing or differ on m2: .*/root/\.kube/config", warnings), warnings
     assert names(cluster.shell("m2", "cat /etc/hosts")) >= {"scaler.local", "m1", "m2", "n1", "n3"}
     assert "n2" not in names(cluster.shell("m2", "cat /etc/hosts"))

@@ -77,20 +77,20 @@ remove-etcd e2 --dead --allow-even   | 3 etcd, lost e2    | -e2           | ok  
 add-loadbalancer w4                  |                    | balancer=w4   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
 remove-loadbalancer lb1              |                    | lbs=lb2       | ok                                 | ok            | --dead   | ok          | ok              | ok            | ok            | ok
 remove-loadbalancer lb1 --dead       | lost lb1           | lbs=lb2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
-set-endpoint --address 10.0.0.2:6443 |                    | moved=w2      | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+set-endpoint --address 10.0.0.2:6443 |                    | moved=w2      | unmet                              | unmet         | ok       | ok          | ok              | unmet         | ok            | ok
 snapshot                             |                    | snapshots=1   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
 defrag                               | fragmented m2      | defragged=m2  | ok                                 | boot          | ok       | ok          | ok              | ok            | ok            | ok
-defrag                               | filled m2          | alarms=0      | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+defrag                               | filled m2          | alarms=0      | ok                                 | unmet         | ok       | ok          | ok              | ok            | ok            | ok
 certs renew w2                       | expiring w2        | renewed=w2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
 certs renew m2                       | expiring m2        | renewed=m2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
-certs renew                          | expiring w2        | renewed=w2    | ok                                 | then boot     | ok       | ok          | ok              | ok            | ok            | ok
+certs renew                          | expiring w2        | renewed=w2    | then boot                          | then boot     | ok       | ok          | ok              | unmet         | ok            | ok
 certs approve                        | requesting w2      | approved=w2   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
 runs resume RUN                      | joining w4         | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
 runs rollback RUN                    | joining w4         | -w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
 job run backup                       |                    | snapshots=1   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
 job run defrag                       | fragmented m2      | defragged=m2  | ok                                 | boot          | ok       | ok          | ok              | ok            | ok            | ok
 job run grow                         |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
-job run renew                        | expiring w2        | renewed=w2    | ok                                 | then boot     | ok       | ok          | ok              | ok            | ok            | ok
+job run renew                        | expiring w2        | renewed=w2    | then boot                          | then boot     | ok       | ok          | ok              | unmet         | then resume   | ok
 job run repair                       | hung w2            | rebooted=w2   | then replace-node                  | ok            | ok       | ok          | unmet           | unmet         | ok            | ok
 job run reboot-m2                    |                    | rebooted=m2   | ok                                 | boot          | ok       | ok          | ok              | ok            | resume        | ok
 """  # noqa: E501 - one row for each command

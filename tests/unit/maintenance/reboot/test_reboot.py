@@ -211,7 +211,7 @@ def test_a_resume_counts_on_the_room_of_the_node_that_it_uncordons_first(fleet_o
     fleet.kube.add_pod("api", "w2", "ReplicaSet/api")
     kill_at(fleet, "reboot w1", "--all")
     ended = run_json("runs", "resume", "--yes")
-    assert (ended["exit_code"], fleet.log, fleet.harm) == (0, ["w1", "w2"], []), ended
+    assert (left_out(ended), fleet.log, fleet.harm) == (NEVER, ["w1", "w2"], []), ended
 
 
 def test_a_resume_does_not_skip_the_drain_of_a_node_that_has_become_not_ready(fleet_of: Fleet) -> None:
@@ -281,7 +281,7 @@ def test_a_host_that_does_not_return_stays_cordoned_and_its_batch_is_finished(fl
     assert (sorted(fleet.log), fleet.cordoned()) == (WORKERS, {"w2"})
     fleet.stuck, fleet.sick, fleet.kube.pod_starts = set(), set(), lambda _: True
     fleet.set_ready("w2", "True")
-    assert (run_json("runs", "resume", "--yes")["exit_code"], sorted(fleet.log)) == (0, [*WORKERS, "w4"])
+    assert (left_out(run_json("runs", "resume", "--yes")), sorted(fleet.log)) == (NEVER, [*WORKERS, "w4"])
     assert_unharmed(fleet)
 
 
@@ -364,7 +364,7 @@ def test_the_plan_warns_of_what_would_not_start_again_and_changes_nothing(fleet_
         set(),
         {"w1", "lb1"},
     )
-    assert "[red]x" in invoke_cli("reboot", "w1", "--plan", "--run", "[red]x").stdout
+    assert "[b]x" in invoke_cli("reboot", "w1", "--plan", "--run", "[b]x").stdout
 
 
 @pytest.mark.parametrize(
