@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from tests.messages import naming
 from tests.servers.rig import ZONES
 from tests.servers.tke import NATIVE
 
@@ -49,7 +50,8 @@ def test_a_smaller_size_keeps_the_zones_even_if_a_whole_zone_is_unhealthy(rig: R
     envelope = rig.run("scale", "--pool", "zonal", "--to", "4", "--yes")
     assert spread(pool) == [2, 1, 1]
     assert there.keys() - {machine.id for machine in pool.machines} == set(rig.terminated())
-    assert envelope["data"]["plan"]["warnings"] == []
+    (broken,) = in_first_zone(rig, pool)
+    assert envelope["data"]["plan"]["warnings"] == [naming(f"scaler replace-node {broken}")]
 
 
 @ZONAL

@@ -38,9 +38,10 @@ def use_plugin(rig: Rig, script: str) -> None:
 
 
 def read_until(terminal: int, text: str) -> str:
-    shown = b""
+    shown, poller = b"", select.poll()
+    poller.register(terminal, select.POLLIN)
     while text.encode() not in shown:
-        assert select.select([terminal], [], [], 30)[0], shown
+        assert poller.poll(30_000), shown
         shown += os.read(terminal, 1)
     return shown.decode()
 
