@@ -64,16 +64,7 @@ class Operator:
 
     def kill(self, line: str, step: str) -> str:
         """Kill a command before ``step``, and return its run."""
-
-        def on_event(_: object, event: Event) -> None:
-            if (event.kind, event.step) == ("step-intent", step):
-                raise PowerCutError(event.run)
-
-        with pytest.MonkeyPatch.context() as patched:
-            patched.setattr(ProgressPrinter, "on_event", on_event)
-            with pytest.raises(PowerCutError) as killed:
-                self.run(line)
-        return str(killed.value)
+        return kill_before(step, lambda: self.run(line))
 
     def carry_out(self, line: str, outcome: str, state: Callable[[], object], boot: Callable[[str], None]) -> None:
         """Run a command, take each way out in ``outcome``, and run the command again, until it succeeds."""
@@ -105,6 +96,20 @@ class Operator:
         ended = self.run(line)
         assert ended["exit_code"] in {PartialError.exit_code, StepError.exit_code}, ended.get("error")
         return dict(ended["error"])
+
+
+def kill_before(step: str, run: Callable[[], dict[str, Any]]) -> str:
+    """Kill the command that ``run`` starts before ``step``, and return its run."""
+
+    def on_event(_: object, event: Event) -> None:
+        if (event.kind, event.step) == ("step-intent", step):
+            raise PowerCutError(event.run)
+
+    with pytest.MonkeyPatch.context() as patched:
+        patched.setattr(ProgressPrinter, "on_event", on_event)
+        with pytest.raises(PowerCutError) as killed:
+            pytest.fail(str(run().get("error")))
+    return str(killed.value)
 
 
 def printed(pattern: str, hint: str) -> str:

@@ -4,20 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-import pytest
 import yaml
 
-from scaler.cli.output.progress import ProgressPrinter
 from scaler.gateways import inventory
-from tests.fakes.controllers import PowerCutError
 from tests.fakes.whole_cluster import WholeCluster
 from tests.unit.cli.commands import opened, run_json
+from tests.unit.cli.operator import kill_before
 from tests.vault import give_password
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.engine.events import Event
+    import pytest
+
     from scaler.model.inventory import Cluster, Host
 
 _SETTINGS = ("hooks", "pools", "registries", "containerd_proxy", "kube_apiserver_files", "etcd_files")
@@ -64,13 +63,4 @@ class VaultCluster(WholeCluster):
 
 def kill(step: str, *argv: str) -> str:
     """Kill a command before ``step``, and return its run."""
-
-    def on_event(_: object, event: Event) -> None:
-        if (event.kind, event.step) == ("step-intent", step):
-            raise PowerCutError(event.run)
-
-    with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(ProgressPrinter, "on_event", on_event)
-        with pytest.raises(PowerCutError) as killed:
-            pytest.fail(str(run_json(*argv, "--yes").get("error")))
-    return str(killed.value)
+    return kill_before(step, lambda: run_json(*argv, "--yes"))
