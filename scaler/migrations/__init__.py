@@ -1,0 +1,1 @@
+"""Bring what an earlier release has stored into today's form. No other package knows that earlier releases exist."""
