@@ -187,15 +187,14 @@ def up(
         from scaler.lab.components import store as component_store
         from scaler.lab.layout import Lab
         from scaler.lab.layouts import build, combinations, docker
-        from scaler.model.component_versions import DISTRIBUTION, parse_requested
+        from scaler.model.component_versions import parse_requested
 
         with_components = parse_requested(components or ())
         installer = build.choose_layout(
             Lab(name),
             layout,
             {"--etcd": etcd, "--loadbalancer": loadbalancer, "--vip": vip, "--set": variables}
-            | {"--runtime": runtime is not LabRuntime.containerd, "--subnets": subnets > 1, "--vm": vm}
-            | {f"--with containerd={DISTRIBUTION}": with_components.get("containerd") == DISTRIBUTION},
+            | {"--runtime": runtime is not LabRuntime.containerd, "--subnets": subnets > 1, "--vm": vm},
         )
         loadbalancers = 0 if installer and not (vip or loadbalancer) else loadbalancers
         shape = roles.Shape(masters, loadbalancers, workers, etcd, loadbalancer or LabBalancer.haproxy, vip)
@@ -303,7 +302,7 @@ def ssh(context: typer.Context, host: HostName, name: Name = "lab") -> None:
 
 @commands.command()
 def down(name: Name = "lab", output: Format = Output.text) -> None:
-    """Delete a lab with all its hosts. The cache stays."""
+    """Delete a lab with all its hosts, and forget their unfinished runs. The cache stays."""
     with reporting("lab down", output) as report:
         from scaler.lab import lab
 

@@ -125,7 +125,7 @@ def ensure(
     )
     (lab.root / _STARTED).write_text(f"{name.value}\n", encoding="utf-8")
     progress(f"{name.value}: files of {', '.join(places)}")
-    programs = _programs(store, versions)
+    programs = _packaged_runtime(masters[0]) | _programs(store, versions)
     archives = _images(lab, build, store, programs)
     _each(build.hosts_in("all"), partial(place, build, programs, {}))
     _start(masters[0], ["registry"])
@@ -209,6 +209,12 @@ def _images(lab: Lab, build: Build, store: Path, programs: Mapping[str, Path]) -
             write_atomically(archive, images.docker_archive(tag, layer, [], architecture_here(), environment=path))
         registry.push(shared / "registry", archive)
     return [Path(shutil.copy(store / name, shared)) for name in imported]
+
+
+def _packaged_runtime(host: LabMachine) -> dict[str, Path]:
+    """Return Debian's containerd, runc and CNI plugins in the image of ``host``, by their names."""
+    patterns = ("usr/bin/containerd*", "usr/bin/ctr", "usr/sbin/runc", "usr/lib/cni/*")
+    return {path.name: path for pattern in patterns for path in host.disk.base.glob(pattern)}
 
 
 def _programs(store: Path, versions: Mapping[str, str]) -> dict[str, Path]:

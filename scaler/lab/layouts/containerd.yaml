@@ -6,6 +6,7 @@ files:
       server = "http://scaler.local:5000"
   /etc/containerd/config.toml:
     text: |
+      {% if has_containerd_2 %}
       version = 3
 
       [plugins.'io.containerd.cri.v1.images'.pinned_images]
@@ -20,6 +21,20 @@ files:
         [plugins.'io.containerd.cri.v1.runtime'.cni]
           bin_dirs = ['{{ directory_of("bridge") }}']
           conf_dir = '/etc/cni/net.d'
+      {% else %}
+      version = 2
+
+      [plugins.'io.containerd.grpc.v1.cri']
+        sandbox_image = '{{ pause_image }}'
+        restrict_oom_score_adj = true
+
+        [plugins.'io.containerd.grpc.v1.cri'.registry]
+          config_path = '/etc/containerd/certs.d'
+
+        [plugins.'io.containerd.grpc.v1.cri'.cni]
+          bin_dir = '{{ directory_of("bridge") }}'
+          conf_dir = '/etc/cni/net.d'
+      {% endif %}
   /etc/systemd/system/containerd.service:
     text: |
       [Unit]

@@ -214,18 +214,27 @@ files:
 
   /etc/containerd/config.toml:
     text: |
+      {% set plugin = 'io.containerd.cri.v1.runtime' if has_containerd_2 else 'io.containerd.grpc.v1.cri' %}
+      {% if has_containerd_2 %}
       version = 3
       [plugins.'io.containerd.cri.v1.images'.pinned_images]
         sandbox = '{{ pause_image }}'
       [plugins.'io.containerd.cri.v1.images'.registry]
         config_path = '/etc/containerd/certs.d'
-      [plugins.'io.containerd.cri.v1.runtime']
+      [plugins.'{{ plugin }}']
+      {% else %}
+      version = 2
+      [plugins.'{{ plugin }}'.registry]
+        config_path = '/etc/containerd/certs.d'
+      [plugins.'{{ plugin }}']
+        sandbox_image = '{{ pause_image }}'
+      {% endif %}
         restrict_oom_score_adj = true
-      [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc]
+      [plugins.'{{ plugin }}'.containerd.runtimes.runc]
         runtime_type = 'io.containerd.runc.v2'
-      [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc.options]
+      [plugins.'{{ plugin }}'.containerd.runtimes.runc.options]
         BinaryName = '/usr/local/sbin/runc'
-      [plugins.'io.containerd.cri.v1.runtime'.cni]
+      [plugins.'{{ plugin }}'.cni]
         bin_dir = '/opt/cni/bin'
         conf_dir = '/etc/cni/net.d'
   /etc/systemd/system/containerd.service:

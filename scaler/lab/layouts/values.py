@@ -12,6 +12,7 @@ import yaml
 from scaler.gateways.ansible.templates import render
 from scaler.lab import images
 from scaler.lab.network import POD_NETWORK, SERVICE_NETWORK, address6
+from scaler.model.versions import reached
 from scaler.pki import certificates
 from scaler.pki.certificates import CertificateSubject, Pair
 
@@ -108,6 +109,7 @@ def _values(build: Build, host: LabMachine) -> dict[str, Any]:
         "host": own,
         "hosts": build.places.values(),
         "versions": build.versions,
+        "has_containerd_2": "containerd" in build.versions and reached(build.versions["containerd"], "2.0"),
         "directory_of": build.layout.directory_of,
         "service": _service,
         "token": f"{build.secret[:3].hex()}.{build.secret[3:11].hex()}",
