@@ -12,7 +12,7 @@ from filelock import FileLock, Timeout
 
 from scaler.errors import LabError
 from scaler.gateways.parallel import Threads
-from scaler.lab import cgroups, network, privileges, record
+from scaler.lab import cgroups, network, privileges, record, runs
 from scaler.lab.base import RELEASES, ensure_base
 from scaler.lab.disk import Disk, mounts_below, release_disk, share, unmount_below, wait_for_loops
 from scaler.lab.host import NspawnHost
@@ -183,6 +183,8 @@ def down(name: str, progress: Callable[[str], None] = lambda _: None) -> bool:
         with contextlib.suppress(LabError):
             if known := record.load(lab):
                 _all_at_once(lambda host: host.kill(), _hosts(lab, known))
+                for run in runs.forget_unfinished(_hosts(lab, known)):
+                    progress(f"forgot the unfinished run {run}")
         cgroups.kill(lab.cgroup)
         cgroups.remove(lab.cgroup)
         if existed:
