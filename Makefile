@@ -6,14 +6,16 @@ PYTHON ?= $(shell /usr/bin/python3 -c 'import tomllib' 2>/dev/null && echo /usr/
 VENV := .venv
 BIN := $(VENV)/bin
 NEWEST := cache/newest
+IMAGE := cache/image
 DOCS := cache/docs
 LINTED := cache/linted
 REPORTS := cache/demo
 LAB := demo
-BUDGET ?= 120
 MINUTES ?= 10
 # Releases of Python, each with one of ansible-core, beside those of .venv.
 CONTROLLERS ?= 3.12/2.20 3.13/2.21 3.14/2.21 3.15/2.22
+# The Python of the container image, which gets the newest ansible-core that scaler allows.
+IMAGE_PYTHON := 3.13
 # A unit test that hangs fails after five minutes, with the stacks of its threads.
 NO_HANG := -o faulthandler_timeout=300 -o faulthandler_exit_on_timeout=true
 UNITS := tests -n 2 --dist worksteal $(NO_HANG)
@@ -21,8 +23,8 @@ UNIT_MARKERS := not ansible and not lab and not cloud and not long
 STAGE := scripts/stage.sh
 PYTEST := $(BIN)/python -m pytest
 FILL_STORE := $(STAGE) "components for the store" $(BIN)/python -m scripts.fill_store
-# What make check selects from.
-CHECKS := tests -n 2 --dist loadscope -m "not lab and not api_server and not long" $(NO_HANG)
+INVENTORY_TESTS := tests/unit/gateways/inventory tests/unit/cli/test_vault.py tests/unit/cli/test_inventory_of_others.py \
+    tests/released/test_inventories.py tests/unit/test_private_names.py
 LONG = $(PART) $(SINCE:%=--since=%) $(TURN:%=--turn=%) $(if $(filter-out 0,$(ALL)),--all)
 # The tests start thousands of Python processes: without bytecode each of them compiles scaler and its libraries again.
 unexport PYTHONDONTWRITEBYTECODE
@@ -51,7 +53,7 @@ ifneq ($(filter demo test-system $(ONLY_WITH_LAB),$(MAKECMDGOALS)),)
   endif
 endif
 
-.PHONY: demo test test-system store check lint style types roles durations bench long parts conformance versions soak newest controllers lock format reference docs clean packages
+.PHONY: demo test test-system store check lint style types roles bench long parts conformance versions soak newest controllers lock format reference docs clean packages
 .DELETE_ON_ERROR:
 
 help:
@@ -73,33 +75,29 @@ test: $(BIN)/.installed
 	@rm -rf $(LINTED)
 	@$(STAGE) "linters and types" $(MAKE) --no-print-directory --jobs=2 lint
 	@$(STAGE) "quick tests" $(PYTEST) -q $(UNITS) -m quick
-	@echo "make test-system adds real hosts, real API servers, the clouds' servers, the other commands and slow tables."
+	@echo "make test-system adds real hosts, a real API server, the clouds' servers, Ansible and the other commands."
 
-## make test-system  the rest of the gate: programs, servers, clouds on loopback, and the lab's hosts where a lab can run
+## make test-system  the rest of the gate: commands, Ansible, clouds on loopback, and the lab's hosts where a lab can run
 test-system: PACKAGES += zsh jq ipmitool iputils-ping
-test-system: store
-	@$(STAGE) "commands, programs and slow tables" $(PYTEST) $(UNITS) -m "not quick and $(UNIT_MARKERS)"
-ifeq ($(NO_LAB),)
-	@$(STAGE) "masters on hosts" $(PYTEST) tests/lab -m "alone and not long" --durations=5
-	@$(STAGE) "other hosts, Ansible and clouds" $(PYTEST) tests -n 2 --dist loadscope --durations=15 \
-	    -m "(ansible or cloud or lab) and not quick and not alone and not long"
-else
-	@$(STAGE) "Ansible and clouds" $(PYTEST) tests -n 2 --dist loadscope \
+test-system: store $(IMAGE)/bin/.installed
+	@$(STAGE) "commands and programs" $(PYTEST) $(UNITS) -m "not quick and $(UNIT_MARKERS)" --durations=10
+	@$(STAGE) "Ansible and clouds" $(PYTEST) tests -n 2 --dist loadscope --durations=10 \
 	    -m "(ansible or cloud) and not quick and not lab and not long"
+	@$(STAGE) "inventories and Vault with the newest ansible-core" $(IMAGE)/bin/python -m pytest -q -n 2 $(NO_HANG) \
+	    $(INVENTORY_TESTS) -m "not long"
+ifeq ($(NO_LAB),)
+	@$(STAGE) "hosts" $(PYTEST) tests/lab -n 2 --dist loadscope -m "gate and not long" --durations=10
+else
 	@echo "$$LEFT_OUT Other skipped tests are listed above, with their reasons."
 endif
 
 store: $(BIN)/.installed $(if $(NO_LAB),,packages)
 	@$(FILL_STORE)
 
-## make check   for each commit: linters, types, quick tests, and slower ones of what changed; SINCE=COMMIT BUDGET=SECONDS
+## make check   for each commit: linters, types, and the quick tests of the changed folders; SINCE=COMMIT
 check: $(BIN)/.installed
 	@$(MAKE) --no-print-directory --jobs=2 lint
-	$(PYTEST) -q $(CHECKS) -p scripts.check.selection --budget=$(BUDGET) $(SINCE:%=--since=%)
-
-## make durations  record which tests are too slow for each make check
-durations: $(BIN)/.installed
-	$(PYTEST) -q $(CHECKS) -p scripts.check.durations
+	@$(BIN)/python -m scripts.check $(SINCE:%=--since=%) -q -n2 --dist=worksteal
 
 lint: types style $(LINTED)/yaml roles
 
@@ -195,7 +193,7 @@ lock: $(BIN)/.installed
 ## make clean   take the demo's lab down and remove the virtual environment
 clean:
 	-$(BIN)/scaler lab down --name $(LAB)
-	rm -rf $(VENV) $(NEWEST) $(DOCS) $(LINTED) $(REPORTS)
+	rm -rf $(VENV) $(NEWEST) $(IMAGE) cache/python-* $(DOCS) $(LINTED) $(REPORTS)
 
 packages:
 	@missing=""; for package in $(PACKAGES); do \
@@ -208,4 +206,9 @@ packages:
 
 $(BIN)/.installed: pyproject.toml requirements.txt
 	@$(STAGE) "installing scaler and its tools into $(VENV)" scripts/install.sh $(VENV) $(PYTHON)
+	@touch $@
+
+$(IMAGE)/bin/.installed: $(BIN)/.installed
+	@$(STAGE) "installing them with Python $(IMAGE_PYTHON) into $(IMAGE)" \
+	    bash -ec 'python=$$(scripts/python.sh $(IMAGE_PYTHON) $(BIN)/uv); scripts/install.sh $(IMAGE) "$$python"'
 	@touch $@

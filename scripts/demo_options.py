@@ -9,9 +9,20 @@ from scaler.lab.components import conda, store, versions
 from scaler.lab.layout import Lab
 
 # Kubernetes 1.33 is the newest release that supports the etcd and the containerd of Debian 13.
-KUBERNETES = "1.33.4"
-FROM_DEBIAN = ("--debian=13", "--with=etcd=3.5.16", "--with=containerd=distribution")
-FROM_CONDA = ("--with=coredns=1.8.4",)
+_KUBERNETES = "1.33.4"
+_DEBIAN = 13
+_FROM_DEBIAN = {"etcd": "3.5.16", "containerd": "distribution"}
+_FROM_CONDA = {"coredns": "1.8.4"}
+
+
+def packaged_components() -> dict[str, str]:
+    """Return the versions that Debian has, and conda-forge if micromamba is installed."""
+    return {"kubernetes": _KUBERNETES} | _FROM_DEBIAN | (_FROM_CONDA if conda.is_installed() else {})
+
+
+def packaged_options() -> list[str]:
+    """Return the options of a lab with the packaged components."""
+    return [f"--debian={_DEBIAN}", *(f"--with={name}={version}" for name, version in packaged_components().items())]
 
 
 def options(lab: Lab) -> list[str]:
@@ -21,7 +32,7 @@ def options(lab: Lab) -> list[str]:
     newest = versions.choose({})
     if all(store.needs_no_build(cache_dir() / "store", name, version) for name, version in newest.items()):
         return []
-    return [f"--kubernetes={KUBERNETES}", *FROM_DEBIAN, *(FROM_CONDA if conda.is_installed() else ())]
+    return packaged_options()
 
 
 if __name__ == "__main__":

@@ -3,30 +3,24 @@
 from __future__ import annotations
 
 import os
-from functools import cache
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local.places import cache_dir
-from scaler.lab.components import conda, store, versions
+from scaler.lab.components import versions
+from scripts.demo_options import packaged_components, packaged_options
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
 NEWEST = versions.choose({})
+# A release like 1.35, or "newest". The other components are then the newest; without it, all come from packages.
+_VARIABLE = "SCALER_TEST_KUBERNETES"
 
 
-@cache
 def chosen_versions() -> dict[str, str]:
-    """Return the newest versions, but conda-forge's Kubernetes if the newest would have to be compiled.
-
-    Inside pytest nothing can be downloaded, so there the store decides.
-    """
-    kubernetes = NEWEST["kubernetes"]
-    if requested := os.environ.get("SCALER_TEST_KUBERNETES"):
-        kubernetes = versions.newest("kubernetes", requested.replace("newest", ""))
-    elif conda.is_installed() and not store.needs_no_build(cache_dir() / "store", "kubernetes", kubernetes):
-        kubernetes = conda.NEWEST
-    return NEWEST | {"kubernetes": kubernetes}
+    """Return the version of each component that the tests take from the store."""
+    if requested := os.environ.get(_VARIABLE):
+        return NEWEST | {"kubernetes": versions.newest("kubernetes", requested.replace("newest", ""))}
+    return versions.choose(packaged_components())
 
 
 def with_versions(options: Sequence[str]) -> list[str]:
@@ -34,4 +28,6 @@ def with_versions(options: Sequence[str]) -> list[str]:
     if any(option.startswith("--kubernetes") for option in options):
         return list(options)
     # Of two versions of a component, the later one counts.
-    return [*(f"--with={name}={version}" for name, version in chosen_versions().items()), *options]
+    if os.environ.get(_VARIABLE):
+        return [*(f"--with={name}={version}" for name, version in chosen_versions().items()), *options]
+    return [*packaged_options(), *options]

@@ -5,12 +5,11 @@ A quick test runs on fakes, and needs nothing of the machine. The markers ``quic
 
 from __future__ import annotations
 
+import re
 from functools import cache
 from typing import TYPE_CHECKING
 
 import pytest
-
-from scripts.check.changes import imports_of
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -32,7 +31,12 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     """Let ``make test`` import no file without a quick test: an SDK takes seconds."""
     if config.getoption("markexpr") != "quick" or not collection_path.match("test_*.py"):
         return None
-    return _is_system_file(collection_path, config.rootpath) and "mark.quick" not in collection_path.read_text("utf-8")
+    return not may_have_quick_tests(collection_path, config.rootpath)
+
+
+def may_have_quick_tests(file: Path, root: Path) -> bool:
+    """Return whether ``file`` is quick by its kind, or marks a test as quick."""
+    return not _is_system_file(file, root) or "mark.quick" in file.read_text("utf-8")
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -49,10 +53,18 @@ def _is_system_file(file: Path, root: Path) -> bool:
     """Return whether ``file``, or a helper that it imports, is for system tests."""
     if any(file.is_relative_to(root / directory) for directory in _SYSTEM_DIRECTORIES):
         return True
-    for name in imports_of(file):
+    for name in _imports_of(file):
         if name.startswith(_SYSTEM_IMPORTS):
             return True
         is_helper = name.startswith("tests.") and not name.startswith("tests.fakes")
         if is_helper and _is_system_file(root / f"{name.replace('.', '/')}.py", root):
             return True
     return False
+
+
+def _imports_of(file: Path) -> set[str]:
+    """Return the dotted names that a file imports at its top level; none if it does not exist."""
+    text = file.read_text(encoding="utf-8") if file.exists() else ""
+    statements = re.findall(r"(?m)^from (\S+) import (\([^)]*|.*)", text)
+    names = {f"{module}.{name}" for module, names in statements for name in re.findall(r"\w+", names)}
+    return names | {module for module, _ in statements} | set(re.findall(r"(?m)^import (\S+)", text))

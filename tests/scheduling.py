@@ -1,4 +1,4 @@
-"""Which cases of tables are left to ``make long``, and which process runs a test."""
+"""Which tests are left to ``make long``, and which process runs a test."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _PROVIDER = re.compile(rf"(?:/test_|\[)({'|'.join(kinds())})(?=[]_.-])")
 # These run scaler_bundle on this machine, where each operation deletes the results of the others.
 _ON_THIS_MACHINE = ("tests/golden/test_bundle_played.py", "tests/golden/test_edited_files.py")
 _SHARED_CLUSTER = "shared cluster"
-_OWN_CLUSTERS = ("tests/lab/test_adopt.py", "tests/lab/test_restore.py", "tests/lab/test_replaced_hosts.py")
+_OWN_CLUSTERS = ("tests/lab/test_adopt.py",)
 
 
 class OneClusterEach(LoadScopeScheduling):  # type: ignore[misc]
@@ -44,11 +44,14 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> LoadScopeSch
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
-    """Add the markers that follow from a test's fixtures, and from the samples of tables."""
+    """Add the markers that follow from a test's fixtures and kind, and from the samples of tables."""
     tables = defaultdict(list)
     for item in items:
         if "api_server" in item.fixturenames:
             item.add_marker("api_server")
+        markers = {each.name for each in item.iter_markers()}
+        if markers & {"lab", "cloud"} and markers.isdisjoint({"gate", "quick"}):
+            item.add_marker("long")
         if (marker := item.get_closest_marker("sampled")) and not item.get_closest_marker("long"):
             tables[item.path, item.originalname, marker.kwargs["every"]].append(item)
     for (*_, every), cases in tables.items():

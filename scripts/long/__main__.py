@@ -18,7 +18,9 @@ from tempfile import NamedTemporaryFile
 from scripts.long import parts, results, selection, table
 from scripts.long.selection import LongTest
 
-_PYTEST = (sys.executable, "-m", "pytest", "--rootdir=.", "-m", "long or sampled", "-p", "scripts.long.plugin")
+# The gate's own flows run here too, because it has older components.
+_MARKERS = "long or sampled or gate"
+_PYTEST = (sys.executable, "-m", "pytest", "--rootdir=.", "-m", _MARKERS, "-p", "scripts.long.plugin")
 
 
 def main() -> int:

@@ -11,12 +11,14 @@ if TYPE_CHECKING:
 
 # Files that use the same cluster. Any other file of tests/lab is a part by itself.
 MERGED = {
-    "joining": "admission bundle like_old_nodes lost_connection new_address node_system ordinary_hosts "
+    "main_flows": "job join removal three_masters",
+    "maintenance": "routine traffic upgrade",
+    "joining": "admission bastion bundle like_old_nodes lost_connection new_address node_system ordinary_hosts "
     "peer_without_certificate refusals registry_login systems transfer two_controllers untested",
     "leaving": "drain_starts_pods evicted_workloads host_returned removed_nodes workers_leave workloads",
     "failures": "existing_clusters interrupted unfinished",
     "automation": "autoscaler certs_job cloud_pools externalgrpc next_spare power renewal standby",
-    "inspection": "benchmark many_hosts status verify",
+    "inspection": "benchmark kube many_hosts status verify",
     "second_lab": "cluster_history cronjob lint reboot",
     "masters": "api_clients leader_leaves lost_load_balancer master_faults masters_grow",
 }
@@ -41,7 +43,7 @@ def find(tests: Path) -> list[Part]:
     merged = {name: part for part, names in MERGED.items() for name in names.split()}
     files: dict[str, list[Path]] = {}
     for file in sorted(tests.rglob("test_*.py")):
-        if re.search(r"mark\.(long|sampled)", file.read_text(encoding="utf-8")):
+        if re.search(r"mark\.(cloud|lab|long|sampled)", file.read_text(encoding="utf-8")):
             directory, name = file.relative_to(tests).parts[0], name_of(file)
             files.setdefault(merged.get(name, name) if directory == "lab" else directory, []).append(file)
     return [Part(name, tuple(found)) for name, found in sorted(files.items())]

@@ -33,6 +33,7 @@ def test_pools_are_listed_with_target_bounds_and_state(rig: Rig) -> None:
     assert pools["web"]["state"] == "ready"
 
 
+@pytest.mark.gate
 def test_a_pool_grows_to_an_absolute_size_until_its_nodes_are_ready(rig: Rig) -> None:
     envelope = rig.run("scale", "--pool", "web", "--to", "5", "--yes")
     assert envelope["data"]["changed"] is True
@@ -82,6 +83,7 @@ def test_a_count_is_sent_as_an_absolute_size(rig: Rig) -> None:
     assert rig.sizes() == [5]
 
 
+@pytest.mark.gate
 def test_shrinking_drains_and_terminates_machines_by_id(rig: Rig) -> None:
     rig.run("scale", "--pool", "web", "--to", "-2", "--yes")
     assert len(rig.terminated()) == 2

@@ -305,8 +305,10 @@ ALONE = (
     "test_leader_leaves",
     "test_master_faults",
 )
-# These come last, and work on the worker that the first of them adds.
+# These work on the worker that the first of them adds.
 ONE_WORKER = ("test_job", "test_reboot", "test_renewal", "test_upgrade", "test_routine")
+# Each of these goes on with the workers that the one before it leaves.
+MAIN_FLOWS = ("test_join", "test_removal", "test_three_masters")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -315,7 +317,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     def place(item: pytest.Item) -> int:
         if item.path.parent != Path(__file__).parent:
             return 0
-        order = [*ALONE, "others", *ONE_WORKER]
+        order = [*ALONE, "others", *ONE_WORKER, *MAIN_FLOWS]
         return 1 + order.index(item.path.stem if item.path.stem in order else "others")
 
     items.sort(key=place)

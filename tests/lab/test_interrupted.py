@@ -252,6 +252,7 @@ def unfinished(cluster: Cluster) -> list[dict[str, Any]]:
     return found
 
 
+@pytest.mark.gate
 def test_a_killed_run_is_resumed_from_its_journal(cluster: Cluster) -> None:
     kill_at(cluster, "kubelet_joined")
     newest = unfinished(cluster)[0]

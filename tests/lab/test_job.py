@@ -13,7 +13,7 @@ from tests.lab.judge import assert_cluster_works
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.gate]
 
 
 def test_a_job_scales_the_cluster_and_its_guard_refuses_more(cluster: Cluster) -> None:

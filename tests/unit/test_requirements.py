@@ -63,3 +63,13 @@ def test_the_lock_names_no_index_and_neither_scaler_nor_its_namesake() -> None:
     assert not [line for line in LOCK.splitlines() if "://" in line or "index" in line or "find-links" in line]
     # scaler on PyPI is another product.
     assert {"scaler", PYPROJECT["project"]["name"]} & set(locked("3.11.2")) == set()
+
+
+def test_the_image_and_the_gate_get_the_newest_ansible_core_that_is_allowed() -> None:
+    # Debian 13 has Python 3.13.
+    assert "BASE=debian:13-slim" in (ROOT / "Dockerfile").read_text(encoding="utf-8")
+    assert "IMAGE_PYTHON := 3.13\n" in (ROOT / "Makefile").read_text(encoding="utf-8")
+    requirements = map(Requirement, PYPROJECT["project"]["dependencies"])
+    (allowed,) = (each.specifier for each in requirements if each.name == "ansible-core")
+    major, minor, _ = locked("3.13.0")["ansible-core"].split(".")
+    assert not allowed.contains(f"{major}.{int(minor) + 1}.0")

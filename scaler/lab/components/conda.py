@@ -16,9 +16,8 @@ if TYPE_CHECKING:
 
     from scaler.lab.components import LabComponent
 
-NEWEST = "1.34.3"
 # The builds that have run on the lab's hosts: their programs need no library of conda's.
-BUILDS = {("kubernetes", "1.23.6"), ("kubernetes", "1.33.4"), ("kubernetes", NEWEST), ("coredns", "1.8.4")}
+BUILDS = {("kubernetes", "1.23.6"), ("kubernetes", "1.33.4"), ("kubernetes", "1.34.3"), ("coredns", "1.8.4")}
 _PACKAGES = {"kubernetes": ("kubernetes-client", "kubernetes-node", "kubernetes-server"), "coredns": ("coredns",)}
 
 

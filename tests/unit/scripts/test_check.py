@@ -1,8 +1,7 @@
-"""``make check`` runs the quick tests and the slow ones of what changed; the gate runs samples of tables."""
+"""``make check`` runs the quick tests of what changed; the gate leaves the slow kinds to ``make long``."""
 
 from __future__ import annotations
 
-import json
 import re
 import shutil
 import sys
@@ -11,20 +10,18 @@ from pathlib import Path
 import pytest
 
 from scaler.gateways.local.process import run
-from scripts.check import changes
+from scripts import check
 from tests import kinds
-from tests.messages import naming
 
 ENVIRONMENT = {"PYTHONPATH": str(Path(__file__).parents[3]), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
 FILES = {
     ".gitignore": "__pycache__",
-    "product/reboot.py": "",
-    "product/quorum.py": "",
-    "tests/test_hosts.py": "def test_new(): ...\ndef test_reboots(): ...\ndef test_rebooted(): ...",
-    "tests/test_etcd.py": "from product import quorum\ndef test_members(): ...",
-    "tests/durations.json": json.dumps(
-        {"tests/test_hosts.py": {"test_reboots": 4, "test_rebooted": 7}, "tests/test_etcd.py": {"test_members": 3}}
-    ),
+    "tests/golden/test_units.py": "def test_units(): ...",
+    "tests/unit/test_manual.py": "def test_manual(): ...",
+    "tests/unit/jobs/test_guards.py": "def test_guards(): ...",
+    "tests/unit/jobs/test_timer.py": "import subprocess\ndef test_timer(): ...",
+    "tests/unit/jobs/schedule/test_cron.py": "def test_cron(): ...",
+    "tests/unit/host/test_disk.py": "def test_disk(): ...",
 }
 
 
@@ -32,7 +29,7 @@ FILES = {
 def _checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     for name, text in FILES.items():
-        Path(name).parent.mkdir(exist_ok=True)
+        Path(name).parent.mkdir(parents=True, exist_ok=True)
         Path(name).write_text(text)
     run(["git", "init"])
     commit()
@@ -49,38 +46,56 @@ def run_pytest(*argv: str) -> tuple[set[str], str]:
     return set(re.findall(r"::test_(\S+) PASSED", output)), output
 
 
+def run_check(*argv: str) -> tuple[int, set[str]]:
+    """Return the exit code, and the names of the tests that passed."""
+    plugins = ("-v", "--rootdir=.", "-ptests.kinds")
+    done = run([sys.executable, "-P", "-m", "scripts.check", *plugins, *argv], env=ENVIRONMENT, check=False)
+    return done.status, set(re.findall(r"::test_(\S+) PASSED", done.out))
+
+
 @pytest.mark.parametrize(
-    ("changed", "slow", "concerned", "others"),
+    ("changed", "expected"),
     [
-        ("product/reboot.py", "reboots", "1 slow test functions of 7 s", "of 3 s"),
-        ("product/quorum.py", "members", "0 slow test functions", "of 11 s"),
-        ("tests/test_etcd.py", "members", "0 slow test functions", "of 11 s"),
+        ("scaler/jobs/history.py", ["test_guards.py"]),
+        ("scaler/jobs/schedule/formats.py", ["test_cron.py"]),
+        ("scaler/jobs/running/action.py", ["test_guards.py"]),
+        ("scaler/host/disk.py", []),
+        ("tests/unit/jobs/test_timer.py", ["test_guards.py"]),
+        ("tests/fakes/ssh.py", ["test_manual.py"]),
+        ("templates/etcd/etcd.service.j2", ["test_units.py"]),
+        ("docs/how-to/jobs.md", ["test_manual.py"]),
+        ("README.md", ["test_manual.py"]),
     ],
 )
-def test_slow_tests_of_the_change_run_within_the_budget(changed: str, slow: str, concerned: str, others: str) -> None:
-    Path(changed).write_text(f"{FILES[changed]}\n# changed")
-    passed, output = run_pytest("-p", "scripts.check.selection", "--budget=10")
-    assert passed == {"new", slow}
-    assert naming(concerned, "may concern") in output.splitlines()
-    assert naming(others, "other subjects") in output.splitlines()
+def test_a_changed_file_selects_the_quick_tests_of_its_folder(changed: str, expected: list[str]) -> None:
+    assert [file.name for file in check.files_to_run([Path(changed)])] == expected
+
+
+def test_the_check_fails_with_a_test_of_the_change_or_an_unknown_commit() -> None:
+    assert run_check() == (0, set())
+    Path("tests/unit/jobs/test_new.py").write_text("def test_new(): assert False")
+    assert run_check() == (1, {"guards"})
+    assert run_check("--since=nothing") == (2, set())
 
 
 def test_the_change_is_what_is_uncommitted_or_else_the_last_commit() -> None:
     first, second = Path("first ü.py"), Path("second.py")
-    assert changes.changed_files("") == []
+    assert check.changed_files("") == []
     first.touch()
     commit()
-    assert changes.changed_files("") == [first]
+    assert check.changed_files("") == [first]
     second.touch()
-    assert (changes.changed_files(""), changes.changed_files("HEAD~")) == ([second], [first, second])
+    assert (check.changed_files(""), check.changed_files("HEAD~")) == ([second], [first, second])
 
 
-def test_slow_functions_are_recorded_with_all_their_cases() -> None:
-    slow = "import pytest, time\n@pytest.mark.parametrize('n', [1, 2])\ndef test_slow(n): time.sleep(0.1)"
-    Path("tests/test_etcd.py").write_text(slow)
-    run_pytest("-p", "scripts.check.durations", "tests/test_etcd.py")
-    recorded = json.loads(Path("tests/durations.json").read_text())
-    assert (list(recorded), recorded["tests/test_etcd.py"]["test_slow"] >= 0.2) == (["tests/test_etcd.py"], True)
+def test_tests_on_hosts_and_clouds_are_long_unless_they_are_marked_for_the_gate() -> None:
+    marks = {"host": ["lab"], "pool": ["cloud"], "join": ["lab", "gate"], "grow": ["cloud", "gate"], "fake": []}
+    lines = ["from pytest import mark as m"]
+    for name, markers in marks.items():
+        lines += [*(f"@m.{marker}" for marker in markers), f"def test_{name}(): ..."]
+    Path("tests/test_kinds.py").write_text("\n".join(lines))
+    passed, _ = run_pytest("-p", "xdist", "-p", "tests.scheduling", "tests/test_kinds.py", "-m", "long")
+    assert passed == {"host", "pool"}
 
 
 def test_the_cases_of_a_table_are_either_in_its_sample_or_long() -> None:
@@ -101,13 +116,6 @@ def test_each_test_is_quick_or_not_by_its_kind() -> None:
     )
     Path("tests/test_flows.py").write_text(marked("quick", "flow") + "import subprocess\ndef test_other(): ...")
     shutil.copy(kinds.__file__, "tests")
-    quick, rest = (run_pytest("-p", "tests.kinds", "-m", markers)[0] for markers in ("quick", "not quick"))
+    argv = ("-p", "tests.kinds", "--ignore=tests/unit", "--ignore=tests/golden")
+    quick, rest = (run_pytest(*argv, "-m", markers)[0] for markers in ("quick", "not quick"))
     assert (quick, rest) == ({"fake", "flow"}, {"program", "table", "root", "other"})
-
-
-def test_a_new_file_for_a_cloud_runs_until_the_next_change() -> None:
-    Path("tests/test_cloud.py").write_text("import pytest\npytestmark = pytest.mark.cloud\ndef test_pool(): ...")
-    assert run_pytest("-p", "scripts.check.selection", "--budget=99")[0] == {"new", "pool"}
-    commit()
-    Path("requirements.txt").touch()
-    assert run_pytest("-p", "scripts.check.selection", "--budget=99")[0] == {"new", "members", "reboots", "rebooted"}

@@ -13,7 +13,7 @@ from scaler.lab.components import conda, debian, store, versions
 from scaler.lab.layout import Lab
 from scaler.model.component_versions import parse_requested
 from scripts import demo_options, fill_store
-from tests.components import NEWEST, chosen_versions
+from tests.components import NEWEST
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -57,20 +57,21 @@ def test_the_demo_keeps_its_lab_and_prefers_the_newest_releases(tmp_path: Path, 
     assert demo_options.options(lab) == []
 
 
-@pytest.mark.parametrize(
-    ("has", "kubernetes"),
-    [
-        ("micromamba downloads", NEWEST["kubernetes"]),
-        ("micromamba downloads offline", conda.NEWEST),
-        ("micromamba", conda.NEWEST),
-        ("nothing", NEWEST["kubernetes"]),
-    ],
-)
-def test_the_gate_takes_kubernetes_from_conda_forge_only_without_downloads(
-    monkeypatch: pytest.MonkeyPatch, httpserver: HTTPServer, has: str, kubernetes: str
-) -> None:
+def filled_store(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
     filled = {}
-    monkeypatch.setattr(fill_store, "chosen_versions", chosen_versions.__wrapped__)
     monkeypatch.setattr(store, "fill", lambda _, wanted, **__: filled.update(wanted))
-    assert (fill_store.main(), filled) == (0, NEWEST | {"kubernetes": kubernetes})
-    assert not ("offline" in has and httpserver.log)
+    assert fill_store.main() == 0
+    return filled
+
+
+@pytest.mark.parametrize("has", ["micromamba downloads", "micromamba downloads offline", "micromamba"])
+def test_the_gate_compiles_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    filled = filled_store(monkeypatch)
+    assert filled.keys() == {"kubernetes", "etcd", "coredns"}
+    assert filled.items() <= debian.BUILDS.keys() | conda.BUILDS
+
+
+@pytest.mark.parametrize("has", ["micromamba"])
+def test_make_long_takes_the_newest_components(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SCALER_TEST_KUBERNETES", "newest")
+    assert filled_store(monkeypatch) == NEWEST

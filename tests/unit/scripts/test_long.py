@@ -95,7 +95,8 @@ def rows(done: Completed) -> dict[str, list[str]]:
 
 
 def test_every_long_test_is_in_exactly_one_part() -> None:
-    marked = [path for path in TESTS.rglob("test_*.py") if re.search(f"{LONG}|{SAMPLED}", path.read_text("utf-8"))]
+    marks = "|".join("pytest.mark." + name for name in ("long", "sampled", "lab", "cloud"))
+    marked = [path for path in TESTS.rglob("test_*.py") if re.search(marks, path.read_text("utf-8"))]
     found = parts.find(TESTS)
     assert sorted(file for part in found for file in part.files) == sorted(marked)
     names = {parts.name_of(path) for path in marked}
