@@ -21,7 +21,7 @@ from scaler.gateways.local.process import run
 from scaler.lab.components.store import architecture_here
 from scaler.lab.images import TarEntry, docker_archive
 from scaler.model.imported_images import among
-from tests.released.shape import assert_keeps
+from tests.interface.shape import assert_keeps
 from tests.servers import containerd, publishers, registry
 from tests.unit.releases import stand_in
 
@@ -122,9 +122,9 @@ def test_the_archive_is_complete_has_no_secret_and_stays_the_same_when_a_tag_mov
 
 @pytest.mark.usefixtures("images")
 def test_export_and_import_print_all_keys_of_their_first_release() -> None:
-    assert_keeps("offline-export-plan", {"data": scaler("offline export prod.tar --plan")}, "dd022f8")
-    assert_keeps("offline-export", {"data": scaler("offline export prod.tar")}, "dd022f8")
-    assert_keeps("offline-import", {"data": scaler("offline import prod.tar")}, "dd022f8")
+    assert_keeps("offline-export-plan", {"data": scaler("offline export prod.tar --plan")})
+    assert_keeps("offline-export", {"data": scaler("offline export prod.tar")})
+    assert_keeps("offline-import", {"data": scaler("offline import prod.tar")})
 
 
 @pytest.mark.usefixtures("images")

@@ -14,8 +14,8 @@ from scaler.lab import images, lab
 from scaler.lab.layout import Lab
 from scaler.lab.network import SERVICE_NETWORK
 from tests.components import with_versions
+from tests.interface.shape import assert_keeps
 from tests.lab.conftest import SCALER, keep_labs
-from tests.released.shape import assert_keeps
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -185,7 +185,7 @@ def adopted(layout: LabLayout, home: Path, first: list[str], then: list[str]) ->
         code, result = found.adopt("prod", *balancers)
         assert code == 0, result
         if layout.value == "kubeasz":
-            assert_keeps("adopt", result, "6564a39")
+            assert_keeps("adopt", result)
         assert found.files() == before
         found.spread_dns()
         yield found

@@ -11,10 +11,10 @@ import yaml
 
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
+from tests.interface.shape import assert_keeps
 from tests.lab.foreign import NAME, Foreign, adopted, changed
 from tests.lab.judge import assert_cluster_works
 from tests.lab.writing import SELDOM, writing
-from tests.released.shape import assert_keeps
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -134,7 +134,7 @@ def test_new_workers_equal_the_reference_node_and_leave_without_a_trace(cluster:
     assert "n4" not in end["m1"]["/etc/hosts"]
     code, result = cluster.json("adopt", "--refresh", "--name", "prod")
     assert (code, result["data"]["differences"]) == (0, [])
-    assert_keeps("adopt-refresh", result, "6564a39")
+    assert_keeps("adopt-refresh", result)
     if cluster.layout is LabLayout.kubeasz:
         assert_cluster_works(cluster)
 

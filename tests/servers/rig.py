@@ -20,7 +20,7 @@ from typer.main import get_command
 from scaler.cli.main import app
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.parallel import Threads
-from tests.released.shape import assert_keeps
+from tests.interface.shape import assert_keeps
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

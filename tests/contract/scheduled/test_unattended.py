@@ -11,8 +11,8 @@ from scaler.app import session as sessions
 from scaler.errors import InputError
 from tests.fakes.controllers import before
 from tests.fakes.scheduled import scale_job
+from tests.interface.shape import assert_keeps
 from tests.messages import naming
-from tests.released.shape import assert_keeps
 from tests.unit.cli.applying import change_settings
 
 if TYPE_CHECKING:
@@ -136,7 +136,7 @@ def test_a_plan_names_the_run_that_the_job_would_close(own: OwnCluster) -> None:
 
 def test_a_test_notification_reaches_each_target_once(own: OwnCluster) -> None:
     own.write_jobs(down=DOWN, up=DOWN)
-    assert_keeps("job-notify", own.scaler("job", "notify"), "dd022f8")
+    assert_keeps("job-notify", own.scaler("job", "notify"))
     assert [(each["test"], each["text"]) for each in own.notifications()] == [(True, naming("test", "prod"))]
     assert own.scaler("job", "history")["data"]["records"] == []
     (own.directory / "url").unlink()
