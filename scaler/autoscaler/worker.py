@@ -202,7 +202,7 @@ class RequestWorker:
         if batch.verb == "add-node":
             return ["add-node", *batch.hosts, *self._join_options, *common]
         all_at_once = ["--max-unavailable", str(len(batch.hosts))]
-        return ["remove-node", *batch.hosts, "--to-standby", *all_at_once, *self._drain.arguments(), *common]
+        return ["remove-node", *batch.hosts, "--keep-binaries", *all_at_once, *self._drain.arguments(), *common]
 
 
 def result_of(result: CommandResult) -> RunResult:

@@ -98,8 +98,6 @@ def trust(
             for name, shown in keys.fingerprints.items()
             for each in shown
         ]
-        # With a single host, its fields are not only in the list, as in earlier versions.
-        data = {**(listed[0] if len(listed) == 1 else {}), "hosts": listed}
 
         def show() -> None:
             for each in listed:
@@ -112,7 +110,7 @@ def trust(
                 typer.echo("compare with the hosts' own keys. If all are the same:")
                 typer.echo(f"scaler trust {names} --cluster {shlex.quote(flags.cluster)} {options}")
 
-        report.result(data, show, keys.error)
+        report.result({"hosts": listed}, show, keys.error)
 
 
 def kubeconfig(

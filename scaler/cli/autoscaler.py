@@ -84,7 +84,7 @@ def install(
     *,
     server_flags: _ServerFlags,
     drain_flags: _DrainFlags,
-    user: Annotated[str, typer.Option("--as", "--user", metavar="USER", help="User that runs the service.")] = "",
+    user: Annotated[str, typer.Option("--as", metavar="USER", help="User that runs the service.")] = "",
     directory: Annotated[Path, typer.Option(help="Directory of the systemd units.")] = Path("/etc/systemd/system"),
     now: Annotated[bool, typer.Option("--now", help="Enable and start the service.")] = False,
     allow_untested: AllowUntested = False,

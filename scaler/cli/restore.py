@@ -31,7 +31,6 @@ def restore(
         list[str],
         typer.Option(
             "--dead-hosts",
-            "--dead",
             metavar="HOST,...",
             help="Masters and etcd members that are permanently lost.",
             autocompletion=names.hosts,

@@ -196,21 +196,12 @@ def _row(param: TyperArgument | TyperOption, ctx: Context) -> tuple[str, str]:
     description = " ".join([param.help or "", *_notes(param, ctx)])
     if isinstance(param, TyperArgument):
         return _usage(param).strip("[]"), description
-    syntax = ", ".join(sorted(_current_names(param), key=len))
+    syntax = ", ".join(sorted(param.opts, key=len))
     if negations := param.secondary_opts:
         syntax += " / " + ", ".join(sorted(negations, key=len))
     if not param.is_flag:
         syntax += " " + _placeholder(param)
     return syntax, description
-
-
-def _current_names(option: TyperOption) -> list[str]:
-    """Return the names for the help. The names from the second long one on are older, and only keep working."""
-    long_names = [name for name in option.opts if name.startswith("--")]
-    if len(long_names) <= 1:
-        return option.opts
-    first_old_name = option.opts.index(long_names[1])
-    return option.opts[:first_old_name]
 
 
 def _notes(param: TyperArgument | TyperOption, ctx: Context) -> list[str]:

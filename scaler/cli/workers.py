@@ -181,7 +181,6 @@ def remove_node(
         bool,
         typer.Option(
             "--keep-binaries",
-            "--to-standby",
             help="Self-managed cluster: keep binaries and images for a quick join. Hosts go to standby either way.",
         ),
     ] = False,

@@ -98,7 +98,7 @@ def test_machines_join_and_leave(begin: Callable[..., Served]) -> None:
     add, remove = served.runs()
     assert (add["verb"], set(add["hosts"])) == ("add-node", joined)
     assert (remove["verb"], remove["hosts"]) == ("remove-node", [leaving.name])
-    assert "--to-standby" in remove["argv"]
+    assert "--keep-binaries" in remove["argv"]
 
 
 @pytest.mark.long

@@ -82,7 +82,7 @@ def test_the_data_of_an_upgraded_survivor_stays_readable_for_the_others(build: B
     cluster.stop("m1")
     cluster.power_off("m3")
     (cluster.data("m2") / "member/snap/db").write_bytes(bytes(8192))
-    run("restore", "--dead", "m3")
+    run("restore", "--dead-hosts", "m3")
     assert_restored(cluster, "m1", "m2")
     assert cluster.etcdctl("get", "last", on="m2")["count"] == 1
 
@@ -102,7 +102,7 @@ def test_former_members_do_not_count_after_a_restore(build: Build, version: str)
     cluster = build(*[version] * 3).found()
     cluster.stop("m1")
     cluster.power_off("m2", "m3")
-    argv = ["restore", "--dead", "m2,m3"]
+    argv = ["restore", "--dead-hosts", "m2,m3"]
     assert kill_at("step-done masters_started", cluster, argv)
     assert_restored(cluster, "m1")
     cluster.stop("m1")
@@ -117,7 +117,7 @@ def test_former_members_do_not_count_after_a_restore(build: Build, version: str)
 def test_an_interrupted_restore_on_etcd_3_4_keeps_the_writes_since_its_swap(build: Build) -> None:
     """That release leaves the members of the snapshot in the restored database."""
     cluster = build(V3_4, V3_4, V3_4).found()
-    argv = ["restore", "--snapshot", save(cluster), "--dead", "m3"]
+    argv = ["restore", "--snapshot", save(cluster), "--dead-hosts", "m3"]
     cluster.power_off("m3")
     assert kill_at("step-done masters_started", cluster, argv)
     assert_restored(cluster, "m1", "m2")

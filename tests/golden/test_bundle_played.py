@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 import os
-import re
 import sys
 from pathlib import Path
 
@@ -98,17 +96,6 @@ def test_a_command_runs_once_and_not_in_check_mode(tmp_path: Path) -> None:
     assert (play(tmp_path, task, "--check", module="scaler_command")["changed"], made.exists()) == (True, False)
     assert (play(tmp_path, task, module="scaler_command")["changed"], made.exists()) == (True, True)
     assert play(tmp_path, task, module="scaler_command")["changed"] is False
-
-
-def test_worker_send_takes_the_variable_of_earlier_releases(tmp_path: Path) -> None:
-    (tmp_path / "kubelet").write_text("kubelet")
-    files = [{"dest": "", "binary": "kubelet", "sha256": hashlib.sha256(b"kubelet").hexdigest()}]
-    variables = {"ansible_connection": "local", "scaler_binaries": {"store": str(tmp_path), "files": files}}
-    (tmp_path / "hosts.yml").write_text(json.dumps({"standby": {"hosts": {"n1": variables}}}))
-    program = str(Path(sys.executable).with_name("ansible-playbook"))
-    argv = [program, "-i", str(tmp_path / "hosts.yml"), str(assets.PLAYBOOKS / "worker_send.yml"), "--check"]
-    env = {"PYTHONPATH": str(assets.PLAYBOOKS.parent), "ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg")}
-    assert re.search(r"n1 +: ok=1 +changed=1 +unreachable=0 +failed=0", run(argv, env=env).out)
 
 
 def play_settings(host: Sandbox, **variables: object) -> None:

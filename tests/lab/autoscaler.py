@@ -76,7 +76,7 @@ class Driven:
         self.serves()
         running = sorted(self.machines())
         if len(running) > count:
-            leave = ("remove-node", *running[count:], "--to-standby")
+            leave = ("remove-node", *running[count:], "--keep-binaries")
             code, envelope = self.cluster.change(*leave)
             assert code == 0, envelope
             self.call("Refresh")

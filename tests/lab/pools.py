@@ -30,7 +30,7 @@ class Pool(NamedTuple):
         cluster.kubectl("delete", "--ignore-not-found", "deployment/web", "service/web", "pdb/web")
         for name in WORKERS:
             cluster.hosts[name].power_on()
-        cluster.have_workers(*workers, leaving=("--to-standby",))
+        cluster.have_workers(*workers, leaving=("--keep-binaries",))
         cluster.fresh(*[name for name in WORKERS if name not in (*workers, *brought)])
         if brought:
             code, envelope = cluster.change("prefetch", *brought)

@@ -152,7 +152,7 @@ def test_a_node_leaves_and_joins_under_policies_that_the_sites_pods_meet(cluster
         try:
             cluster.kubectl("wait", "--for=condition=Available", "deployment/web", "--timeout=25s")
             cluster.kubectl("uncordon", "n1")
-            code, envelope = cluster.change("remove-node", "n2", "--to-standby")
+            code, envelope = cluster.change("remove-node", "n2", "--keep-binaries")
             assert code == 0, envelope["error"]
             assert envelope["data"]["plan"]["steps"][0]["step"] == "pods_start"
             code, envelope = cluster.add("n2")

@@ -19,7 +19,7 @@ from tests.lab.writing import SELDOM, writing
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.rotating("cluster")]
+pytestmark = [pytest.mark.lab, pytest.mark.gate, pytest.mark.rotating("cluster")]
 
 ROUTES = "/etc/systemd/system/node-routes.service"
 BALANCER = "/etc/kube-lb/conf/kube-lb.conf"
@@ -79,6 +79,7 @@ def test_only_kubeadm_keeps_its_own_way_for_masters(cluster: Foreign) -> None:
     assert ("kubeadm token create --print-join-command" if kubeadm else "is the last master") in done.err
 
 
+@pytest.mark.long
 def test_snapshots_and_all_checks_of_verify_work(cluster: Foreign) -> None:
     cluster.does("snapshot")
     assert cluster.does("verify", "n1")["passed"] == ["n1"]
@@ -166,6 +167,7 @@ def in_kubeasz(cluster: Foreign) -> dict[str, list[str]]:
     return {group: hosts for group, hosts in found.items() if hosts}
 
 
+@pytest.mark.long
 def test_a_master_is_added_and_the_installers_master_is_removed(cluster: Foreign) -> None:
     if "m2" not in cluster.hosts:
         pytest.skip("make long changes the masters: kubeasz's here, those of other layouts in test_adopt_masters.py")

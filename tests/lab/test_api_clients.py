@@ -38,7 +38,7 @@ def two(fronted: Cluster) -> Iterator[Cluster]:
     code, envelope = fronted.add(WORKER)
     assert code == 0, envelope["error"]
     yield fronted
-    code, envelope = fronted.change("remove-node", WORKER, "--to-standby")
+    code, envelope = fronted.change("remove-node", WORKER, "--keep-binaries")
     assert code == 0, envelope
 
 

@@ -89,7 +89,7 @@ def test_a_broken_worker_leaves_and_returns_with_its_labels(cluster: Cluster) ->
         wrong_server = "sed -i s/:6443/:1/ /var/lib/kubelet/kubeconfig; systemctl restart kubelet"
         cluster.hosts["n1"].exec(["sh", "-c", wrong_server])
         wait_until(lambda: "NotReady" in cluster.kubectl("get", "node", "n1"), "n1 is NotReady", timeout=120)
-        done = cluster.scaler("remove-node", "n1", "--to-standby", "--timeout", "40s", "-y", "-v", "--cluster", NAME)
+        done = cluster.scaler("remove-node", "n1", "--keep-binaries", "--timeout", "40s", "-y", "-v", "--cluster", NAME)
         assert done.status == 0, done.err
         assert "disk=ssd, gpu=yes:NoSchedule, annotation example.com/rack" in done.out
         assert node_of_pod(cluster) in {"m1", "n2"}

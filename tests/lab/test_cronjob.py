@@ -123,7 +123,7 @@ class CronJobs:
     def install(self, *, remote: bool) -> None:
         """Follow the manual: apply what scaler prints, and run the command that it names."""
         options = (
-            "--as",
+            "--print",
             "cronjob",
             "--image",
             TAG,

@@ -199,7 +199,7 @@ def test_a_move_to_a_vip_is_resumed_while_hosts_use_both_endpoints(cluster: Clus
 
 
 def test_the_worker_of_the_release_leaves_and_joins_again_afterwards(cluster: Cluster) -> None:
-    code, envelope = cluster.change("remove-node", "n1", "--to-standby")
+    code, envelope = cluster.change("remove-node", "n1", "--keep-binaries")
     assert (code, cluster.processes("n1")) == (0, {}), envelope
     code, envelope = cluster.add("n1")
     assert (code, sorted(cluster.nodes()), cordoned(cluster)) == (0, [*NODES], []), envelope

@@ -49,11 +49,11 @@ def test_a_restarted_survivor_has_every_acknowledged_write(cluster: MovingCluste
         begun = restores.revision(cluster)
         assert within(60, lambda: restores.revision(cluster) > begun + 200, every=0.5)
         cluster.hosts["m1"].kill()
-        refused = cluster.envelope("restore", "--dead=m2", "--yes")
+        refused = cluster.envelope("restore", "--dead-hosts=m2", "--yes")
         assert (refused["exit_code"], refused["error"]["hint"]) == (4, naming("--dead-hosts m2,m1"))
         cluster.hosts["m3"].kill()
         cluster.hosts["m3"].power_on()
-        done = cluster.does("restore", "--dead=m1,m2", "--yes")
+        done = cluster.does("restore", "--dead-hosts=m1,m2", "--yes")
     assert (done["plan"]["restore"]["way"], done["removed"]) == ("survivor", ["m1", "m2"])
     assert (written.figures["lost"], written.figures["written"] > 200) == ([], True)
     assert old < restores.databases(cluster, "m3")
@@ -95,7 +95,7 @@ def test_reinstalled_hosts_join_at_their_old_addresses(cluster: MovingCluster) -
     if len(read_cluster(cluster.where.name).masters) > 1:
         lead_with_m1(cluster, lost="m2")
         cluster.hosts["m1"].kill()
-        cluster.does("restore", "--dead=m1,m2", "--yes")
+        cluster.does("restore", "--dead-hosts=m1,m2", "--yes")
     path = cluster.inventory / "hosts.yml"
     for name in ("m1", "m2"):
         cluster.hosts[name].reset()
@@ -113,9 +113,9 @@ def test_workers_return_to_a_master_that_is_rebuilt_on_standby(cluster: MovingCl
     snapshot = cluster.does("snapshot")["snapshot"]
     for name in ("m1", "m2", "m3"):
         cluster.hosts[name].kill()
-    refused = cluster.envelope("restore", "--dead=m1,m2,m3", "--yes")
+    refused = cluster.envelope("restore", "--dead-hosts=m1,m2,m3", "--yes")
     assert (refused["exit_code"], refused["error"]["hint"]) == (4, naming(snapshot))
-    done = cluster.does("restore", "--dead=m1,m2,m3", f"--snapshot={snapshot}", "--yes")
+    done = cluster.does("restore", "--dead-hosts=m1,m2,m3", f"--snapshot={snapshot}", "--yes")
     assert (done["added"], cluster.holders(cluster.vip)) == (["n2"], ["n2"])
     assert cluster.kubectl("get", "secret", "kept", "--output=jsonpath={.data.key}") == "dmFsdWU="
     cluster.must_renew_leases("n1", "n2")

@@ -74,7 +74,7 @@ def test_the_name_of_a_lost_master_is_deleted_on_the_survivor(cluster: Foreign) 
     assert "scaler: node m2" in cluster.shell("m1", "cat /etc/hosts")
     cluster.hosts["m2"].kill()
 
-    cluster.does("restore", "--dead=m2", "--yes")
+    cluster.does("restore", "--dead-hosts=m2", "--yes")
 
     assert "m2" not in cluster.shell("m1", "cat /etc/hosts")
     assert_cluster_works(cluster)

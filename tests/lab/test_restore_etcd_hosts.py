@@ -62,14 +62,14 @@ def test_a_member_that_has_founded_one_is_named_and_restored(cluster: MovingClus
 def test_two_lost_members_leave_the_inventory(cluster: MovingCluster) -> None:
     for name in ("e1", "e2"):
         cluster.hosts[name].kill()
-    assert cluster.does("restore", "--dead=e1,e2", "--yes")["removed"] == ["e1", "e2"]
+    assert cluster.does("restore", "--dead-hosts=e1,e2", "--yes")["removed"] == ["e1", "e2"]
     assert [each["name"] for each in restores.must_be_healthy(cluster)["etcd"]["members"]] == ["e3"]
 
 
 def test_a_lost_master_is_rebuilt_and_etcd_keeps_its_data(cluster: MovingCluster) -> None:
     old = restores.databases(cluster, "e3")
     cluster.hosts["m1"].kill()
-    done = cluster.does("restore", "--dead=m1", "--standby=m2", "--yes")
+    done = cluster.does("restore", "--dead-hosts=m1", "--standby=m2", "--yes")
     assert (done["plan"]["restore"]["way"], done["added"], restores.databases(cluster, "e3")) == ("start", ["m2"], old)
     restores.must_be_healthy(cluster)
 
@@ -78,6 +78,6 @@ def test_master_and_member_are_rebuilt_together(cluster: MovingCluster) -> None:
     snapshot = cluster.does("snapshot")["snapshot"]
     for name in ("m2", "e3"):
         cluster.hosts[name].kill()
-    done = cluster.does("restore", "--dead=m2,e3", "--standby=m3,e4", f"--snapshot={snapshot}", "--yes")
+    done = cluster.does("restore", "--dead-hosts=m2,e3", "--standby=m3,e4", f"--snapshot={snapshot}", "--yes")
     assert (done["added"], "shop" in restores.namespaces(cluster)) == (["m3", "e4"], True)
     restores.must_be_healthy(cluster)

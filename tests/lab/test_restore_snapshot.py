@@ -101,7 +101,7 @@ def test_a_running_survivor_continues_and_the_lost_masters_stay_out(cluster: Mov
     assert within(30, lambda: not cluster.kube.at(cluster.server("m3")).why_not_ready(), every=1)
     for name in ("m1", "m2"):
         cluster.hosts[name].kill()
-    assert cluster.does("restore", "--dead=m1,m2", "--yes")["plan"]["restore"]["source"] == "m3"
+    assert cluster.does("restore", "--dead-hosts=m1,m2", "--yes")["plan"]["restore"]["source"] == "m3"
     assert "last" in restores.namespaces(cluster)
     restores.must_be_healthy(cluster)
     restores.old_masters_must_serve(cluster, "m1", "m2")

@@ -107,7 +107,8 @@ def test_a_cluster_is_adopted_and_gets_a_worker(tmp_path: Path) -> None:
     }
     does(cluster, "adopt", "--refresh", "--name", "prod")
     new = f"n3.{DOMAIN}"
-    does(cluster, "trust", new, "--fingerprint", does(cluster, "trust", new, *option)["fingerprint"], *option)
+    (key,) = does(cluster, "trust", new, *option)["hosts"]
+    does(cluster, "trust", new, "--fingerprint", key["fingerprint"], *option)
     does(cluster, "add-node", new, "--name", "n3", "--node-ip", str(hosts["n3"].address), key, "--yes", *option)
     does(cluster, "status", *option)
     does(cluster, "remove-node", "n3", "--yes", *option)

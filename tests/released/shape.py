@@ -1,24 +1,11 @@
-"""What programs that read scaler's JSON rely on: the keys and types that each command of a release printed.
-
-``output/NAME.json`` is written like the output itself, with the name of its type in place of each value. A key that
-ends with ``?`` may be missing or null, ``*`` stands for every key of a map, and null for a value of any type.
-"""
+"""Where the examples of the releases are, and how they are compared with what scaler has read."""
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 from typing import Any
 
 RELEASES = Path(__file__).parent
-TYPES: dict[str, type | tuple[type, ...]] = {"string": str, "bool": bool, "number": (int, float)}
-
-
-def assert_keeps(name: str, output: dict[str, Any], release: str = "b388adc") -> None:
-    """Fail if ``output`` lacks a key that ``release`` printed, as NAME.json has it, or has another type there."""
-    shape = json.loads((RELEASES / release / "output" / f"{name}.json").read_text())
-    found = lost(shape, output)
-    assert not found, f"{name} has not all that {release} printed:\n" + "\n".join(found)
 
 
 def contains(whole: Any, part: Any) -> bool:
@@ -28,25 +15,3 @@ def contains(whole: Any, part: Any) -> bool:
     if isinstance(part, list):
         return len(whole) == len(part) and all(map(contains, whole, part))
     return bool(whole == part)
-
-
-def lost(shape: Any, value: Any, place: str = "") -> list[str]:
-    """Return where ``value`` does not have ``shape``."""
-    if shape is None:
-        return []
-    if isinstance(shape, dict) and isinstance(value, dict):
-        return [line for key, inner in shape.items() for line in _lost_at(key, inner, value, place)]
-    if isinstance(shape, list) and isinstance(value, list):
-        return [line for inner in shape for n, each in enumerate(value) for line in lost(inner, each, f"{place}[{n}]")]
-    if isinstance(shape, str) and isinstance(value, TYPES[shape]) and isinstance(value, bool) == (shape == "bool"):
-        return []
-    return [f"{place}: {value!r} is not {shape}"]
-
-
-def _lost_at(key: str, shape: Any, value: dict[str, Any], place: str) -> list[str]:
-    if key == "*":
-        return [line for name, each in value.items() for line in lost(shape, each, f"{place}.{name}")]
-    name = key.removesuffix("?")
-    if name != key and value.get(name) is None:
-        return []
-    return lost(shape, value[name], f"{place}.{name}") if name in value else [f"{place}.{name} is missing"]

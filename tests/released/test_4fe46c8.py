@@ -1,6 +1,6 @@
-"""What release 4fe46c8 stored opens whole, and its new commands print all keys that they printed.
+"""What release 4fe46c8 stored opens whole.
 
-The cluster ``bar-days`` ran on lab hosts. The other journals and the outputs are from runs on the fakes.
+The cluster ``bar-days`` ran on lab hosts. The other journals are from runs on the fakes.
 """
 
 from __future__ import annotations
@@ -9,38 +9,27 @@ import base64
 import gzip
 import json
 import shutil
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 import yaml
 from scaler_edits import Written  # type: ignore[import-not-found]
 
-from scaler.app import session as sessions
 from scaler.app.certs import last_seen
 from scaler.engine import history
 from scaler.engine.shared.download import ALL, download
 from scaler.gateways import inventory
 from scaler.host.change import renewal
-from scaler.model.pools import Permission
-from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
-from tests.fakes.kubelets import serving_spec
-from tests.fakes.managed import Managed
-from tests.released.conftest import scaler
-from tests.released.journals import assert_read_whole, fleet
-from tests.released.shape import RELEASES, assert_keeps, contains
-from tests.unit.cli.commands import opened
-from tests.unit.cli.inventories import inventory as example_inventory
-from tests.unit.cloud.replace.pools import AUTOSCALED, with_pods
+from tests.released.journals import assert_read_whole
+from tests.released.shape import RELEASES, contains
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.model.inventory import Cluster
-    from tests.fakes.reboots import FakeReboots
 
-__all__ = ["fleet"]
 
 RELEASE = RELEASES / "4fe46c8"
 INVENTORY = RELEASE / "inventories" / "bar-days"
@@ -56,82 +45,6 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.fixture(scope="module")
 def cluster() -> Cluster:
     return inventory.read(INVENTORY)
-
-
-@pytest.fixture
-def certified(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    plane = CertifiedCluster(tmp_path, masters=1, balancers=1, workers=2)
-    opened(plane, monkeypatch, tmp_path)
-    plane.end_in(7)
-    plane.fakes.kube.submit("own", **serving_spec("w1", "10.0.0.41"))
-    plane.fakes.kube.submit("foreign", **serving_spec("w2", "10.0.0.1"))
-
-
-@pytest.fixture
-def managed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Managed:
-    return with_pods(Managed(tmp_path, monkeypatch), **AUTOSCALED)
-
-
-def assert_prints(name: str, *argv: str, cluster: str = "prod", ends: int = 0) -> dict[str, Any]:
-    """Run a command, compare its output with the shape ``name``, and return its data."""
-    envelope = scaler(*argv, cluster=cluster, ends=ends)
-    assert_keeps(name, envelope, RELEASE.name)
-    return dict(envelope["data"])
-
-
-def assert_plan_and_result(name: str, command: str, cluster: str = "prod") -> None:
-    assert not assert_prints(f"{name}-plan", *command.split(), "--plan", cluster=cluster)["changed"]
-    assert assert_prints(name, *command.split(), "--yes", cluster=cluster)["changed"]
-
-
-@pytest.mark.usefixtures("fleet")
-@pytest.mark.parametrize("command", ["reboot w1 --run true", "replace-node w1"])
-def test_a_change_of_a_worker_prints_all_keys(command: str) -> None:
-    assert_plan_and_result(command.partition(" ")[0], command)
-
-
-def test_repair_prints_all_keys(fleet: FakeReboots) -> None:
-    fleet.sick.add("w1")
-    fleet.set_ready("w1", "False")
-    fleet.clock.sleep(601)
-    assert_plan_and_result("repair", "repair")
-
-
-@pytest.mark.usefixtures("certified")
-def test_the_certs_commands_print_all_keys() -> None:
-    assert assert_prints("certs-list", "certs", "list")["certificates"]
-    assert_prints("certs-approve-plan", "certs", "approve", "--plan")
-    assert assert_prints("certs-approve", "certs", "approve")["approved"]
-    assert_plan_and_result("certs-renew", "certs renew")
-
-
-@pytest.mark.parametrize(
-    ("name", "command"),
-    [("pool-replace", "pool replace web web2 --machine large"), ("cloud-replace-node", "replace-node web-1")],
-)
-def test_a_replacement_in_a_cloud_prints_all_keys(managed: Managed, name: str, command: str) -> None:
-    assert_plan_and_result(name, command, str(managed.cluster.directory))
-
-
-def test_pool_check_prints_all_keys(managed: Managed) -> None:
-    managed.cloud.granted = [
-        Permission(name="pools.delete", needed_for=("delete",), granted=False),
-        Permission(name="pools.create", needed_for=("create",), reason="the cloud cannot test it"),
-    ]
-    assert_prints("pool-check", "pool", "check", cluster=str(managed.cluster.directory), ends=4)
-
-
-def test_kubeconfig_prints_all_keys(tmp_path: Path) -> None:
-    directory = str(example_inventory(tmp_path))
-    assert_prints("kubeconfig", "kubeconfig", cluster=directory)
-    assert_prints("kubeconfig-file", "kubeconfig", "--file", str(tmp_path / "config"), cluster=directory)
-
-
-@pytest.mark.ansible
-@pytest.mark.usefixtures("state")
-def test_runs_prune_prints_all_keys(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sessions, "read_any", lambda _: cluster)
-    assert_plan_and_result("runs-prune", "runs prune --keep 0", str(INVENTORY))
 
 
 @pytest.mark.parametrize("path", JOURNALS, ids=lambda path: path.stem)

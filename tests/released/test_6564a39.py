@@ -1,4 +1,4 @@
-"""What release 6564a39 stored opens whole, and its new commands print all keys that they printed."""
+"""What release 6564a39 stored opens whole."""
 
 from __future__ import annotations
 
@@ -9,12 +9,10 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler import assets
 from scaler.gateways import inventory
 from scaler.install.reference import stored
-from scaler.model.inventory import Host
 from tests.released.conftest import scaler
-from tests.released.shape import RELEASES, assert_keeps, contains
+from tests.released.shape import RELEASES, contains
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -30,24 +28,6 @@ pytestmark = pytest.mark.ansible
 def _places(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for variable, name in (("SCALER_STATE_DIR", "state"), ("SCALER_INVENTORIES", "inventories")):
         monkeypatch.setenv(variable, str(shutil.copytree(RELEASE / name, tmp_path / name)))
-
-
-@pytest.mark.parametrize(
-    ("name", "argv", "cluster"),
-    [
-        ("inventory-show", "inventory show", "demo"),
-        ("inventory-show-cloud", "inventory show", str(assets.INVENTORIES / "example-cloud")),
-        ("inventory-digests", "inventory digests --plan", "demo"),
-    ],
-)
-def test_output_has_all_keys(name: str, argv: str, cluster: str) -> None:
-    assert_keeps(name, scaler(*argv.split(), cluster=cluster), RELEASE.name)
-
-
-def test_the_output_of_inventory_new_and_check_has_all_keys() -> None:
-    argv = "inventory new prod --masters 192.0.2.11,192.0.2.12 --workers 192.0.2.21 --loadbalancers 192.0.2.10"
-    assert_keeps("inventory-new", scaler(*argv.split(), cluster=""), RELEASE.name)
-    assert_keeps("inventory-check", scaler("inventory", "check"), RELEASE.name)
 
 
 def test_an_adopted_inventory_and_its_worker_model_are_read_whole() -> None:
@@ -84,10 +64,3 @@ def test_the_plan_of_each_run_is_shown_whole() -> None:
 def test_the_records_of_all_jobs_are_read() -> None:
     records = scaler("job", "history", cluster="demo")["data"]["records"]
     assert sorted(record["job"] for record in records) == ["certificates", "etcd-snapshot", "morning-up"]
-
-
-def test_the_hosts_of_its_journals_are_written_as_it_wrote_them() -> None:
-    for path in JOURNALS:
-        for written in json.loads(path.read_bytes().partition(b"\n")[0])["data"]["hosts"]:
-            host = Host.model_validate(written)
-            assert (host.model_dump(mode="json"), host.address) == (written, written["connection"]["address"])

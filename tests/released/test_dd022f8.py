@@ -1,7 +1,6 @@
-"""What release dd022f8 stored opens whole, and its new commands print all keys that they printed.
+"""What release dd022f8 stored opens whole.
 
-The cluster ``demo`` ran on lab hosts. The other journals and the outputs are from runs on the fakes. The outputs of
-``offline`` and ``job notify`` are compared in the tests of these commands, which have their servers.
+The cluster ``demo`` ran on lab hosts. The other journals are from runs on the fakes.
 """
 
 from __future__ import annotations
@@ -16,32 +15,13 @@ from scaler.gateways import inventory
 from tests.fakes.controllers import Controllers
 from tests.fakes.daemonsets import FakeDaemonSets, out_of_service
 from tests.fakes.whole_cluster import WholeCluster
-from tests.life.life import living
-from tests.released.conftest import scaler
 from tests.released.journals import assert_read_whole
-from tests.released.shape import RELEASES, assert_keeps
-from tests.unit.cli.applying import move
-from tests.unit.cli.commands import opened
+from tests.released.shape import RELEASES
 
 if TYPE_CHECKING:
     from pathlib import Path
 
 RELEASE = RELEASES / "dd022f8"
-
-
-def test_apply_prints_all_keys_for_hosts_that_join_and_leave() -> None:
-    with living("three masters") as life:
-        move(life.cluster, w4="workers", w1="standby")
-        assert_keeps("apply-check", life.controller.run("apply --check").envelope, RELEASE.name)
-        assert_keeps("apply-hosts", life.run("apply --prune").envelope, RELEASE.name)
-
-
-def test_apply_prints_all_keys_for_settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = WholeCluster(tmp_path)
-    opened(cluster, monkeypatch, tmp_path)
-    cluster.role_variables = {"w1": {"kubelet_config": {"eventBurst": 4321}}}
-    assert_keeps("apply-settings-plan", scaler("apply", "--plan"), RELEASE.name)
-    assert_keeps("apply-settings", scaler("apply", "--yes"), RELEASE.name)
 
 
 @pytest.mark.parametrize("path", sorted(RELEASE.glob("state/*/runs/*.jsonl")), ids=lambda path: path.stem)

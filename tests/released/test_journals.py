@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.autoscaler.state_file import StateFile
+from tests.interface.shape import assert_keeps
 from tests.released.conftest import scaler
-from tests.released.shape import RELEASES, assert_keeps
+from tests.released.shape import RELEASES
 
 if TYPE_CHECKING:
     from pathlib import Path

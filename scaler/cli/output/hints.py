@@ -160,7 +160,7 @@ def _missing_cluster_options(words: list[str], cluster: str) -> list[str]:
     """Return the options that the command in ``words`` needs to name ``cluster``; none if it names one already."""
     options = {word.partition("=")[0] for word in words}
     if words[:2] == ["scaler", "adopt"]:
-        # adopt has no --cluster. Only with --refresh does it refer to a cluster that scaler knows already.
+        # Only with --refresh does adopt refer to a cluster that scaler knows already.
         needs_name = "--refresh" in options and "--name" not in options
         return _adopt_options(cluster) if needs_name else []
     # The first word can be sudo.

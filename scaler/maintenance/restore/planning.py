@@ -237,7 +237,7 @@ def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warn
     cluster = session.cluster
     serving = [found.states[name].host for name in restore.serving]
     lost = [host for host in found.lost if host.address in restore.fenced]
-    # A run that continues another finishes its removals, also without --dead.
+    # A run that continues another finishes its removals, also without --dead-hosts.
     lost += [fenced.host_at(name, at) for at, name in restore.fenced.items() if all(h.address != at for h in lost)]
     names, direct = [host.name for host in lost], cluster.settings.endpoint_for(serving[0], master=True)
     moves = endpoint.moves_from_lost(cluster, lost, direct)

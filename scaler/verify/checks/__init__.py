@@ -185,8 +185,6 @@ class ApiCheck(NamedTuple):
 
 
 Check = ShellCheck | ApiCheck
-# This check tests nothing, but users' scripts may still name it. It is not listed, and is reported only on request.
-_GRPC = ApiCheck("probe-grpc", "probes", lambda _: Absent("gRPC probes are not tested"))
 
 
 def fetch(address: str, server_label: str, port: int = PORT) -> str:
@@ -250,7 +248,7 @@ def choose_checks(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[C
     """
     everything = checks(full=True)
     known = {each.name for each in everything} | {each.group for each in everything} | {JOIN}
-    unknown = [word for word in (*only, *skip) if word not in {*known, _GRPC.name}]
+    unknown = [word for word in (*only, *skip) if word not in known]
     if unknown:
         raise InputError(
             f"there is no check {', '.join(unknown)}",
@@ -260,7 +258,6 @@ def choose_checks(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[C
     def named(check: Check, words: Sequence[str]) -> bool:
         return check.name in words or check.group in words or (JOIN in words and not check.full)
 
-    everything += (_GRPC,) if _GRPC.name in only else ()
     return tuple(each for each in everything if (not only or named(each, only)) and not named(each, skip))
 
 

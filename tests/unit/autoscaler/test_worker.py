@@ -57,7 +57,7 @@ def test_requests_run_add_node_and_remove_node(start: Callable[[Fleet], Server])
     server.worker.wake()
     server.run_begins()
     how = [
-        "--to-standby",
+        "--keep-binaries",
         "--max-unavailable",
         "2",
         "--timeout=60",

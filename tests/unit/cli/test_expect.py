@@ -105,7 +105,7 @@ def test_another_process_with_another_checkout_gets_the_same_digests(tmp_path_fa
 @pytest.mark.parametrize(
     ("line", "additions"),
     [
-        ("remove-node w2", "w3,w3 --max-unavailable 2,--force,--allow-volume-loss,--allow-pending,--to-standby"),
+        ("remove-node w2", "w3,w3 --max-unavailable 2,--force,--allow-volume-loss,--allow-pending,--keep-binaries"),
         ("scale --workers 1", "--max-unavailable 2,--force"),
         ("reboot w2 w3", "--run true,--run false,--max-unavailable 2,--allow-untested"),
         ("repair", "--force,--allow-volume-loss,--prepare,--max-unhealthy 3"),

@@ -86,7 +86,7 @@ def test_other_commands_take_such_lists_too(tmp_path: Path, monkeypatch: pytest.
 def test_missing_files_of_a_managed_cluster_are_named(tmp_path: Path) -> None:
     copy_example("prod", f"{JOBS}notify: [{{webhook: slack, url: {{file: {tmp_path}/slack.url}}}}]\n")
     assert scaler("inventory check -c prod")["warnings"] == [naming("admin.kubeconfig"), naming("slack.url")]
-    assert "scaler init" not in scaler("job install -c prod --as cronjob", exit_code=3)["hint"]
+    assert "scaler init" not in scaler("job install -c prod --print cronjob", exit_code=3)["hint"]
 
 
 @pytest.mark.parametrize("verb", ["install", "uninstall"])
@@ -129,20 +129,6 @@ def test_the_list_names_timers_that_differ_from_the_file(old: str, new: str, sta
     listed = scaler("job list -c prod --directory units")
     assert listed["jobs"][0]["timer"] == state
     assert (naming("up", "scaler job install") in listed.get("warnings", ())) == (state != "installed")
-
-
-@pytest.mark.parametrize(
-    ("command", "name", "older"),
-    [
-        ("autoscaler install", "--as", "--user"),
-        ("remove-node", "--keep-binaries", "--to-standby"),
-        ("restore", "--dead-hosts", "--dead"),
-    ],
-)
-def test_the_help_has_one_name_of_an_option(command: str, name: str, older: str) -> None:
-    """tests/released checks that the older name keeps working."""
-    words = run_here([*command.split(), "--help"])[1].replace(",", " ").split()
-    assert (name in words, older in words) == (True, False)
 
 
 def test_limits_that_cross_from_one_job_to_the_next_get_a_warning() -> None:

@@ -213,7 +213,7 @@ def test_the_list_names_the_run_that_finished_a_run_and_no_later_one(fleet: Fake
     first = killed_before("worker_installed", "add-node", "w4")
     second = change("scale", "--workers", "4")[1]["run"]
     fleet.plane.machines["w4"].files["/var/lib/scaler/worker.json"] = json.dumps({"claim": {"node": "w4"}})
-    assert change("remove-node", "w4", "--to-standby")[0] == 0
+    assert change("remove-node", "w4", "--keep-binaries")[0] == 0
     fleet.plane._remove(fleet.plane.host("w4"), {}, check=False)
     code, data = change("add-node", "w4")
     assert code == 0, data

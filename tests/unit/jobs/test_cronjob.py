@@ -1,9 +1,8 @@
-"""scaler job install --as cronjob: the objects, and the rights that they give."""
+"""scaler job install --print cronjob: the objects, and the rights that they give."""
 
 from __future__ import annotations
 
 import json
-import pwd
 import shlex
 import shutil
 from datetime import UTC, datetime
@@ -75,7 +74,7 @@ def install(inventory: Path, *argv: str) -> dict[str, Any]:
 
 
 def objects(inventory: Path, *argv: str) -> dict[str, Any]:
-    envelope = install(inventory, *(argv or ("--as", "cronjob")))
+    envelope = install(inventory, *(argv or ("--print", "cronjob")))
     assert envelope["ok"], envelope
     return {f"{each['kind']}/{each['metadata']['name']}": each for each in envelope["data"]["objects"]}
 
@@ -90,7 +89,7 @@ def environment(cronjob: dict[str, Any]) -> dict[str, str]:
 
 
 def secret_files(inventory: Path) -> dict[str, str]:
-    (command,) = install(inventory, "--as", "cronjob")["data"]["commands"]
+    (command,) = install(inventory, "--print", "cronjob")["data"]["commands"]
     return dict(word.split("=")[1:] for word in shlex.split(command) if word.startswith("--from-file="))
 
 
@@ -114,8 +113,8 @@ def test_a_job_never_runs_twice_is_not_restarted_and_may_finish_its_step(invento
 
 def test_the_text_is_the_manifest_alone_and_has_no_secret(inventory: Path) -> None:
     in_git(inventory, "https://bot:hunter2@git.example.org/infra.git")
-    done = CliRunner().invoke(app, ["job", "install", "--cluster", str(inventory), "--as", "cronjob"])
-    assert list(yaml.safe_load_all(done.stdout)) == install(inventory, "--as", "cronjob")["data"]["objects"]
+    done = CliRunner().invoke(app, ["job", "install", "--cluster", str(inventory), "--print", "cronjob"])
+    assert list(yaml.safe_load_all(done.stdout)) == install(inventory, "--print", "cronjob")["data"]["objects"]
     assert "kubectl --namespace scaler-jobs-example create secret" in done.stderr
     assert [secret for secret in ("hunter2", "content of") if secret in done.output] == []
 
@@ -133,7 +132,7 @@ def test_the_secret_has_what_git_lacks_and_no_key_of_the_cluster(inventory: Path
 def test_without_git_a_job_that_writes_the_inventory_is_refused_and_others_get_it_from_the_secret(
     inventory: Path,
 ) -> None:
-    error = install(inventory, "--as", "cronjob")["error"]
+    error = install(inventory, "--print", "cronjob")["error"]
     assert (error["kind"], error["message"]) == ("input", naming(inventory, "git", "up"))
     set_jobs(inventory, status=STATUS)
     files = set(secret_files(inventory).values())
@@ -154,7 +153,7 @@ def test_a_managed_cluster_is_scaled_without_git_at_the_server_of_its_kubeconfig
 
 def test_pods_in_another_cluster_get_no_rights_there(inventory: Path) -> None:
     in_git(inventory)
-    here, there = objects(inventory, "--as", "cronjob", "--remote"), objects(inventory, "--print", "rbac")
+    here, there = objects(inventory, "--print", "cronjob", "--remote"), objects(inventory, "--print", "rbac")
     assert {each["kind"] for each in here.values()} == {"Namespace", "ConfigMap", "PersistentVolumeClaim", "CronJob"}
     pod = pod_of(here["CronJob/up"])
     assert ("serviceAccountName" in pod, pod["automountServiceAccountToken"]) == (False, False)
@@ -164,7 +163,7 @@ def test_pods_in_another_cluster_get_no_rights_there(inventory: Path) -> None:
 def test_pods_use_their_nodes_network_where_hosts_have_no_route_to_them(inventory: Path) -> None:
     in_git(inventory)
     choices = ((), ("--no-host-network",), ("--remote",), ("--remote", "--host-network"))
-    found = [objects(inventory, "--as", "cronjob", *each) for each in choices]
+    found = [objects(inventory, "--print", "cronjob", *each) for each in choices]
     assert ["hostNetwork" in pod_of(each["CronJob/up"]) for each in found] == [True, False, False, True]
     labels = [each["Namespace/scaler-jobs-example"]["metadata"]["labels"] for each in found]
     assert ["privileged" in each.values() for each in labels] == [True, False, False, True]
@@ -174,7 +173,9 @@ def test_an_old_cluster_gets_its_version_of_cronjobs_and_refuses_a_time_zone(inv
     variables = inventory / "group_vars/all.yml"
     variables.write_text(variables.read_text().replace('"1.28.15"', '"1.20.2"'))
     set_jobs(inventory, status=STATUS)
-    assert install(inventory, "--as", "cronjob")["error"]["message"] == naming("jobs.status", "Europe/Berlin", "1.20.2")
+    assert install(inventory, "--print", "cronjob")["error"]["message"] == naming(
+        "jobs.status", "Europe/Berlin", "1.20.2"
+    )
     set_jobs(inventory, status={**STATUS, "time_zone": "UTC", "enabled": False})
     cronjob = objects(inventory)["CronJob/status"]
     assert (cronjob["apiVersion"], "timeZone" in cronjob["spec"]) == ("batch/v1beta1", False)
@@ -184,37 +185,29 @@ def test_an_old_cluster_gets_its_version_of_cronjobs_and_refuses_a_time_zone(inv
 def test_a_job_that_renews_certificates_is_left_out_with_a_warning(inventory: Path) -> None:
     set_jobs(inventory, renewal={**STATUS, "action": {"do": "certs", "renew": True}})
     assert "CronJob/renewal" not in objects(inventory)
-    assert naming("scaler job run renewal") in install(inventory, "--as", "cronjob")["data"]["warnings"]
+    assert naming("scaler job run renewal") in install(inventory, "--print", "cronjob")["data"]["warnings"]
 
 
 def test_what_a_pod_lacks_is_a_warning(inventory: Path) -> None:
     guarded = {**STATUS, "guards": {"no_alert": ["/opt/no-alert"]}, "notify": [{"mail": ["ops"]}]}
     set_jobs(inventory, status=guarded)
-    warnings = install(inventory, "--as", "cronjob")["data"]["warnings"]
+    warnings = install(inventory, "--print", "cronjob")["data"]["warnings"]
     assert naming("/usr/sbin/sendmail", "/opt/no-alert") in warnings
     assert naming("id_ed25519") in warnings
 
 
 def test_the_kubelet_does_not_expand_a_users_text(inventory: Path) -> None:
     in_git(inventory)
-    found = objects(inventory, "--as", "cronjob", "--repository", "host:$(HOME)")
+    found = objects(inventory, "--print", "cronjob", "--repository", "host:$(HOME)")
     assert environment(found["CronJob/up"])["REPOSITORY"] == "host:$$(HOME)"
 
 
 @pytest.mark.parametrize(
-    "argv", ["--image x", "--as cronjob --user", "--as cronjob --namespace No", "--as cronjob --image a;b"]
+    "argv", ["--image x", "--print cronjob --user", "--print cronjob --namespace No", "--print cronjob --image a;b"]
 )
 def test_wrong_options_are_refused(inventory: Path, argv: str) -> None:
     in_git(inventory)
     assert install(inventory, *argv.split())["error"]["kind"] == "input"
-
-
-def test_a_user_called_cronjob_keeps_its_timers(inventory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    entry = pwd.getpwuid(0)
-    monkeypatch.setattr(pwd, "getpwnam", lambda _: entry)
-    set_jobs(inventory, status={**STATUS, "time_zone": "UTC"})
-    assert install(inventory, "--as", "cronjob", "--plan", "--directory", str(inventory))["data"]["units"]
-    assert install(inventory, "--as", "cronjob", "--image", "scaler:1")["data"]["objects"]
 
 
 @pytest.mark.parametrize(

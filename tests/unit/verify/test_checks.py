@@ -103,12 +103,6 @@ def test_checks_are_chosen_by_name_by_group_and_as_those_of_a_join() -> None:
     }
 
 
-def test_probe_grpc_is_accepted_by_name_but_not_listed() -> None:
-    assert [check.name for check in checks.choose_checks(["probe-grpc"])] == ["probe-grpc"]
-    assert checks.choose_checks(skip=["probe-grpc"]) == checks.checks(full=True)
-    assert "probe-grpc" not in {check.name for check in checks.choose_checks(["probes"])}
-
-
 def test_a_check_that_does_not_exist_is_refused_with_those_that_do() -> None:
     with pytest.raises(InputError, match="full-moon") as refused:
         checks.choose_checks(["volumes"], ["full-moon"])

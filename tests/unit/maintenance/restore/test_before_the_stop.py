@@ -57,7 +57,7 @@ def test_a_rebuilt_master_needs_the_key_in_pki_dir(build: Build) -> None:
     cluster.other_keys = [(SECRET, ENCRYPTED)]
     snapshot = save(cluster)
     cluster.power_off("m1")
-    error = run("restore", "--snapshot", snapshot, "--dead", "m1", code=4)
+    error = run("restore", "--snapshot", snapshot, "--dead-hosts", "m1", code=4)
     assert error["hint"] == naming("key1", cluster.settings.pki_dir / "encryption.yaml")
 
 
@@ -99,7 +99,7 @@ def test_the_only_survivor_is_refused_if_it_may_be_corrupt(build: Build, member_
     cluster.etcd.alarms = (Alarm(memberID=member_id, alarm=2),)
     cluster.write("shop")
     cluster.power_off("m2", "m3")
-    error = run("restore", "--dead", "m2,m3", code=4)
+    error = run("restore", "--dead-hosts", "m2,m3", code=4)
     assert (error["message"], error["hint"]) == (naming("CORRUPT", "m1"), naming("--snapshot"))
 
 
@@ -108,8 +108,8 @@ def test_a_worker_at_the_address_of_a_member_is_not_taken_for_a_lost_host(build:
     cluster.etcd.all.append(FakeMember(9, f"https://{cluster.host('w2').address}:2380", "former", runs=False))
     cluster.write("shop")
     cluster.power_off("m2", "m3")
-    assert run("restore", "--dead", "m2,m3,w2", code=4)["message"] == naming("w2", "SSH")
-    run("restore", "--dead", "m2,m3")
+    assert run("restore", "--dead-hosts", "m2,m3,w2", code=4)["message"] == naming("w2", "SSH")
+    run("restore", "--dead-hosts", "m2,m3")
     assert (cluster.groups()["workers"], "w2" in cluster.kube.of("Node")) == (["w1", "w2"], True)
 
 
@@ -118,6 +118,6 @@ def test_an_etcd_that_panics_on_a_learner_in_its_log_is_named_before_the_stop(bu
     cluster.version = "3.4.13"
     cluster.fails["etcd"] = "panic: unknown ConfChange Type"
     cluster.power_off("m2", "m3")
-    error = run("restore", "--dead", "m2,m3", code=9)
+    error = run("restore", "--dead-hosts", "m2,m3", code=9)
     assert f"{error['message']}\n{error['hint']}" == naming("learner", "3.4.14")
     assert (ETCD in cluster.machines["m1"].units, cluster.old_data("m1")) == (True, [])

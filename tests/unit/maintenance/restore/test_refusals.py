@@ -36,7 +36,7 @@ def refused(cluster: RestorableCluster, code: int, *argv: object) -> dict[str, A
 def test_a_cluster_with_quorum_is_refused(cluster: RestorableCluster) -> None:
     assert refused(cluster, 5)["hint"] == naming("--snapshot")
     cluster.power_off("m3")
-    assert refused(cluster, 5, "--dead", "m3")["hint"] == naming("scaler remove-master m3 --dead --allow-even")
+    assert refused(cluster, 5, "--dead-hosts", "m3")["hint"] == naming("scaler remove-master m3 --dead --allow-even")
 
 
 def test_members_that_run_without_a_leader_are_refused(cluster: RestorableCluster) -> None:
@@ -70,15 +70,15 @@ def test_a_snapshot_of_another_cluster_or_of_an_empty_etcd_is_refused(cluster: R
 
 def test_exactly_the_silent_hosts_must_be_named_as_lost(cluster: RestorableCluster) -> None:
     cluster.power_off("m2", "m3")
-    assert refused(cluster, 4, "--dead", "m2")["hint"] == naming("--dead-hosts m2,m3")
-    assert refused(cluster, 4, "--dead", "m1,m2,m3")["message"] == naming("m1", "SSH")
-    assert refused(cluster, 3, "--dead", "m2,m3,w1")["message"] == naming("w1")
+    assert refused(cluster, 4, "--dead-hosts", "m2")["hint"] == naming("--dead-hosts m2,m3")
+    assert refused(cluster, 4, "--dead-hosts", "m1,m2,m3")["message"] == naming("m1", "SSH")
+    assert refused(cluster, 3, "--dead-hosts", "m2,m3,w1")["message"] == naming("w1")
 
 
 def test_a_host_without_ssh_that_a_survivor_reaches_is_not_lost(cluster: RestorableCluster) -> None:
     cluster.power_off("m3")
     cluster.fakes.ssh.machines["m2"].unreachable = True
-    assert refused(cluster, 4, "--dead", "m2,m3")["message"] == naming("m2", "m1", "10.0.0.2")
+    assert refused(cluster, 4, "--dead-hosts", "m2,m3")["message"] == naming("m2", "m1", "10.0.0.2")
 
 
 def test_a_job_is_refused(cluster: RestorableCluster, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -119,7 +119,7 @@ def test_a_member_that_forces_a_new_cluster_is_refused(cluster: RestorableCluste
 
 
 def test_a_rebuild_needs_a_host_on_standby(cluster: RestorableCluster) -> None:
-    argv = ("--snapshot", save(cluster), "--dead", "m1,m2,m3")
+    argv = ("--snapshot", save(cluster), "--dead-hosts", "m1,m2,m3")
     cluster.power_off("m1", "m2", "m3")
     assert refused(cluster, 4, *argv)["hint"] == naming("standby")
     assert refused(cluster, 3, *argv, "--standby", "w1")["message"] == naming("w1")

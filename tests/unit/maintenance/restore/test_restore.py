@@ -34,7 +34,7 @@ def test_a_start_leaves_a_lost_member_and_one_without_data_to_their_commands(bui
     cluster.power_off("m5")
     cluster.stop("m3", "m4")
     shutil.rmtree(cluster.data("m4"))
-    later = work_left("--dead", "m5", code=2)
+    later = work_left("--dead-hosts", "m5", code=2)
     assert [each.name for each in cluster.etcd.all if each.runs] == ["m1", "m2", "m3"]
     assert (later["m4"], later["m5"]) == (naming("remove-master m4"), naming("remove-master m5", "--dead"))
     assert (cluster.harm, unfinished()) == ([], [])
@@ -46,7 +46,7 @@ def test_the_survivor_continues_with_its_writes_at_a_higher_revision(build: Buil
     cluster.version = version
     cluster.write("acknowledged")
     cluster.power_off("m1", "m2")
-    data = run("restore", "--dead", "m1,m2")
+    data = run("restore", "--dead-hosts", "m1,m2")
     assert_serves(cluster, ["m3"])
     assert "acknowledged" in cluster.kube.of("Namespace")
     assert cluster.etcd.revision > 10**9
@@ -61,7 +61,7 @@ def test_the_survivor_with_the_newest_log_is_the_source(build: Build) -> None:
     cluster.stop("m1")
     cluster.write("not-on-m1")
     cluster.power_off("m3", "m4", "m5")
-    assert run("restore", "--dead", "m3,m4,m5")["plan"]["restore"]["source"] == "m2"
+    assert run("restore", "--dead-hosts", "m3,m4,m5")["plan"]["restore"]["source"] == "m2"
     assert_serves(cluster, ["m1", "m2"])
     assert "not-on-m1" in cluster.kube.of("Namespace")
 
@@ -79,7 +79,7 @@ def test_an_emptied_first_member_gets_the_data_of_the_others(build: Build) -> No
 def test_an_external_etcd_continues_from_its_survivor(build: Build) -> None:
     cluster = build(masters=2, etcd=3)
     cluster.power_off("e1", "e3")
-    assert run("restore", "--dead", "e1,e3")["later"]["etcd"] == naming("add-etcd")
+    assert run("restore", "--dead-hosts", "e1,e3")["later"]["etcd"] == naming("add-etcd")
     assert_serves(cluster, ["m1", "m2"], ["e2"])
 
 
@@ -165,7 +165,7 @@ def test_a_lost_control_plane_is_rebuilt_on_standby(
     cluster.write("shop")
     snapshot = [] if dead == "m1" else ["--snapshot", save(cluster)]
     cluster.power_off(*dead.split(","))
-    data = run("restore", "--dead", dead, *snapshot)
+    data = run("restore", "--dead-hosts", dead, *snapshot)
     assert_serves(cluster, masters, members)
     assert set(data["added"]) == {"m4", "e4"} - set(cluster.groups()["standby"]) == {*masters, *members} - {"m1", "e1"}
     assert "shop" in cluster.kube.of("Namespace")
@@ -189,7 +189,7 @@ def test_a_lost_host_that_returns_before_the_stop_ends_the_run(build: Build) -> 
     cluster = build()
     cluster.power_off("m2", "m3")
     cluster.heard.append(lambda _: cluster.machines["m2"].units.add(ETCD))
-    assert run("restore", "--dead", "m2,m3", code=9)["message"] == naming("m2", "10.0.0.2")
+    assert run("restore", "--dead-hosts", "m2,m3", code=9)["message"] == naming("m2", "10.0.0.2")
     assert (cluster.machines["m1"].units >= {ETCD, APISERVER}, cluster.old_data("m1")) == (True, [])
 
 
@@ -213,7 +213,7 @@ def test_the_lease_and_the_journals_of_a_snapshot_block_nothing(build: Build) ->
 def test_a_new_master_at_a_fenced_address_lifts_that_fence(build: Build) -> None:
     cluster = build("m4")
     cluster.power_off("m2", "m3")
-    run("restore", "--dead", "m2,m3")
+    run("restore", "--dead-hosts", "m2,m3")
     cluster.off.clear()
     cluster.fences["m1"].append("10.0.0.4")
     with fenced.path_of(cluster.context.cluster).open("a") as file:
@@ -227,7 +227,7 @@ def test_a_new_master_at_a_fenced_address_lifts_that_fence(build: Build) -> None
 
 def test_a_restore_that_leaves_the_workers_without_an_endpoint_is_not_done(build: Build) -> None:
     build(balancers=0, vip=False, api_endpoint="10.0.0.1:6443").power_off("m1", "m2")
-    assert work_left("--dead", "m1,m2", code=2)["api_endpoint"] == naming("set-endpoint --address 10.0.0.3:6443")
+    assert work_left("--dead-hosts", "m1,m2", code=2)["api_endpoint"] == naming("set-endpoint --address 10.0.0.3:6443")
 
 
 def test_a_host_on_standby_that_is_off_leaves_nothing_undone(build: Build) -> None:
@@ -238,7 +238,7 @@ def test_a_host_on_standby_that_is_off_leaves_nothing_undone(build: Build) -> No
 
 def test_the_lost_hosts_are_not_listed_as_done(build: Build) -> None:
     build().power_off("m2", "m3")
-    assert "done: m1 (" in invoke_cli("restore", "--dead", "m2,m3", "--yes").output
+    assert "done: m1 (" in invoke_cli("restore", "--dead-hosts", "m2,m3", "--yes").output
 
 
 def test_an_inventory_from_before_the_snapshot_is_still_refused(build: Build) -> None:
@@ -266,5 +266,5 @@ def test_selinux_on_a_rebuilt_load_balancer_is_a_warning(build: Build) -> None:
     snapshot = save(cluster)
     cluster.power_off("m1", "m2", "m3")
     cluster.lb_hosts.facts["m4"] = {"selinux": {"confined": ["keepalived"], "ports": {"http_port_t": ["80"]}}}
-    data = run("restore", "--dead", "m1,m2,m3", "--snapshot", snapshot)
+    data = run("restore", "--dead-hosts", "m1,m2,m3", "--snapshot", snapshot)
     assert naming("m4", "setsebool -P keepalived_connect_any on") in data["plan"]["warnings"]

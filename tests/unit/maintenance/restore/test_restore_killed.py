@@ -41,7 +41,7 @@ def test_killed_at_each_event_the_restore_is_finished(build: Build, case: str, s
     for number in count(1, stride):
         cluster = build("m4", "e4", **shape) if "rebuild" in case else build(**shape)
         cluster.write("before")
-        argv = ["restore", "--dead", dead, *(["--snapshot", save(cluster)] if from_file else [])]
+        argv = ["restore", "--dead-hosts", dead, *(["--snapshot", save(cluster)] if from_file else [])]
         cluster.power_off(*filter(None, dead.split(",")))
         if not (event := kill_at(number, cluster, argv)):
             break
@@ -75,7 +75,7 @@ def test_killed_after_its_last_step_the_restore_is_not_repeated(build: Build) ->
 def test_lost_hosts_that_return_after_a_kill_are_members_again(build: Build, event: str) -> None:
     cluster = build()
     cluster.power_off("m2", "m3")
-    assert kill_at(event, cluster, ["restore", "--dead", "m2,m3"])
+    assert kill_at(event, cluster, ["restore", "--dead-hosts", "m2,m3"])
     cluster.off.clear()
     for machine in cluster.fakes.ssh.machines.values():
         machine.unreachable = False
@@ -88,7 +88,7 @@ def test_a_restore_that_failed_late_does_not_replace_the_data_of_a_grown_cluster
     cluster = build("m4", masters=2)
     cluster.power_off("m2")
     cluster.kube.pod_starts = lambda _: False
-    run("restore", "--dead", "m2", code=9)
+    run("restore", "--dead-hosts", "m2", code=9)
     cluster.kube.pod_starts = lambda _: True
     run("add-master", "m4", "--allow-even")
     assert run("restore")["plan"]["restore"]["way"] == "start"

@@ -26,7 +26,7 @@ def restore_without_m1(cluster: RestorableCluster, code: int = 0, **fields: Any)
     cluster.kube.add("ConfigMap", ENDPOINT, "kube-system", data=data, **fields)
     snapshot = save(cluster)
     cluster.power_off("m1")
-    return work_left("--snapshot", snapshot, "--dead", "m1", code=code)
+    return work_left("--snapshot", snapshot, "--dead-hosts", "m1", code=code)
 
 
 def test_an_object_that_names_a_lost_master_gets_the_endpoint(build: Build) -> None:
