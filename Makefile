@@ -120,7 +120,7 @@ $(LINTED)/roles: $(BIN)/.installed $(wildcard .ansible-lint* $(shell find playbo
 	ANSIBLE_ROLES_PATH=playbooks/roles $(BIN)/ansible-lint --offline --profile production playbooks
 	@mkdir -p $(@D) && touch $@
 
-## make long    the other scenarios that have not passed on this commit; PART="verify jobs" ALL=1 SINCE=COMMIT (takes root)
+## make long    the other tests that have not passed on this commit; PART="verify jobs" ALL=1 SINCE=COMMIT (takes root)
 long: PACKAGES += $(OLD) buildah chromium ipmitool qemu-system-x86
 long: export SCALER_TEST_KUBERNETES ?= newest
 long: $(BIN)/.installed packages

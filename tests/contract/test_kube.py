@@ -32,6 +32,7 @@ class TestFake(Contract):
 
 
 @pytest.mark.cloud
+@pytest.mark.gate
 class TestServer(Contract):
     @pytest.fixture
     def kube(self, api_server: ApiServer) -> Kube:

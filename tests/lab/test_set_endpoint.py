@@ -72,7 +72,7 @@ def adopted_cluster(layout: LabLayout, home: Path) -> Iterator[MovingCluster]:
         yield MovingCluster(Lab(foreign.NAME), home / "prod", found.environment)
 
 
-@pytest.fixture(scope="module", params=["own", *(pytest.param(each, marks=pytest.mark.long) for each in OTHERS)])
+@pytest.fixture(scope="module", params=["own", *OTHERS])
 def kind(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 

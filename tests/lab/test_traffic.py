@@ -23,7 +23,7 @@ pytestmark = pytest.mark.lab
 def site(cluster: Cluster) -> Iterator[Site]:
     with pooled(cluster) as pool:
         pool.begins_with("n1", brought=("n2", "n3"))
-        # Another lab runs beside this one.
+        # Another lab may run beside this one.
         with running_site(cluster, rate=5) as running:
             yield running
 

@@ -4,6 +4,8 @@ files:
   /etc/containerd/certs.d/scaler.local/hosts.toml:
     text: |
       server = "http://scaler.local:5000"
+
+      [host."http://scaler.local:5000"]
   /etc/containerd/config.toml:
     text: |
       {% if has_containerd_2 %}
