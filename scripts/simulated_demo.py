@@ -15,15 +15,11 @@ from scaler.cli.main import app
 from scaler.errors import StepError
 from scaler.gateways.clock import SystemClock
 from scaler.install import settings_record
-from scaler.jobs.schedule import systemd
 from tests.fakes.coredns import FakeCoreDns
 from tests.fakes.whole_cluster import WholeCluster
 from tests.unit.cli.commands import opened, run_json
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from datetime import datetime
-
     from tests.fakes.control_plane import Machine
 
 NAME = "simulated"
@@ -67,7 +63,6 @@ def main(reports: Path) -> None:
         cluster = DemoCluster(directory)
         opened(cluster, patched, directory)
         patched.setattr(SystemClock, "now", cluster.clock.now)
-        patched.setattr(systemd, "elapses", _elapses_without_systemd)
 
         _heading("Add two workers")
         _step("add-node", "w4", "w5", "--yes")
@@ -91,10 +86,6 @@ def main(reports: Path) -> None:
 
         _heading("List what was done")
         _step("runs", "list")
-
-
-def _elapses_without_systemd(expressions: Iterable[str], after: datetime, count: int = 1) -> dict[str, list[datetime]]:
-    return {expression: systemd.compute_times(expression, after, count) for expression in expressions}
 
 
 def _heading(text: str) -> None:

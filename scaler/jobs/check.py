@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 import shutil
-from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import chain
 from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo
 
-from oncalendar import BaseIterator, OnCalendarError
+from oncalendar import BaseIterator
 
 from scaler.app.workers.scale import find_pool
 from scaler.errors import InputError
-from scaler.gateways.local import units
 from scaler.jobs import config_file, due, secrets
 from scaler.jobs.actions import AddNode, Reboot, RemoveNode, Scale, VerifyNodes
-from scaler.jobs.schedule import formats, systemd
+from scaler.jobs.schedule import formats
 from scaler.jobs.targets import Mail
 from scaler.model.clouds import BINARY
 from scaler.model.findings import Finding
@@ -95,18 +93,14 @@ def _schedule_problems(named: NamedJob, now: datetime) -> Iterator[str]:
     start = now.astimezone(ZoneInfo(named.time_zone)).replace(tzinfo=UTC)
     try:
         expressions = formats.for_systemd(job.schedule)
-        if (units.systemd_version() or 0) >= units.OLDEST_SYSTEMD and not all(map(due.is_known_syntax, expressions)):
-            expressions = tuple(map(systemd.normalize, expressions))
     except InputError as e:
         yield e.message
         return
-    # The library lacks some of systemd's syntax.
-    with suppress(OnCalendarError):
-        if not any(next(BaseIterator(each, start), None) for each in expressions):
-            yield f"schedule {job.schedule!r} has no time in the future"
-        elif (job.window or job.skip_dates) and not next(due.times(named, now), None):
-            where = "inside its window" if job.window else "outside its skip_dates"
-            yield f"schedule {job.schedule!r} is never due {where}"
+    if not any(next(BaseIterator(each, start), None) for each in expressions):
+        yield f"schedule {job.schedule!r} has no time in the future"
+    elif (job.window or job.skip_dates) and not next(due.times(named, now), None):
+        where = "inside its window" if job.window else "outside its skip_dates"
+        yield f"schedule {job.schedule!r} is never due {where}"
 
 
 def _limit_problems(job: Job) -> Iterator[str]:

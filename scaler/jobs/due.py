@@ -1,17 +1,16 @@
 """Compute when a job runs, by its schedule, window and dates, and whether a later job has superseded it.
 
-This needs no systemd, which the pod of a CronJob lacks. Schedules are read on the wall clock of the job's time zone.
+Schedules are read on the wall clock of the job's time zone.
 """
 
 from __future__ import annotations
 
-from contextlib import suppress
 from datetime import UTC, datetime, time, timedelta
 from functools import cache
 from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo
 
-from oncalendar import BaseIterator, OnCalendarError
+from oncalendar import BaseIterator
 
 from scaler.errors import InputError
 from scaler.jobs import dates
@@ -33,30 +32,13 @@ _CLOCK_SKEW = timedelta(seconds=30)
 _TRIES = 800
 
 
-def is_known_syntax(expression: str) -> bool:
-    """Return whether the library reads this calendar expression; it lacks some of systemd's syntax."""
-    try:
-        BaseIterator(expression, datetime.min.replace(tzinfo=UTC))
-    except OnCalendarError:
-        return False
-    return True
-
-
 @cache
 def _expressions(text: str) -> tuple[str, ...]:
-    """Return a schedule in the syntax of the library; nothing if its times cannot be computed."""
-    with suppress(InputError):
-        expressions = formats.for_systemd(text)
-        if not all(map(is_known_syntax, expressions)):
-            expressions = tuple(map(systemd.normalize, expressions))
-        if all(map(is_known_syntax, expressions)):
-            return expressions
-    return ()
-
-
-def is_computable(named: NamedJob) -> bool:
-    """Return whether this module knows the job's times; only systemd reads fractions of seconds, for example."""
-    return bool(_expressions(named.job.schedule))
+    """Return a schedule as calendar expressions; none if it is invalid, so that it stops no other job."""
+    try:
+        return formats.for_systemd(text)
+    except InputError:
+        return ()
 
 
 def _wall_clock(named: NamedJob, moment: datetime) -> datetime:

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime
-from functools import partial
 from typing import TYPE_CHECKING
 
 from cronsim import CronSim, CronSimError
 
 from scaler.errors import InputError
-from scaler.jobs.schedule.systemd import normalize
+from scaler.jobs.schedule import systemd
 from scaler.jobs.schedule.time_zones import zones
 
 if TYPE_CHECKING:
@@ -27,16 +26,11 @@ _SHORTHANDS = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
 }
-# Examples: "Mon..Fri *-*-* 20:00:00", "*-01,07-* 00/6:15:00".
-_NORMALIZED = re.compile(
-    r"(?:(?P<week>\S+) )?\*-(?P<month>[^-~]+)-(?P<day>[^-~]+) (?P<hour>[^:]+):(?P<minute>[^:]+):00"
-)
-_ITEM = re.compile(r"(\d+)(?:\.\.(\d+))?(?:/(\d+))?")
-_DAY_NAME = re.compile("|".join(_WEEKDAYS))
 _MINUTES = range(60)
 _HOURS = range(24)
 _DAYS = range(1, 32)
 _MONTHS = range(1, 13)
+_YEARS = range(1970, 2200)
 # CronSim needs a start, even if it only parses.
 _ANY_TIME = datetime(2026, 1, 1, tzinfo=UTC)
 
@@ -49,6 +43,7 @@ def for_systemd(schedule: str) -> tuple[str, ...]:
     last_word = schedule.rsplit(maxsplit=1)[-1]
     if last_word in zones():
         raise InputError(f"schedule {schedule!r} has a time zone of its own", hint=f"set time_zone: {last_word}")
+    systemd.parse(schedule)
     return (schedule,)
 
 
@@ -57,7 +52,7 @@ def for_cron(schedule: str) -> str:
     # Only for its errors.
     for_systemd(schedule)
     schedule = _expand_shorthand(schedule)
-    return schedule if _is_cron(schedule) else _calendar_to_cron(normalize(schedule))
+    return schedule if _is_cron(schedule) else _calendar_to_cron(schedule)
 
 
 def for_kubernetes(schedule: str) -> str:
@@ -131,27 +126,21 @@ def _calendar_list(values: Iterable[int], possible: range) -> str:
     return "*" if chosen == list(possible) else ",".join(f"{value:02}" for value in chosen)
 
 
-def _calendar_to_cron(normalized: str) -> str:
-    """Return a normalized calendar expression in cron's format; raises InputError if cron cannot express it."""
-    found = _NORMALIZED.fullmatch(normalized)
+def _calendar_to_cron(expression: str) -> str:
+    """Return a calendar expression in cron's format; raises InputError if cron cannot express it."""
+    fields = systemd.parse(expression)
+    days = _cron_list(fields.days, _DAYS)
+    # oncalendar has Monday as 0.
+    weekdays = _cron_list((day + 1 for day in fields.weekdays), range(1, 8))
     # If both the day and the weekday are set, systemd runs on days that match both, and cron on either.
-    if not found or (found["week"] and found["day"] != "*"):
-        raise InputError(f"cron cannot express {normalized!r}")
-    fields = []
-    for name, possible in {"minute": _MINUTES, "hour": _HOURS, "day": _DAYS, "month": _MONTHS}.items():
-        fields.append(_ITEM.sub(partial(_cron_range, highest=possible[-1]), found[name]))
-    # systemd's week ends with Sunday, so a range needs that day as 7.
-    weekdays = _DAY_NAME.sub(lambda day: str(_WEEKDAYS.index(day[0]) or 7), found["week"] or "*")
-    return " ".join([*fields, weekdays.replace("..", "-")])
-
-
-def _cron_range(item: re.Match[str], highest: int) -> str:
-    """Return an item of systemd, like ``08..17`` or ``00/6``, for cron, where a step needs a range."""
-    first, last, step = item.groups()
-    text = str(int(first))
-    if last or step:
-        text += f"-{int(last or highest)}"
-    return f"{text}/{step}" if step else text
+    has_both = "*" not in {days, weekdays}
+    has_last_day = not fields.days.issubset(_DAYS)
+    if has_both or has_last_day or fields.seconds != {0} or not fields.years.issuperset(_YEARS):
+        raise InputError(f"cron cannot express {expression!r}")
+    minutes = _cron_list(fields.minutes, _MINUTES)
+    hours = _cron_list(fields.hours, _HOURS)
+    months = _cron_list(fields.months, _MONTHS)
+    return f"{minutes} {hours} {days} {months} {weekdays}"
 
 
 def _cron_list(values: Iterable[int], possible: range) -> str:

@@ -7,10 +7,10 @@ from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 from zoneinfo import ZoneInfo, available_timezones
 
-from scaler.jobs.schedule.systemd import TIMER_DELAY
+from scaler.jobs.schedule.systemd import TIMER_DELAY, elapses
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Iterator, Sequence
 
 UTC_NAMES = frozenset({"UTC", "Etc/UTC", "Etc/UCT", "Etc/Universal", "Etc/Zulu", "UCT", "Universal", "Zulu"})
 # The number of years for which clock changes are computed. Later ones are uncertain, since time zones change.
@@ -66,35 +66,26 @@ def _moment_of_change(zone: ZoneInfo, low: datetime, high: datetime) -> datetime
     return high.replace(microsecond=0)
 
 
-def catch_up_times(
-    expressions: Sequence[str],
-    zone: str,
-    after: datetime,
-    next_time: Callable[[str, datetime], datetime | None],
-    years: int = YEARS,
-) -> tuple[str, ...]:
-    """Return a calendar expression for the end of each gap in which one of ``expressions`` would be due.
-
-    ``next_time`` returns the next time of an expression after a moment.
-    """
+def catch_up_times(expressions: Sequence[str], zone: str, after: datetime, years: int = YEARS) -> tuple[str, ...]:
+    """Return a calendar expression for the end of each gap in which one of ``expressions`` would be due."""
 
     def skips_a_time(gap: Gap) -> bool:
-        return any(_needs_catch_up(expression, gap, next_time) for expression in expressions)
+        return any(_needs_catch_up(expression, gap) for expression in expressions)
 
     missed = filter(skips_a_time, _cached_gaps(zone, after, years))
     return tuple(f"{gap.end:%Y-%m-%d %H:%M:%S} {zone}" for gap in missed)
 
 
-def _needs_catch_up(expression: str, gap: Gap, next_time: Callable[[str, datetime], datetime | None]) -> bool:
+def _needs_catch_up(expression: str, gap: Gap) -> bool:
     """Return whether ``expression`` is due in ``gap``, and not again within an hour after it."""
     # Local times are read as UTC, which skips nothing, so the times in the gap are found too.
     in_utc = f"{expression} UTC"
     start = gap.start.replace(tzinfo=UTC)
     end = gap.end.replace(tzinfo=UTC)
-    due = next_time(in_utc, start - _SECOND)
+    due = next(elapses(in_utc, start - _SECOND), None)
     if due is None or due >= end:
         return False
-    due_again = next_time(in_utc, end - _SECOND)
+    due_again = next(elapses(in_utc, end - _SECOND), None)
     return due_again is None or due_again - end > _HOUR
 
 

@@ -41,7 +41,7 @@ def states(known: ClusterJobs, now: datetime, directory: Path | None = None) -> 
         timers |= {unit.job: unit for unit in own if unit.path.suffix == ".timer"}
         services |= {unit.job: unit for unit in own if unit.path.suffix == ".service"}
     enabled = [named for named in known.jobs.named() if named.job.enabled]
-    wanted = calendars.of_jobs([named for named in enabled if named.name in timers], now)
+    wanted = {named.name: calendars.of_job(known, named, now, years=1) for named in enabled if named.name in timers}
     found: dict[str, TimerState] = dict.fromkeys(timers, "unneeded")
     for named in enabled:
         timer, unit = timers.get(named.name), services.get(named.name)

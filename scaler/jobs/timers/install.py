@@ -50,6 +50,7 @@ def changes(
     known: ClusterJobs, account: ServiceUser, directory: Path, now: datetime, moved_from: Path | None = None
 ) -> list[UnitChange]:
     """Return the changes after which ``directory`` has the units of all enabled jobs, and none of the others."""
+    units.require_systemd()
     own = installed.own_files(known.cluster, known.directory, directory, moved_from)
     wanted: dict[Path, str] = {}
     for named in known.enabled:

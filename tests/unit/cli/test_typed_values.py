@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import shutil
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -165,15 +163,13 @@ def test_an_unknown_pool_is_a_mistake_that_stops_no_other_job(place: Path) -> No
     scaler(place, "job", "list")
 
 
-def test_job_list_starts_no_process_for_each_job(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    program = place / "systemd-analyze"
-    program.write_text(f'#!/bin/sh\necho >> {place}/calls\nexec {shutil.which(program.name)} "$@"\n')
-    program.chmod(0o755)
-    monkeypatch.setenv("PATH", str(place), prepend=os.pathsep)
+def test_the_times_of_jobs_need_no_program(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", str(place))
     jobs = "".join(f"  j{n}: {{schedule: '{n} 12 * * *', action: {{do: status}}}}\n" for n in range(30))
     (place / "jobs.yaml").write_text(f"time_zone: Europe/Berlin\njobs:\n{jobs}")
     assert [int(each["next"][14:16]) for each in scaler(place, "job", "list")["jobs"]] == list(range(30))
-    assert len((place / "calls").read_text()) <= 4
+    assert len(scaler(place, "job", "next", "j7", "--count", "3")["times"]["j7"]) == 3
+    assert "*-*-* 12:07:00 Europe/Berlin" in str(scaler(place, "job", "show", "j7"))
 
 
 @pytest.mark.parametrize("file", ["group_vars/all.yml", "scaler.yml"])

@@ -270,9 +270,9 @@ def test_cron_runs_the_jobs_of_the_example_at_their_times(place: Path, monkeypat
     assert [line.partition(" env ")[0] for line in lines if not line.startswith("#")] == [
         "0 20 * * 1-5",
         "0 6 * * 1-5",
-        "15 0-23/6 * * *",
+        "15 0,6,12,18 * * *",
         "0 9 * * 1-5",
-        "0-59/15 * * * *",
+        "0,15,30,45 * * * *",
     ]
 
 

@@ -1,4 +1,4 @@
-"""Jobs on a machine whose systemd lacks options and directives of later versions."""
+"""Jobs on a machine whose systemd lacks directives of later versions."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from scaler.errors import InputError
 from scaler.gateways.local import units
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
-from scaler.jobs.timers import calendars, install
+from scaler.jobs.timers import install
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -26,7 +26,6 @@ pytestmark = pytest.mark.system
 OLD = """#!/bin/sh
 case "$*" in
 --version) echo "systemd {version} ({version}-82.el8)";;
-*--base-time*|*--iterations*) echo "systemd-analyze: unrecognized option" >&2; exit 1;;
 *) exec {real} "$@";;
 esac
 """
@@ -45,35 +44,9 @@ def downgrade(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Calla
     units.systemd_version.cache_clear()
 
 
-def known(directory: Path, schedule: str = "daily", **more: Any) -> service.ClusterJobs:
-    job = {"schedule": schedule, "action": {"do": "status"}, "time_zone": "Europe/Berlin", **more}
+def known(directory: Path, **more: Any) -> service.ClusterJobs:
+    job = {"schedule": "daily", "action": {"do": "status"}, "time_zone": "Europe/Berlin", **more}
     return service.ClusterJobs("prod", directory, Jobs.model_validate({"jobs": {"status": job}}))
-
-
-@pytest.mark.parametrize(
-    "schedule",
-    [
-        "Mon..Fri 20:00",
-        "30 2 * * *",
-        "0 6 1 * 1",
-        "weekly",
-        "*-*-* 00/6:15",
-        "Sun *-*~7/1 02:30",
-        "2026-03-28 12:00:30",
-    ],
-)
-def test_systemd_239_has_the_same_times(tmp_path: Path, downgrade: Callable[[int], None], schedule: str) -> None:
-    jobs = known(tmp_path, schedule)
-
-    def times() -> list[list[datetime]]:
-        # Before the clock skips an hour, and before it repeats one.
-        starts = (datetime(2026, 3, 27, 12, tzinfo=UTC), datetime(2026, 10, 23, 12, tzinfo=UTC))
-        return [calendars.next_times(jobs, jobs.find("status"), now, 6) for now in starts]
-
-    expected = times()
-    downgrade(239)
-    assert times() == expected
-    assert expected[0]
 
 
 def test_an_older_systemd_is_refused_with_its_version(tmp_path: Path, downgrade: Callable[[int], None]) -> None:

@@ -11,8 +11,6 @@ from hypothesis import strategies as st
 from scaler.errors import InputError
 from scaler.jobs.schedule import formats, systemd, time_zones
 
-pytestmark = pytest.mark.system
-
 BERLIN = "Europe/Berlin"
 NEW_YEAR = datetime(2026, 1, 1, tzinfo=UTC)
 
@@ -22,17 +20,13 @@ def utc(text: str) -> datetime:
 
 
 def next_elapses(expression: str, after: datetime, count: int = 1) -> list[datetime]:
-    return systemd.elapses([expression], after, count)[expression]
-
-
-def following(expression: str, after: datetime) -> datetime | None:
-    return next(iter(next_elapses(expression, after)), None)
+    return list(islice(systemd.elapses(expression, after), count))
 
 
 def times(schedule: str, zone: str, after: datetime, count: int, *, catch_up: bool = False) -> list[datetime]:
     plain = formats.for_systemd(schedule)
     every = [*systemd.in_zone(plain, zone)]
-    every += time_zones.catch_up_times(plain, zone, after, following) if catch_up else []
+    every += time_zones.catch_up_times(plain, zone, after) if catch_up else []
     return sorted({time for each in every for time in next_elapses(each, after, count)})[:count]
 
 
@@ -61,6 +55,9 @@ def test_cron_means_to_systemd_what_it_means_to_cron(fields: tuple[str, ...]) ->
         ("a b c d e", "schedule"),
         ("Mon 02:30 Europe/Berlin", "time zone of its own"),
         ("*-*-* 02:30 UTC", "time zone of its own"),
+        ("*:0/90", "0/90 is too large"),
+        ("02:30:00.5", "Bad second"),
+        ("*-*~1..6/2", "list its values"),
     ],
 )
 def test_an_invalid_schedule_is_refused(schedule: str, message: str) -> None:
@@ -70,7 +67,7 @@ def test_an_invalid_schedule_is_refused(schedule: str, message: str) -> None:
 
 def test_a_schedule_that_systemd_rejects_is_refused() -> None:
     with pytest.raises(InputError, match=r"'every now and then'.* systemd"):
-        systemd.check("every now and then", formats.for_systemd("every now and then"))
+        formats.for_systemd("every now and then")
 
 
 def test_a_past_date_has_no_next_time() -> None:
@@ -95,10 +92,14 @@ def test_a_time_that_exists_twice_is_run_once(schedule: str) -> None:
     assert due == [utc("2026-10-25T00:30"), utc("2026-10-26T01:30")]
 
 
+def test_no_next_time_is_in_the_past_while_the_clock_repeats_an_hour() -> None:
+    assert times("02:30", BERLIN, utc("2026-10-25T01:10"), 1) == [utc("2026-10-26T01:30")]
+
+
 def test_a_schedule_for_every_few_minutes_needs_no_catching_up() -> None:
     for schedule in ("*/7 * * * *", "15 * * * *", "*:0/10"):
         plain = formats.for_systemd(schedule)
-        assert time_zones.catch_up_times(plain, BERLIN, NEW_YEAR, following) == ()
+        assert time_zones.catch_up_times(plain, BERLIN, NEW_YEAR) == ()
 
 
 def test_a_schedule_that_is_not_due_in_that_hour_needs_no_catching_up() -> None:
@@ -109,7 +110,7 @@ def test_a_schedule_that_is_not_due_in_that_hour_needs_no_catching_up() -> None:
         ("30 2 * * 1", BERLIN),
     ):
         plain = formats.for_systemd(schedule)
-        assert time_zones.catch_up_times(plain, zone, NEW_YEAR, following) == (), (schedule, zone)
+        assert time_zones.catch_up_times(plain, zone, NEW_YEAR) == (), (schedule, zone)
 
 
 @pytest.mark.parametrize(
