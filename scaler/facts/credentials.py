@@ -8,8 +8,8 @@ import re
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-import yaml
-
+from scaler.errors import InputError
+from scaler.gateways.local import safe_yaml
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 from scaler.pki import bundles
@@ -40,7 +40,6 @@ ETCD_DIRECTORIES = ("/etc/etcd", "/opt/etcd", "/etc/ssl/etcd")
 OTHER_DIRECTORIES = ("/home/*/.kube", "/etc/kubeasz", "/opt/k8s", *ETCD_DIRECTORIES, "/etc/calico")
 _SECRET_FIELDS = ("client-key-data", "client-key", "token", "tokenFile", "password", "exec", "auth-provider")
 _KEY_MARKER = "PRIVATE KEY-----"
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
 class _CredentialFiles(Value):
@@ -173,12 +172,12 @@ def _is_ca_key(path: str, files: Mapping[str, str]) -> bool:
 def _parse_kubeconfig(path: str, text: str, files: Mapping[str, str]) -> _Kubeconfig | None:
     """Parse ``text`` as a kubeconfig; return None if it is not a valid kubeconfig."""
     try:
-        parsed = yaml.load(text, Loader=_LOADER)  # noqa: S506 - _LOADER is CSafeLoader or SafeLoader
+        parsed = safe_yaml.load(path, text)
         if not isinstance(parsed, dict) or parsed.get("kind") != "Config":
             return None
         clusters = [dict(each["cluster"] or {}) for each in parsed.get("clusters") or ()]
         users = [dict(each.get("user") or {}) for each in parsed.get("users") or ()]
-    except (yaml.YAMLError, KeyError, TypeError, ValueError, AttributeError):
+    except (InputError, KeyError, TypeError, ValueError, AttributeError):
         return None
     directory = PurePosixPath(path).parent
     return _Kubeconfig(

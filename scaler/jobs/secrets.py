@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
+from scaler.gateways.local.text import encoding_of
 from scaler.jobs.actions import Reboot
 from scaler.model.redaction import SECRETS
 from scaler.model.redaction.commands import words_of
@@ -27,7 +28,8 @@ def read(secret: Secret) -> str:
         with path.open("rb") as file:
             if os.fstat(file.fileno()).st_mode & stat.S_IROTH:
                 raise InputError(f"{path} is world-readable", hint=f"chmod o-r {path}")
-            text = file.read().decode("utf-8").strip()
+            data = file.read()
+        text = data.decode(encoding_of(data)).strip()
     except OSError as e:
         raise InputError(f"the secret in {path} cannot be read: {e.strerror}") from e
     except UnicodeDecodeError:

@@ -22,7 +22,6 @@ TABLE = assets.PLAYBOOKS / "roles" / "cluster" / "defaults" / "main.yml"
 DEFAULT = "debian"
 # The oldest Python on which scripts and modules run.
 PYTHON = "3.6"
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
 class OperatingSystem(Value):
@@ -54,7 +53,7 @@ class OperatingSystem(Value):
 @cache
 def systems() -> dict[str, OperatingSystem]:
     """Return the table, read once."""
-    parsed = yaml.load(TABLE.read_text(encoding="utf-8"), Loader=_LOADER)  # noqa: S506 - both loaders are safe
+    parsed = yaml.load(TABLE.read_text(encoding="utf-8"), Loader=yaml.CSafeLoader)
     return {name: OperatingSystem.model_validate(row) for name, row in parsed["_operating_systems"].items()}
 
 

@@ -17,7 +17,6 @@ from scaler.model.base import Value
 
 Unknown = Literal["fatal", "ignored"]
 # The C loader is faster: every run reads the table, also runs of Ansible that only render templates.
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
 class VersionRow(Value):
@@ -120,7 +119,7 @@ class VersionTable(Value):
 def facts() -> VersionTable:
     """Return the table, read once."""
     text = files("scaler.model").joinpath("versions.yaml").read_text(encoding="utf-8")
-    return VersionTable.model_validate(yaml.load(text, Loader=_LOADER))  # noqa: S506 - both loaders are safe
+    return VersionTable.model_validate(yaml.load(text, Loader=yaml.CSafeLoader))
 
 
 Parts = tuple[int, ...]

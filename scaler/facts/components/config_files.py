@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING
 
 import yaml
 
+from scaler.errors import InputError
 from scaler.facts.components.model import ConfigFile, Location, Setting
+from scaler.gateways.local import safe_yaml
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _TABLE = re.compile(r"^\s*\[([^\[\]]+)\]")
 _KEY = re.compile(r"^\s*([\w.-]+|\"[^\"]+\"|'[^']+')\s*=\s*(.*?)\s*$")
 
@@ -21,7 +22,10 @@ def read_yaml(path: str, text: str) -> ConfigFile:
     """Return the fields of a YAML or JSON file; if it cannot be read, ``error`` has the reason."""
     place = Location(file=path)
     try:
-        root = yaml.compose(text, Loader=_LOADER)
+        safe_yaml.check_limits(path, text)
+        root = yaml.compose(text, Loader=safe_yaml.Loader)
+    except InputError as e:
+        return ConfigFile(place=place, error=f"cannot be read: {e.message}")
     except yaml.MarkedYAMLError as e:
         line = e.problem_mark.line + 1 if e.problem_mark else 0
         return ConfigFile(place=Location(file=path, line=line), error=f"is not YAML: {e.problem}")
@@ -42,10 +46,7 @@ def read_yaml(path: str, text: str) -> ConfigFile:
     )
 
 
-_MAX_DEPTH = 20
-
-
-def _fields(path: str, node: yaml.MappingNode, prefix: str = "", *, depth: int = 0) -> Iterator[Setting]:
+def _fields(path: str, node: yaml.MappingNode, prefix: str = "") -> Iterator[Setting]:
     for key, value in node.value:
         name = f"{prefix}{key.value}"
         place = Location(file=path, line=key.start_mark.line + 1)
@@ -55,9 +56,8 @@ def _fields(path: str, node: yaml.MappingNode, prefix: str = "", *, depth: int =
         elif isinstance(value, yaml.SequenceNode):
             text = ",".join(str(each.value) for each in value.value if isinstance(each, yaml.ScalarNode))
         yield Setting(name=name, value=text, source="field", place=place)
-        # An anchor can contain itself.
-        if isinstance(value, yaml.MappingNode) and depth < _MAX_DEPTH:
-            yield from _fields(path, value, f"{name}.", depth=depth + 1)
+        if isinstance(value, yaml.MappingNode):
+            yield from _fields(path, value, f"{name}.")
 
 
 def read_containerd(path: str, text: str) -> ConfigFile:

@@ -15,7 +15,7 @@ from scaler.errors import InputError
 from scaler.gateways.inventory import connections, variables
 from scaler.gateways.inventory.ini_file import IniFile, variables_of
 from scaler.gateways.inventory.yaml_file import pairs, value_of
-from scaler.gateways.local import safe_yaml, text
+from scaler.gateways.local import safe_yaml
 from scaler.model.redaction.forms import without_secret
 
 if TYPE_CHECKING:
@@ -135,7 +135,7 @@ class YamlDocument:
     """The nodes of a YAML file."""
 
     def __init__(self, path: Path, content: str) -> None:
-        self._path, self._content = path, content
+        self._path = path
         self.root = safe_yaml.compose(path, content)
 
     def variables(self, node: Any, what: str = "variables") -> list[WrittenVariable]:  # noqa: ANN401 - any kind of node
@@ -184,7 +184,7 @@ class YamlDocument:
         if node is not None and not isinstance(node, yaml.MappingNode) and node.tag != _NULL:
             given = node.value.partition("\n")[0] if isinstance(node, yaml.ScalarNode) else "a list"
             problem = f"expected the {what} as 'name: value', found {without_secret(given)!r}"
-            raise text.not_yaml(self._path, self._content, node.start_mark.line, problem)
+            raise InputError(f"{self._place(node)}: {problem}", hint=safe_yaml.SYNTAX_HINT)
 
     def _must_be_unique(self, items: list[tuple[Any, Any]], *, deep: bool) -> None:
         """Refuse a key that is defined twice, of which Ansible only warns."""

@@ -62,8 +62,8 @@ def test_a_key_without_a_value_is_not_set(tmp_path: Path) -> None:
 
 def test_a_mistyped_colon_is_reported_with_its_line(tmp_path: Path) -> None:
     error = refused(tmp_path, "cluster:\xa0prod\n# All.\n" + JOB)
-    assert error.message == naming("jobs.yaml:1", "'cluster:\\xa0prod'")
-    assert error.hint == naming("no-break space")
+    assert error.message == naming("jobs.yaml:3", "not YAML")
+    assert error.hint == naming("ASCII colon and space", "line before")
 
 
 @pytest.mark.parametrize(

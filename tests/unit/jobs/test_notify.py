@@ -13,7 +13,7 @@ import pytest
 from werkzeug import Response
 
 from scaler.errors import InputError, ScalerError, UnreachableError
-from scaler.jobs import notify
+from scaler.jobs import notify, secrets
 from scaler.jobs.history import JobRecord
 from scaler.jobs.targets import Mail, Webhook
 from tests.fakes.clock import BEGIN, FakeClock
@@ -126,6 +126,13 @@ def test_an_invalid_address_is_refused_and_not_printed(tmp_path: Path, url: str)
     with pytest.raises(InputError, match=r"/url\b.* https") as raised:
         notify.notify(webhook(tmp_path, "slack", url), RECORD, FakeClock())
     assert url not in raised.value.message
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_secret_is_read_as_powershell_writes_it(tmp_path: Path, encoding: str) -> None:
+    target = webhook(tmp_path, "slack", "x")
+    (tmp_path / "url").write_bytes("http://127.0.0.1/hook\r\n".encode(encoding))
+    assert secrets.read(target.url) == "http://127.0.0.1/hook"
 
 
 def test_a_world_readable_secret_is_refused(tmp_path: Path) -> None:

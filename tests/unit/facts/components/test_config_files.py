@@ -44,6 +44,11 @@ def test_json_is_read_as_well() -> None:
     assert [f.name for f in read_yaml("/k", '{"kind": "KubeletConfiguration", "maxPods": 110}').fields] == ["maxPods"]
 
 
+def test_yaml_over_a_limit_is_reported() -> None:
+    for text in ("a: &a\n  b: *a\n  c: *a\n", "a: " + "[" * 200 + "]" * 200):
+        assert "nested more than" in read_yaml("/k", text).error
+
+
 def test_invalid_yaml_is_reported_with_reason_and_line() -> None:
     file = read_yaml("/k", "a: 1\nb: [\n")
     assert file.error.startswith("is not YAML")

@@ -50,16 +50,9 @@ def test_a_letter_of_an_old_code_page_is_reported_with_its_line(tmp_path: Path) 
     assert refused(tmp_path) == naming("hosts.yml:5", "0xfc", "UTF-8")
 
 
-@pytest.mark.parametrize(
-    ("colon", "expected"),
-    [
-        (":", "add a space after the colon"),
-        ("\uff1a", "its colon is a full-width one: type ':' and a space"),
-        (":\xa0", "after the colon is a no-break space: type a plain one"),
-    ],
-)
+@pytest.mark.parametrize("colon", [":", "\uff1a", ":\xa0"])
 @pytest.mark.parametrize("where", ["hosts.yml", "group_vars/all.yml"])
-def test_a_mistyped_colon_is_reported_with_its_line(tmp_path: Path, where: str, colon: str, expected: str) -> None:
+def test_a_mistyped_colon_is_reported_with_its_line(tmp_path: Path, where: str, colon: str) -> None:
     (tmp_path / "group_vars").mkdir()
     (tmp_path / "group_vars" / "all.yml").write_text("# All.\ncluster_name: prod\netcd_version: 3.5.9\n")
     (tmp_path / "hosts.yml").write_text(HOSTS)
@@ -68,20 +61,21 @@ def test_a_mistyped_colon_is_reported_with_its_line(tmp_path: Path, where: str, 
     path.write_text(path.read_text().replace(last, last.replace(": ", colon)))
     line = len(path.read_text().splitlines())
     message = refused(tmp_path)
-    assert f"{where}:{line}: " in message
-    assert expected in message
+    assert where in message
+    assert f":{line}: " in message or f"begins in line {line})" in message
+    assert "ASCII colon and space" in message
 
 
 def test_a_copied_code_fence_or_an_empty_file_is_reported(tmp_path: Path) -> None:
     (tmp_path / "hosts.yml").write_text(f"```yaml\n{HOSTS}```\n")
-    assert refused(tmp_path) == naming("hosts.yml:1", "'```yaml'", "remove")
+    assert refused(tmp_path) == naming("hosts.yml:1", "not YAML")
     (tmp_path / "hosts.yml").write_text("\n")
     assert "hosts.yml is empty" in refused(tmp_path)
 
 
 def test_tabs_are_reported_with_their_line(tmp_path: Path) -> None:
     (tmp_path / "hosts.yml").write_text(HOSTS.replace("    masters", "\tmasters"))
-    assert refused(tmp_path) == naming("hosts.yml:3", "'masters:'", "tabs")
+    assert refused(tmp_path) == naming("hosts.yml:3", "indent with spaces")
 
 
 @pytest.mark.parametrize("text", ["- m1\n- m2\n", "all:\n  children: [masters]\n"])

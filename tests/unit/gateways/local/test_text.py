@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import codecs
+from contextlib import suppress
+from pathlib import Path
 
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from scaler.errors import InputError
 from scaler.gateways.local import text
 from tests.messages import naming
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
@@ -29,7 +30,15 @@ def test_a_file_past_the_limit_is_refused(tmp_path: Path) -> None:
         text.read(path)
 
 
-def test_a_mistyped_line_is_quoted_without_its_secret() -> None:
-    error = text.not_yaml("admin", "user:\n  client-key-data:LS0tLS1C\n", 1, "")
-    assert error.message == naming("admin:2", "'client-key-data:***'")
-    assert "LS0t" not in error.message
+@pytest.mark.parametrize("mark", [b"", codecs.BOM_UTF8])
+def test_another_encoding_is_refused_with_its_line(mark: bytes) -> None:
+    with pytest.raises(InputError) as refused:
+        text.decode(Path("jobs.yaml"), mark + "a: b\n\xfcber: c\n".encode("cp1252"))
+    assert refused.value.message == naming("jobs.yaml:2", "UTF-8", "0xfc")
+
+
+@settings(derandomize=True)
+@given(st.sampled_from([b"", codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF32_BE]), st.binary())
+def test_any_bytes_are_text_or_an_input_error(mark: bytes, data: bytes) -> None:
+    with suppress(InputError):
+        text.decode(Path("f"), mark + data).encode()
