@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import fcntl
-import os
 import threading
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from filelock import FileLock, Timeout
 from pydantic import ValidationError
 
 from scaler.autoscaler.model import State
@@ -30,11 +29,10 @@ def lock_server(cluster: str) -> Iterator[None]:
     """Prevent a second server of ``cluster`` on this machine. The lock ends with the process."""
     path = state_path(cluster).with_suffix(".lock")
     make_writable_dir(path.parent)
-    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    lock = FileLock(path)
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        os.close(descriptor)
+        lock.acquire(timeout=0)
+    except Timeout:
         raise LockedError(
             f"the autoscaler server for cluster {cluster} is already running on this machine",
             hint=f"stop that one first: systemctl stop scaler-autoscaler-{cluster}, or end its process",
@@ -42,7 +40,7 @@ def lock_server(cluster: str) -> Iterator[None]:
     try:
         yield
     finally:
-        os.close(descriptor)
+        lock.release()
 
 
 class StateFile:

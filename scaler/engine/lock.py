@@ -9,24 +9,25 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from filelock import BaseFileLock, FileLock, Timeout
 from pydantic import ValidationError
 
-from scaler.engine.journal import make_writable_dir, state_dir
+from scaler.engine.journal import is_open, make_writable_dir, state_dir
 from scaler.errors import InputError, LockedError
 from scaler.gateways.ansible import orphans
 from scaler.gateways.local.files import write_atomically
-from scaler.gateways.local.process import alive
 from scaler.gateways.local.scaler_process import JOB_VARIABLE
+from scaler.gateways.timeouts import scaled
 from scaler.model.holder import Holder
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from pathlib import Path
 
-_LOCKS = Path("/proc/locks")
+# ``inspect`` holds the lock for a moment.
+_WAIT_SECONDS = 0.2
 
 
 @dataclass
@@ -39,7 +40,7 @@ class _ClusterLock:
 
     def acquire(self) -> None:
         try:
-            self.file.acquire(timeout=0)
+            self.file.acquire(timeout=scaled(_WAIT_SECONDS))
         except Timeout:
             other = _read_holder(self.cluster)
             by_whom = other.sentence if other else "by a command that has just started"
@@ -115,21 +116,9 @@ def note_run(cluster: str, run: str) -> None:
 
 
 def inspect(cluster: str) -> Holder | None:
-    """Return the holder of the lock, or None; the lock is never acquired here, so no other command is refused."""
+    """Return the holder of the lock, or None; no other command is refused because of this."""
     holder = _read_holder(cluster)
-    return holder if holder and is_held(state_dir() / cluster / "lock", holder.pid) else None
-
-
-def is_held(lock: Path, pid: int) -> bool:
-    """Return whether a process has locked the file; without /proc/locks, whether the process ``pid`` is running."""
-    try:
-        file = lock.stat()
-        file_id = f"{os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino}"
-        locks = [line.split() for line in _LOCKS.read_text(encoding="ascii").splitlines()]
-    except FileNotFoundError:
-        return lock.exists() and alive(pid)
-    # Example: "1: FLOCK ADVISORY WRITE 1234 fd:01:5678 0 EOF"; a process that waits for the lock has "->" after "1:".
-    return any(file_id in fields for fields in locks if "->" not in fields)
+    return holder if holder and is_open(state_dir() / cluster / "lock") else None
 
 
 def _holder_path(cluster: str) -> Path:

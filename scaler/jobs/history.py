@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING, Literal
 from filelock import FileLock, Timeout
 from pydantic import Field, ValidationError, field_serializer
 
-from scaler.engine import lock
-from scaler.engine.journal import make_writable_dir, state_dir
+from scaler.engine.journal import is_open, make_writable_dir, state_dir
 from scaler.errors import AbortedError, BusyError, GuardError, NotNowError, ScalerError, UnmetError
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.timeouts import scaled
@@ -259,7 +258,7 @@ def has_unreported_end(cluster: str, job: str) -> bool:
 
 def _with_present_result(record: JobRecord) -> JobRecord:
     """Return ``record``, as interrupted if it says "running" and no process holds the job's lock."""
-    held = record.result == "running" and lock.is_held(directory(record.cluster, record.job) / "lock", record.pid)
+    held = record.result == "running" and is_open(directory(record.cluster, record.job) / "lock")
     return record if held else _as_interrupted(record)
 
 

@@ -11,10 +11,11 @@ from scaler.app.inventory import digests
 from scaler.app.offline import needs, without_vault
 from scaler.errors import InputError, IntegrityError, UnreachableError
 from scaler.gateways.inventory import node_inputs
-from scaler.gateways.local import image_archives, offline_archive, releases, skopeo, unnamed_files
+from scaler.gateways.local import image_archives, offline_archive, releases, skopeo
 from scaler.gateways.local.files import private_directory, sha256
 from scaler.gateways.local.store import Store, add_digests, cache_dir
 from scaler.gateways.meter import Meter
+from scaler.host import disk
 from scaler.model import imported_images
 from scaler.model.inventory import Settings
 from scaler.model.registries import merge_registries
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from scaler.gateways.local.store import Binary
     from scaler.model.inventory import Cluster
 
+_PARTIAL_PREFIX = ".scaler-export-"
 _NEEDS_INTERNET = f"run the export on a machine with internet access, without {releases.OFFLINE}"
 
 
@@ -46,7 +48,8 @@ def export(cluster: Cluster, needed: OfflineNeeds, target: Path, progress: Calla
         _must_be_replaceable(target)
         cache_dir().mkdir(parents=True, exist_ok=True)
         with (
-            unnamed_files.create(target.parent) as archive,
+            private_directory(target.parent, _PARTIAL_PREFIX) as partial,
+            (partial / target.name).open("wb") as archive,
             private_directory(cache_dir()) as scratch,
         ):
             content = _Content(cluster, scratch, progress)
@@ -60,7 +63,8 @@ def export(cluster: Cluster, needed: OfflineNeeds, target: Path, progress: Calla
                 digest.update(block)
                 archive.write(block)
             size = archive.tell()
-            unnamed_files.publish(archive, target, 0o644)
+            archive.close()
+            disk.move(archive.name, target)
     except OSError as e:
         hint = f"{target.parent} and {cache_dir()} must be writable directories with room for the archive"
         raise InputError(f"{target} cannot be written: {e.strerror or e}", hint=hint) from e

@@ -12,12 +12,12 @@ import resource
 import shlex
 import shutil
 from contextlib import ExitStack, suppress
+from tempfile import TemporaryFile
 from typing import IO, TYPE_CHECKING, NamedTuple
 
 from scaler.app.offline.needs import pinned_digests
 from scaler.errors import InputError, IntegrityError
-from scaler.gateways.local import unnamed_files
-from scaler.gateways.local.files import locked_directory, sha256
+from scaler.gateways.local.files import BLOCK, locked_directory, new_file, sha256
 from scaler.gateways.local.offline_archive import ArchiveReader
 from scaler.gateways.local.store import CACHE_VARIABLE, Store, add_digests
 from scaler.gateways.meter import Meter
@@ -84,7 +84,9 @@ def _stage(reader: ArchiveReader, root: Path, open_files: ExitStack, meter: Mete
     """Verify the whole archive; return the files that the store lacks, which have no names yet."""
     directory = _existing_directory(root)
     lacking = [path for path in reader.entries if not (root / path).exists()]
-    size = sum(reader.entries[path].size for path in lacking)
+    sizes = [reader.entries[path].size for path in lacking]
+    # Each file exists twice while it is copied into the store.
+    size = sum(sizes) + max(sizes, default=0)
     free = shutil.disk_usage(directory).free
     if size > free:
         raise InputError(
@@ -93,14 +95,14 @@ def _stage(reader: ArchiveReader, root: Path, open_files: ExitStack, meter: Mete
         )
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    staged = {path: open_files.enter_context(unnamed_files.create(directory)) for path in lacking}
+    staged: dict[str, IO[bytes]] = {}
+    for path in lacking:
+        staged[path] = open_files.enter_context(TemporaryFile(dir=directory))  # noqa: SIM115 - the caller closes it
     meter.expect(sum(entry.size for entry in reader.entries.values()))
     for path, block in reader.blocks():
         if path in staged:
             staged[path].write(block)
         meter.add(len(block))
-    for file in staged.values():
-        unnamed_files.flush(file)
     return staged
 
 
@@ -133,7 +135,7 @@ def _present_files(root: Path, entries: Mapping[str, ArchivedFile]) -> list[str]
 
 
 def _commit(root: Path, files: Mapping[str, IO[bytes]], manifest: Path, digests: Mapping[str, str]) -> None:
-    """Give ``files`` their names, and add ``digests`` to the manifest; undo that after an error."""
+    """Copy ``files`` into the store, and add ``digests`` to the manifest; undo that after an error."""
     with ExitStack() as undo:
         for path, file in files.items():
             target = root / path
@@ -142,7 +144,10 @@ def _commit(root: Path, files: Mapping[str, IO[bytes]], manifest: Path, digests:
                     disk.make_directories(directory)
                     undo.callback(_remove_if_empty, directory)
             undo.callback(target.unlink, missing_ok=True)
-            unnamed_files.publish(file, target, 0o644 if target.suffix == ".tar" else 0o755)
+            # Closing the file frees its space for the next copy.
+            with file, new_file(target, 0o644 if target.suffix == ".tar" else 0o755) as copy:
+                file.seek(0)
+                shutil.copyfileobj(file, copy, BLOCK)
         if digests:
             add_digests(manifest, digests)
         undo.pop_all()

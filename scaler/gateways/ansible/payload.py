@@ -6,15 +6,15 @@ import fcntl
 import hashlib
 import os
 import tarfile
-import tempfile
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import IntegrityError
+from scaler.gateways.local.files import new_file
 from scaler.gateways.local.places import cache_dir
-from scaler.host import disk, zstd
+from scaler.host import zstd
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -76,19 +76,13 @@ def _compressed(path: Path, digest: str, suffix: str, *, quick: bool) -> Path:
         return target
     if not path.is_file():
         raise IntegrityError(f"{path} is neither on the host nor on this machine; run the same command again")
-    disk.make_directories(target.parent)
     found = hashlib.sha256()
-    descriptor, temporary = tempfile.mkstemp(dir=target.parent, prefix=".new.")
-    try:
-        with os.fdopen(descriptor, "wb") as out, path.open("rb") as source:
-            deflater = zlib.compressobj(zlib.Z_BEST_SPEED if quick else zlib.Z_DEFAULT_COMPRESSION, wbits=_GZIP)
-            while block := source.read(zstd.FRAME):
-                found.update(block)
-                out.write(zstd.compress(block, quick=quick) if suffix == ".zst" else deflater.compress(block))
-            out.write(b"" if suffix == ".zst" else deflater.flush())
+    with new_file(target, 0o600) as out, path.open("rb") as source:
+        deflater = zlib.compressobj(zlib.Z_BEST_SPEED if quick else zlib.Z_DEFAULT_COMPRESSION, wbits=_GZIP)
+        while block := source.read(zstd.FRAME):
+            found.update(block)
+            out.write(zstd.compress(block, quick=quick) if suffix == ".zst" else deflater.compress(block))
+        out.write(b"" if suffix == ".zst" else deflater.flush())
         if found.hexdigest() != digest:
             raise IntegrityError(f"{path} has SHA-256 {found.hexdigest()}, the manifest says {digest}")
-        disk.move(temporary, target)
-    finally:
-        Path(temporary).unlink(missing_ok=True)
     return target

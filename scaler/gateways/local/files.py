@@ -11,7 +11,7 @@ import stat
 import tempfile
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import IO, TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.host import disk
@@ -31,18 +31,25 @@ def replace(path: Path, content: bytes) -> None:
 
 
 def write_atomically(path: Path, content: bytes, *, mode: int = 0o644, owner: tuple[int, int] | None = None) -> None:
-    """Write ``content`` to ``path``: temporary file in the same directory, fsync, rename, fsync of the directory."""
+    """Write ``content`` to ``path``, whole or not at all."""
+    with new_file(path, mode) as file:
+        if owner:
+            # Only root may change the owner of a file.
+            with suppress(PermissionError):
+                os.fchown(file.fileno(), *owner)
+        file.write(content)
+
+
+@contextmanager
+def new_file(path: Path, mode: int) -> Iterator[IO[bytes]]:
+    """Yield a temporary file that is flushed and becomes ``path`` at the end, or is removed after an error."""
     disk.make_directories(path.parent)
     descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
     try:
         with os.fdopen(descriptor, "wb") as file:
-            if owner:
-                # Only root may change the owner of a file.
-                with suppress(PermissionError):
-                    os.fchown(file.fileno(), *owner)
-            os.fchmod(file.fileno(), mode)
-            file.write(content)
+            yield file
             file.flush()
+            os.fchmod(file.fileno(), mode)
             os.fsync(file.fileno())
         Path(temporary).replace(path)
     except BaseException:
@@ -102,14 +109,11 @@ def sha256(path: Path) -> str:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-_PREFIX = "scaler-run-"
-
-
 @contextmanager
-def private_directory(parent: Path | None = None) -> Iterator[Path]:
+def private_directory(parent: Path | None = None, prefix: str = "scaler-run-") -> Iterator[Path]:
     """Create a directory that only this user can read; it is locked while in use, and removed afterwards."""
-    _sweep(parent or Path(tempfile.gettempdir()))
-    path = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))
+    _sweep(parent or Path(tempfile.gettempdir()), prefix)
+    path = Path(tempfile.mkdtemp(prefix=prefix, dir=parent))
     lock = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         # NFS may refuse the lock; then the sweep cannot get it either.
@@ -121,12 +125,12 @@ def private_directory(parent: Path | None = None) -> Iterator[Path]:
         os.close(lock)
 
 
-def _sweep(parent: Path) -> None:
+def _sweep(parent: Path, prefix: str) -> None:
     """Remove this user's directories that no running process has locked.
 
     Keep an empty one: another process may have just created it, and not locked it yet.
     """
-    for path in parent.glob(f"{_PREFIX}*"):
+    for path in parent.glob(f"{prefix}*"):
         # Another process may remove the directory at the same time.
         with contextlib.suppress(OSError):
             lock = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)

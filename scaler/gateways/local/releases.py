@@ -8,7 +8,6 @@ import re
 import shutil
 import socket
 import tarfile
-import tempfile
 import zlib
 from contextlib import contextmanager
 from gzip import BadGzipFile
@@ -21,10 +20,9 @@ import httpx2 as httpx
 
 from scaler.errors import InputError, IntegrityError, UnreachableError
 from scaler.gateways.clock import SystemClock, retry
-from scaler.gateways.local.files import BLOCK
+from scaler.gateways.local.files import BLOCK, new_file
 from scaler.gateways.meter import Meter
 from scaler.gateways.timeouts import limit_text, scaled
-from scaler.host import disk
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping
@@ -68,27 +66,21 @@ def download(url: str, path: Path, wanted: str, progress: Callable[[str], None] 
 
 
 def _download(url: str, path: Path, wanted: str, meter: Meter) -> None:
-    disk.make_directories(path.parent)
-    descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
     found = hashlib.sha256()
-    try:
-        with (
-            os.fdopen(descriptor, "wb") as file,
-            httpx.stream("GET", url, timeout=_scaled_timeout(), follow_redirects=True) as response,
-        ):
-            os.fchmod(file.fileno(), 0o755)  # kubectl runs from here
-            response.raise_for_status()
-            length = response.headers.get("Content-Length", "")
-            meter.expect(int(length) if length.isdecimal() else 0)
-            for block in response.iter_bytes(BLOCK):
-                found.update(block)
-                file.write(block)
-                meter.add(response.num_bytes_downloaded - meter.done)
+    with (
+        # kubectl runs from here.
+        new_file(path, 0o755) as file,
+        httpx.stream("GET", url, timeout=_scaled_timeout(), follow_redirects=True) as response,
+    ):
+        response.raise_for_status()
+        length = response.headers.get("Content-Length", "")
+        meter.expect(int(length) if length.isdecimal() else 0)
+        for block in response.iter_bytes(BLOCK):
+            found.update(block)
+            file.write(block)
+            meter.add(response.num_bytes_downloaded - meter.done)
         if found.hexdigest() != wanted:
             raise IntegrityError(f"{url} has SHA-256 {found.hexdigest()}, expected {wanted}")
-        disk.move(temporary, path)
-    finally:
-        Path(temporary).unlink(missing_ok=True)
 
 
 def read(url: str) -> str:

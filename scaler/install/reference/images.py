@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
 from scaler.gateways.kube import ForbiddenError, Kube, resources
-from scaler.gateways.local import unnamed_files
-from scaler.gateways.local.files import write_atomically
+from scaler.gateways.local.files import new_file, write_atomically
 from scaler.gateways.local.store import Binary, Store
 from scaler.gateways.parallel import Threads
 from scaler.install.reference.binaries import directory, has_copy
@@ -151,9 +150,7 @@ def from_offline_import(store: Store, settings: Settings, copied: Mapping[str, s
         binary = Binary(COMPONENT, image.digest, settings.kubernetes_arch, image.file_name)
         digest = store.digest(binary)
         if not has_copy(digest):
-            directory().mkdir(parents=True, exist_ok=True)
-            with store.path(binary).open("rb") as source, unnamed_files.create(directory()) as copy:
+            with store.path(binary).open("rb") as source, new_file(directory() / digest, 0o644) as copy:
                 shutil.copyfileobj(source, copy)
-                unnamed_files.publish(copy, directory() / digest, 0o644)
         digests[name] = digest
     return digests

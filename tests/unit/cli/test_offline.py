@@ -103,10 +103,7 @@ def refusal(content: bytes, options: str = "", code: int = REFUSED) -> str:
     return str(error["message"])
 
 
-@pytest.mark.parametrize("has_links", [True, False])
-def test_new_nodes_get_what_was_imported(monkeypatch: pytest.MonkeyPatch, *, has_links: bool) -> None:
-    if not has_links:
-        monkeypatch.setattr(os, "link", Mock(side_effect=PermissionError))
+def test_new_nodes_get_what_was_imported() -> None:
     assert run_import(archive(FILES))["added"] == list(FILES)
     cluster = read_cluster("./prod")
     store = store_of(cluster)
@@ -344,8 +341,8 @@ def test_two_imports_at_once_with_few_open_files_add_each_digest_once() -> None:
     assert MANIFEST.read_text().count("own/") == len(files)
 
 
-def test_an_export_removes_the_files_of_a_killed_one() -> None:
-    left = Path("cache/scaler-run-killed")
+@pytest.mark.parametrize("left", [Path("cache/scaler-run-killed"), Path(".scaler-export-killed")])
+def test_an_export_removes_the_files_of_a_killed_one(left: Path) -> None:
     (left / "image").mkdir(parents=True)
     scaler("offline export prod.tar --skip-image=*", 3)
     assert not left.exists()

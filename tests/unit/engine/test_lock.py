@@ -1,10 +1,12 @@
 from __future__ import annotations
 
+import fcntl
 import getpass
 import os
 import socket
 import subprocess
 import sys
+import threading
 from typing import TYPE_CHECKING
 
 import pytest
@@ -107,6 +109,18 @@ def test_inspecting_returns_the_holder_and_does_not_acquire_the_lock(holder: sub
         held = inspect("prod")
         assert held is not None
         assert (held.pid, held.doing) == (holder.pid, "add-node n7")
+
+
+def test_inspecting_refuses_no_command(holder: subprocess.Popen[str], state: Path) -> None:
+    holder.kill()
+    holder.wait()
+    with (state / "prod" / "lock").open("rb") as file:
+        # The lock that ``inspect`` holds for a moment.
+        fcntl.flock(file, fcntl.LOCK_SH)
+        release = threading.Timer(0.02, fcntl.flock, [file, fcntl.LOCK_UN])
+        release.start()
+        with locked("prod", "add-node n8"):
+            release.join()
 
 
 def test_what_a_killed_holder_wrote_is_no_holder(holder: subprocess.Popen[str], state: Path) -> None:
