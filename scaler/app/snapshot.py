@@ -1,6 +1,6 @@
 """Save a verified snapshot of etcd on this machine, and delete old ones of the same owner.
 
-A name ends with its owner: ``.manual.db``, or ``.job-NAME.db``. Up to 0.4.0 it had none; such a file is never deleted.
+A name ends with its owner: ``.manual.db``, or ``.job-NAME.db``. A file without an owner is never deleted.
 """
 
 from __future__ import annotations

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pwd
 from contextlib import suppress
 from enum import StrEnum
 from itertools import islice
@@ -296,7 +295,7 @@ def history(
         names = job_history.jobs(known)
         if name and name not in names:
             service.read(flags.cluster).find(name)
-        # Records of 0.4.0 and earlier have the secrets of the jobs' commands, which this makes known.
+        # This makes the secrets of the jobs' commands known, so that the output hides them.
         with suppress(InputError):
             service.read(flags.cluster, names)
         found = service.history(known, [name] if name else names)[:count]
@@ -342,13 +341,10 @@ def install(
 
         known = service.read(flags.cluster)
         for_pods = any((image, namespace, repository, remote, host_network))
-        # A user of that name keeps its timers.
-        if run_as == Printed.cronjob and not printed and (for_pods or not _is_user(run_as)):
-            printed = Printed.cronjob
         if printed in {Printed.cronjob, Printed.rbac}:
             from scaler.jobs.cronjob import CronJobOptions
 
-            if user or directory or run_as not in {"", Printed.cronjob}:
+            if user or directory or run_as:
                 raise InputError("--user, --directory and --as USER are for systemd timers", hint="leave them out")
             _print_manifest(report, known, CronJobOptions(image, namespace, repository, remote, host_network), printed)
             return
@@ -431,12 +427,6 @@ def _say_next_times(report: Report, known: ClusterJobs) -> None:
     times = {named.name: list(islice(due.times(named, now), _NEXT_TIMES)) for named in known.enabled}
     for line in jobs_view.next_lines(known.enabled, times):
         report.say(line)
-
-
-def _is_user(name: str) -> bool:
-    with suppress(KeyError):
-        return bool(pwd.getpwnam(name))
-    return False
 
 
 def _print_manifest(report: Report, known: ClusterJobs, options: CronJobOptions, printed: Printed) -> None:

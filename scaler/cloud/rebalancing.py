@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import TYPE_CHECKING, Protocol
 
 from scaler.cloud import losses, recipes
 from scaler.cloud.providers import Rebalancing
 from scaler.engine import history
+from scaler.migrations.rebalancing import read_changes
 from scaler.model.findings import Finding
-from scaler.model.journal_facts import RebalancingChanged, facts_of_type
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
@@ -57,9 +58,8 @@ def left_suspended(session: _Session) -> list[str]:
         # That run resumes them at its end.
         return []
     suspended: set[str] = set()
-    for run in runs:
-        for fact in facts_of_type(RebalancingChanged, run.facts):
-            suspended = fact.apply_to(suspended)
+    for change in read_changes(chain.from_iterable(run.facts for run in runs)):
+        suspended = change.apply_to(suspended)
     return sorted(suspended)
 
 

@@ -59,7 +59,7 @@ class Event(Value):
 
     @property
     def changed_hosts(self) -> list[str]:
-        """The hosts that a finished step has changed beside its own; older journals name none."""
+        """The hosts that a finished step has changed beside its own."""
         names = self.data.get(CHANGED)
         return list(map(str, names)) if isinstance(names, list) else []
 

@@ -16,6 +16,7 @@ from scaler.engine.shared.copies import merge_copies
 from scaler.engine.undo import commit_reason
 from scaler.errors import InputError
 from scaler.gateways.local.scaler_process import JOB_VARIABLE
+from scaler.migrations.journals import add_continued_runs
 from scaler.model.findings import Finding
 from scaler.model.status import RunSnapshot
 from scaler.plan.plan import AnyPlan, Plan
@@ -36,7 +37,9 @@ def runs(cluster: str) -> list[Run]:
             current_runs.append(run)
     downloads_dir = copies_dir(cluster)
     shared_journal_index = index.read(cluster)
-    return merge_copies(current_runs, downloads_dir, shared_journal_index)
+    all_runs = merge_copies(current_runs, downloads_dir, shared_journal_index)
+    add_continued_runs(all_runs, OpenRunTracker())
+    return all_runs
 
 
 def _read_all(cluster: str) -> list[Run]:

@@ -17,6 +17,7 @@ from scaler.engine.redacted_events import without_secrets
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.host import disk
+from scaler.migrations.journals import migrate_plan
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -132,6 +133,8 @@ def _parse_event(line: bytes) -> Event | None:
         event = Event.model_validate_json(line.decode(errors="replace"))
     except ValueError:
         return None
+    if event.kind == "run-started":
+        event = event.model_copy(update={"data": migrate_plan(event.data)})
     return event if event.at.tzinfo else None
 
 
@@ -147,7 +150,7 @@ def read_facts(cluster: str) -> Iterator[Fact]:
 
 
 def is_open(path: Path) -> bool:
-    """Return whether the process that writes the journal is still running."""
+    """Return whether a running process has locked ``path``: a journal that it writes, or a lock file."""
     try:
         with path.open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)

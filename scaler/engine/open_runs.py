@@ -62,6 +62,14 @@ class OpenRunTracker:
             self._store_open_runs(host, open_runs, latest_run=run)
         return relieved_run_names
 
+    def continued_by(self, run: Run) -> dict[str, tuple[str, ...]]:
+        """Return, by host, the names of the open runs with the same goal as the next ``run``."""
+        names = {}
+        for host in run.hosts:
+            if continued := with_same_goal(run.plan, host, self.open_runs_by_host.get(host, ())):
+                names[host] = tuple(earlier.name for earlier in continued)
+        return names
+
     def _responsible_run_name(self, host: str) -> str:
         """Return the name of the last run that left ``host`` incomplete; empty if the host is complete."""
         open_runs = self.open_runs_by_host.get(host)
@@ -170,8 +178,6 @@ def _remove_completed_runs(open_runs: list[Run], change: ChangeEntry) -> None:
 
 def _continued_runs(run: Run, host: str, open_runs: Sequence[Run]) -> Sequence[Run]:
     """Return the ``open_runs`` before ``run`` that it continued on ``host``."""
-    if run.continues is None:
-        return with_same_goal(run.plan, host, open_runs)
     names = set(run.continues.get(host, ()))
     if not names:
         return ()
@@ -190,10 +196,7 @@ def with_same_goal(plan: AnyPlan | None, host: str, open_runs: Sequence[Run]) ->
 
 
 def _all_undone(open_runs: Sequence[Run], host: str, by: Run) -> bool:
-    """Return whether the run ``by``, which undid the last of ``open_runs`` on ``host``, also undid the earlier runs.
-
-    An older scaler, which did not continue runs, undid only the steps of the last run.
-    """
+    """Return whether the run ``by``, which undid the last of ``open_runs`` on ``host``, also undid the earlier runs."""
     *earlier, last = open_runs
     undone_steps = {*last.begun.get(host, ()), *by.undo_started(host)}
     return all(run.steps_to_undo(host) <= undone_steps for run in earlier)

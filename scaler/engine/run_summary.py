@@ -54,6 +54,7 @@ class Run:
     kind: ChangeEntry = UNKNOWN
     plan: AnyPlan | None = None
     first: Event | None = None
+    recorded_continues: dict[str, tuple[str, ...]] | None = None
     last: Event | None = None
     end: Event | None = None
     begun: dict[str, list[str]] = field(default_factory=dict)
@@ -68,6 +69,7 @@ class Run:
         if self.first is None:
             event = self._extract_plan(event)
             self.first = event
+            self.recorded_continues = event.continues
         self.last = event
         self.count += 1
         if event.kind == "step-intent":
@@ -168,9 +170,9 @@ class Run:
         return self.first.message if self.first and self.first.kind == "run-started" else ""
 
     @property
-    def continues(self) -> Mapping[str, Sequence[str]] | None:
-        """Return the earlier runs that this run continues, by host; None if the journal does not record them."""
-        return self.first.continues if self.first else None
+    def continues(self) -> Mapping[str, Sequence[str]]:
+        """Return the earlier runs that this run continues, by host."""
+        return self.recorded_continues or {}
 
     @property
     def is_rollback(self) -> bool:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from pydantic import ConfigDict, Field
+from pydantic import ConfigDict
 
 from scaler.errors import InputError, IntegrityError
 from scaler.gateways.local.files import sha256, write_atomically
@@ -39,7 +39,7 @@ class SnapshotRecord(Value):
     taken: datetime
     sha256: str
     # The minors of Kubernetes and etcd, if an upgrade took the snapshot before it left one of them.
-    before_upgrade_from: str = Field(default="", exclude_if=lambda minors: not minors)
+    before_upgrade_from: str = ""
 
 
 class Snapshot(NamedTuple):

@@ -5,15 +5,16 @@ from __future__ import annotations
 import os
 from contextlib import contextmanager, suppress
 from datetime import datetime
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from filelock import FileLock, Timeout
-from pydantic import Field, ValidationError, field_serializer
+from pydantic import Field, field_serializer
 
 from scaler.engine.journal import is_open, make_writable_dir, state_dir
 from scaler.errors import AbortedError, BusyError, GuardError, NotNowError, ScalerError, UnmetError
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.timeouts import scaled
+from scaler.migrations import job_records
 from scaler.model.base import AliasedValue, Value
 from scaler.model.findings import Finding, FindingKind, of_kind
 from scaler.model.redaction import SECRETS
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
 
 
 Result = Literal["running", "done", "failed", "refused", "skipped", "busy", "aborted", "interrupted"]
-_OUTDATED_SUFFIX = ".outdated"
 _NEED_ATTENTION: frozenset[Result] = frozenset({"failed", "refused", "busy", "aborted", "interrupted"})
 _RESULTS: tuple[tuple[type[ScalerError], Result], ...] = (
     (GuardError, "refused"),
@@ -65,8 +65,7 @@ class Health(Value):
     etcd_well: bool | None = None
     certificates: tuple[CertificateExpiry, ...] = ()
     problems: tuple[str, ...] = ()
-    # Stored in a file beside the record, since earlier releases skip a record with an unknown field.
-    outdated_nodes: int | None = Field(default=None, exclude_if=lambda count: not count)
+    outdated_nodes: int | None = None
 
 
 class Totals(Value):
@@ -160,6 +159,12 @@ class JobRecord(AliasedValue):
     def seconds(self) -> float:
         """Return the duration, or 0 if it is unknown."""
         return (self.ended - self.began).total_seconds() if self.ended else 0.0
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the record for programs; its health has ``outdated_nodes`` only if there are any."""
+        if self.health and self.health.outdated_nodes:
+            return self.model_dump(mode="json")
+        return self.model_dump(mode="json", exclude={"health": {"outdated_nodes"}})
 
     def without_secrets(self) -> JobRecord:
         """Return the record to store or to send."""
@@ -278,17 +283,8 @@ def jobs(cluster: str) -> list[str]:
 def _newest_first(cluster: str, job: str) -> Iterator[JobRecord]:
     for path in sorted(directory(cluster, job).glob("*.json"), reverse=True):
         # The record may be from a newer version of scaler, or it was removed in the meantime.
-        with suppress(OSError, ValidationError):
-            yield _read_record(path)
-
-
-def _read_record(path: Path) -> JobRecord:
-    record = JobRecord.model_validate_json(path.read_bytes())
-    if record.health:
         with suppress(OSError, ValueError):
-            count = int(path.with_suffix(_OUTDATED_SUFFIX).read_bytes())
-            return record.model_copy(update={"health": record.health.model_copy(update={"outdated_nodes": count})})
-    return record
+            yield JobRecord.model_validate(job_records.read(path))
 
 
 def _as_interrupted(record: JobRecord) -> JobRecord:
@@ -302,12 +298,11 @@ def _as_interrupted(record: JobRecord) -> JobRecord:
 def write(record: JobRecord, *, keep: int = 0) -> None:
     """Write the record atomically. With ``keep``, remove all but the newest ``keep`` records and their reports."""
     place = directory(record.cluster, record.job)
-    if record.health and record.health.outdated_nodes is not None:
-        write_atomically(place / f"{record.id}{_OUTDATED_SUFFIX}", b"%d\n" % record.health.outdated_nodes, mode=0o600)
-    text = record.without_secrets().model_dump_json(indent=1, exclude={"health": {"outdated_nodes"}})
+    text = record.without_secrets().model_dump_json(indent=1)
     write_atomically(place / f"{record.id}.json", text.encode() + b"\n", mode=0o600)
     for path in sorted(place.glob("*.json"))[:-keep] if keep else ():
-        for each in (*place.glob(f"{path.stem}.*.html"), path.with_suffix(_OUTDATED_SUFFIX), path):
+        attachments = set(place.glob(f"{path.stem}.*")) - {path}
+        for each in (*attachments, path):
             each.unlink(missing_ok=True)
 
 

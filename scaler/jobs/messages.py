@@ -120,7 +120,7 @@ def post(target: Webhook, record: JobRecord, secret: str, now: datetime) -> Post
             signed = {"timestamp": seconds, "sign": _sign(f"{seconds}\n{secret}".encode(), b"")} if secret else {}
             return Post({**signed, "msg_type": "text", "content": {"text": content}})
         case "generic":
-            return Post({"text": content, **record.model_dump(mode="json")})
+            return Post({"text": content, **record.to_json()})
 
 
 def signature(secret: str, body: bytes) -> dict[str, str]:

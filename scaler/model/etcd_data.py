@@ -150,7 +150,7 @@ class MemberFiles(Value):
             return False
         if self.record.phase == "staged":
             return True
-        # The log of an interrupted swap may be the restored one. Older releases did not record the stop.
+        # The log of an interrupted swap may be the restored one.
         return self.record.stopped_at is not None and self.record.stopped_at.cluster_id == self.log.cluster_id
 
     def has_record_of(self, restore: Restore) -> bool:

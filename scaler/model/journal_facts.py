@@ -1,7 +1,6 @@
 """The facts that steps write to a run's journal, for the operator and for later runs.
 
 A journal does not name the type of a fact: its keys decide. So no two types have the same keys.
-A release ignores a fact with a key that it does not know, so write a further fact instead of adding a key to one.
 A field whose default is None is optional, and is written only if it has a value.
 """
 
@@ -211,13 +210,10 @@ class RebalancingChanged(Fact):
     """The groups in which the run has suspended zone rebalancing, and those in which it has resumed it."""
 
     suspended_rebalancing: list[str]
-    resumed_rebalancing: list[str] | None = None
+    resumed_rebalancing: list[str]
 
     def apply_to(self, suspended_before: set[str]) -> set[str]:
         """Return all groups in which rebalancing is suspended after this fact."""
-        if self.resumed_rebalancing is None:
-            # Runs of earlier releases did not overlap, so each of their facts has all suspended groups.
-            return set(self.suspended_rebalancing)
         still_suspended = suspended_before - set(self.resumed_rebalancing)
         return still_suspended | set(self.suspended_rebalancing)
 

@@ -52,8 +52,8 @@ class Autoscaling(Value):
     on: bool
     min: int = Field(ge=0)
     max: int = Field(ge=0)
-    location_policy: str = Field(default="", exclude_if=lambda value: not value)
-    autoprovisioned: bool = Field(default=False, exclude_if=lambda value: not value)
+    location_policy: str = ""
+    autoprovisioned: bool = False
 
     @model_validator(mode="after")
     def _in_order(self) -> Autoscaling:
@@ -245,9 +245,9 @@ class PoolSpec(Value):
     name: CloudId
     size: int = Field(ge=0)
     autoscaling: Autoscaling | None = None
-    machine: str = Field(default="", exclude_if=lambda text: not text)
-    version: str = Field(default="", exclude_if=lambda text: not text)
-    image: str = Field(default="", exclude_if=lambda text: not text)
+    machine: str = ""
+    version: str = ""
+    image: str = ""
 
     @property
     def differences(self) -> str:

@@ -67,7 +67,7 @@ class Upgrade(Value):
     digests: dict[str, str] = Field(default={})
     dns: DnsUpgrade | None = Field(default=None, exclude_if=lambda value: value is None)
     # The version of --with coredns.
-    requested_dns: str = Field(default="", pattern=r"^[0-9.]*$", exclude_if=lambda version: not version)
+    requested_dns: str = Field(default="", pattern=r"^[0-9.]*$")
 
     def on(self, name: str) -> HostUpgrade:
         """Return what changes on the host called ``name``."""

@@ -34,8 +34,6 @@ IGNORED: dict[type[BaseModel], set[str]] = {
     EndpointChange: {"away", "local_files"},
     HostUpgrade: {"unverified"},
     pools.Operation: {"started", "request", "troubles"},
-    # A run only restores these, and the digests of earlier releases lack them.
-    pools.Autoscaling: {"location_policy", "autoprovisioned"},
     # The fingerprint identifies a certificate; its place can be a path of this machine.
     certificates.DueCertificate: {"what", "new_ends", "reason"},
     # Files can hold secrets.

@@ -52,7 +52,7 @@ class FromModel(Value):
     pod_cidrs: dict[str, str] = Field(default={})
     images: dict[str, str] = Field(default={})
     # The master or the local file with the CA's key, if scaler issues the certificates in place of the cluster.
-    ca_key_from: str = Field(default="", exclude_if=lambda place: not place)
+    ca_key_from: str = ""
 
 
 class FromMaster(Value):
@@ -78,7 +78,7 @@ class NodeEntries(Value):
     route: str = ""
     after: str = ""
     # The IPv6 addresses of the plan's hosts, by name, if files have them; empty for a host that may be powered off.
-    addresses6: dict[str, str] = Field(default={}, exclude_if=lambda addresses: not addresses)
+    addresses6: dict[str, str] = Field(default={})
 
     @property
     def untouched(self) -> str:
@@ -116,7 +116,7 @@ class Reboots(Value):
     max_unavailable: int = Field(default=1, ge=1)
     boot_ids: dict[NodeName, str] = Field(default={})
     by_power: bool = False
-    left_out: tuple[NodeName, ...] = Field(default=(), exclude_if=lambda names: not names)
+    left_out: tuple[NodeName, ...] = ()
 
 
 class InheritedSettings(Value):
@@ -177,7 +177,7 @@ class AnyPlan(AliasedValue):
     identities: dict[str, RecordedIdentity] = Field(default={}, validation_alias="seen", serialization_alias="seen")
     # The pods of the nodes that are drained.
     pods: tuple[Leaving, ...] = ()
-    allow_untested: bool = Field(default=False, exclude_if=lambda value: not value)
+    allow_untested: bool = False
     of_pools: ClassVar[bool] = False
 
     @property
@@ -203,14 +203,6 @@ class AnyPlan(AliasedValue):
     @classmethod
     def _read_texts(cls, stored: Iterable[object]) -> list[object]:
         return [Finding.note("planned", each) if isinstance(each, str) else each for each in stored]
-
-    @field_validator("drain", mode="before")
-    @classmethod
-    def _read_released_drain(cls, stored: object) -> object:
-        if not isinstance(stored, dict):
-            return stored
-        # Journals of 0.4.0 and earlier have this option; now every drain respects annotations.
-        return {key: value for key, value in stored.items() if key != "respect_annotations"}
 
     @field_serializer("warnings")
     def _store_texts(self, findings: tuple[Finding, ...]) -> tuple[str, ...]:
@@ -312,13 +304,13 @@ class Plan(AnyPlan):
     # Removed hosts return to standby, and keep their binaries and images for the next join.
     to_standby: bool = False
     # The inventory has the result already, as for a round of apply; the plan was made for the hosts that run.
-    applies_inventory: bool = Field(default=False, exclude_if=lambda value: not value)
+    applies_inventory: bool = False
     # The requested number of workers, if no hosts were named.
     sizing: Sizing | None = None
     # The labels and taints that joining Nodes get, or that are saved from leaving Nodes.
     marks: dict[NodeName, Marks] = Field(default={})
     # The hosts that run as nodes of the cluster before they join.
-    rejoins: dict[NodeName, Rejoin] = Field(default={}, exclude_if=lambda hosts: not hosts)
+    rejoins: dict[NodeName, Rejoin] = Field(default={})
     # The next three fields are for adopted clusters.
     from_model: FromModel | None = None
     from_master: FromMaster | None = None
@@ -329,7 +321,7 @@ class Plan(AnyPlan):
     # The running worker that serves binaries and images to new hosts, by architecture.
     file_sources: dict[str, NodeName] = Field(default={}, exclude_if=lambda sources: not sources)
     # The nodes from which DNS pods may be evicted.
-    dns_nodes: tuple[str, ...] = Field(default=(), exclude_if=lambda names: not names)
+    dns_nodes: tuple[str, ...] = ()
     # The files of existing load balancers that are edited.
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)

@@ -54,6 +54,7 @@ class Leaving(Value):
     tight: bool = False
     reason: str = ""
     tolerates_cordon: bool = False
+    # A plan may have thousands of pods, so these are stored only if they are set.
     returns: bool = Field(default=False, exclude_if=lambda value: not value)
     deferred: bool = Field(default=False, exclude_if=lambda value: not value)
     surges: bool = Field(default=False, exclude_if=lambda value: not value)

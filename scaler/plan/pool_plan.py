@@ -36,9 +36,9 @@ class NodeMachine(Value):
 
     pool: str
     instance: str
-    attached: bool = Field(default=False, exclude_if=lambda value: not value)
-    prepaid: bool = Field(default=False, exclude_if=lambda value: not value)
-    terminating: bool = Field(default=False, exclude_if=lambda value: not value)
+    attached: bool = False
+    prepaid: bool = False
+    terminating: bool = False
 
     @classmethod
     def from_instance(cls, pool: Pool, instance: Instance) -> NodeMachine:
@@ -124,7 +124,6 @@ class Wants(AliasedValue):
 
     ``servers`` are existing servers to add. ``keep`` is the operator's choice to keep or to terminate all machines that
     leave. With that choice, or if one is an added server, ``kept`` says for each ID whether the machine keeps running.
-    An earlier release, which would terminate it, refuses a plan with these keys.
     """
 
     pool: str = ""
@@ -140,14 +139,14 @@ class Wants(AliasedValue):
     verify: NodesToVerify | None = None
     provider_picks: bool = False
     # The IDs of the machines that ran without a Node before this change.
-    unjoined: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    unjoined: tuple[str, ...] = ()
     machines: dict[str, NodeMachine] = Field(default={})
     sizes: dict[str, int] = Field(default={})
     replacement: Replacement | None = Field(default=None, exclude_if=lambda value: value is None)
     growth: Growth | None = Field(default=None, exclude_if=lambda value: value is None)
-    names: dict[str, str] = Field(default={}, exclude_if=lambda value: not value)
+    names: dict[str, str] = Field(default={})
     servers: ServerRequest | None = Field(default=None, exclude_if=lambda value: value is None)
-    keep: bool | None = Field(default=None, exclude_if=lambda value: value is None)
+    keep: bool | None = None
     kept: dict[str, bool] = Field(default={}, exclude_if=lambda value: not value)
 
     @property

@@ -59,7 +59,7 @@ class Sizing(Value):
     wanted: int
     short: int = 0
     passed_over: dict[str, str] = Field(default={})
-    chosen: dict[str, str] = Field(default={}, exclude_if=lambda value: not value)
+    chosen: dict[str, str] = Field(default={})
     # The command-line options with which more nodes could leave.
     options: str = Field(default="", exclude=True)
 

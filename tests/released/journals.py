@@ -16,5 +16,7 @@ def assert_read_whole(run: Run, journal: bytes) -> None:
     plan = first.pop("data")
     # Every drain respects annotations now.
     (plan.get("drain") or {}).pop("respect_annotations", None)
+    for pod in plan.get("pods", ()):
+        pod["fate"] = pod["fate"].replace("started anew", "started again")
     assert contains(run.must_be_understood().model_dump(mode="json"), plan)
     assert contains([event.model_dump(mode="json") for event in run.events], [first, *later])

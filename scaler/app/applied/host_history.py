@@ -25,9 +25,8 @@ _NEVER = datetime.min.replace(tzinfo=UTC)
 
 
 class PastInventory(NamedTuple):
-    """The inventory of ``run``, which ``started`` at that time; older releases did not record its ``origin``."""
+    """The inventory of a run that ``started`` at that time; a journal that was uploaded late has no ``origin``."""
 
-    run: str
     started: datetime
     origin: InventoryOrigin | None
 
@@ -44,7 +43,7 @@ class HostHistory:
         # When each host last joined, and last left, each group.
         self._moved_at: dict[tuple[str, str, bool], datetime] = {}
         for summary in runs.values():
-            for change in (*summary.inventory, *summary.balancers):
+            for change in summary.inventory:
                 self._moved_at |= {(name, change.group, change.joins): summary.order for name in change.hosts}
         self.moved_hosts = {name for name, _, _ in self._moved_at}
 
@@ -59,7 +58,7 @@ class HostHistory:
     def _was_edited_here(self, past: PastInventory) -> bool:
         """Return whether ``past`` was this hosts file, and git has not discarded its change."""
         origin = past.origin
-        if origin is None or not self._copy.is_at(origin, past.run):
+        if origin is None or not self._copy.is_at(origin):
             return False
         if not self._git.may_be_tracked():
             return True

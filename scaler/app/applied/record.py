@@ -10,10 +10,13 @@ from scaler.app.applied.settings_history import SettingsHistory
 from scaler.app.applied.values import by_host
 from scaler.app.applied.working_copy import WorkingCopy
 from scaler.engine import lock
+from scaler.engine.journal import run_names
 from scaler.engine.shared import last_changes
+from scaler.engine.shared.origin import read_machine_digest
 from scaler.errors import ScalerError
 from scaler.gateways.kube import ForbiddenError, InvalidError, applied
 from scaler.gateways.kube.applied import AppliedInventory, AppliedRecord, HostValues
+from scaler.migrations.summaries import add_machine
 from scaler.model.findings import Finding
 from scaler.plan.plan import Plan
 from scaler.steps.base import hosts_except
@@ -39,7 +42,8 @@ def read(session: Runner) -> AppliedRecord:
     journals = session.shared_journals
     if journals and journals.error and not journals.stored:
         raise journals.error
-    return last_changes.merge(applied.read(session.kube), _journals_of(session))
+    record = last_changes.merge(applied.read(session.kube), _journals_of(session))
+    return record.model_copy(update={"runs": _migrate(session, record.runs)})
 
 
 def read_runs(session: Runner) -> dict[str, JournalSummary]:
@@ -47,7 +51,16 @@ def read_runs(session: Runner) -> dict[str, JournalSummary]:
     if session.shared_journals:
         with suppress(ScalerError):
             return read(session).runs
-    return last_changes.merge(AppliedRecord(), _journals_of(session)).runs
+    return _migrate(session, last_changes.merge(AppliedRecord(), _journals_of(session)).runs)
+
+
+def read_journals(session: Runner) -> dict[str, JournalSummary]:
+    """Return the summaries of all journals that the cluster has, by run."""
+    return _migrate(session, {run: journal.summary for run, journal in _journals_of(session).items()})
+
+
+def _migrate(session: Runner, summaries: Mapping[str, JournalSummary]) -> dict[str, JournalSummary]:
+    return add_machine(summaries, run_names(session.name), read_machine_digest(session.cluster))
 
 
 def read_last_run(session: Runner) -> str:
@@ -59,7 +72,7 @@ def read_last_run(session: Runner) -> str:
 
 
 def unrecorded_run(record: AppliedRecord) -> str:
-    """Return the last run that has applied settings, if it has not added its inventory, as older releases do not."""
+    """Return the last run that has applied settings, if it could not add its inventory to the record."""
     for run, summary in reversed(record.runs.items()):
         is_replaced = record.applied_after is not None and summary.order <= record.applied_after
         if summary.applied_settings and not is_replaced and run != record.last_run:

@@ -101,32 +101,33 @@ class InventoryReview:
             return
         unrecorded = self._unrecorded_apply()
         self._lacks_values = bool(unrecorded) or not record.inventories
-        if unrecorded and not self._follows(*unrecorded):
+        if unrecorded:
             run, origin = unrecorded
-            yield f"run {run} applied settings{_describe_origin(origin)}, which this inventory may lack"
+            if not self._follows(origin):
+                yield f"run {run} applied settings{_describe_origin(origin)}, which this inventory may lack"
         if record.inventories:
             yield from self._describe_settings()
             yield from self._describe_groups()
 
     def _unrecorded_apply(self) -> tuple[str, InventoryOrigin | None] | None:
-        """Return the last run that has applied settings, if the record lacks its inventory."""
-        journals = self._session.shared_journals
-        if not self.record.inventories and journals and journals.stored:
+        """Return the last run that has applied settings, if it could not add its inventory to the record."""
+        journals = records.read_journals(self._session)
+        if not self.record.inventories and journals:
             # The summary does not show a run that has failed, or has changed only labels.
             for run in reversed(self._session.all_runs()):
                 is_apply = isinstance(run.plan, Plan) and run.plan.applies_inventory and run.plan.reconfigured_hosts
-                if is_apply and run.name in journals.stored:
-                    return run.name, journals.stored[run.name].summary.origin
+                if is_apply and run.name in journals:
+                    return run.name, journals[run.name].origin
         name = records.unrecorded_run(self.record)
         return (name, self.record.runs[name].origin) if name else None
 
-    def _follows(self, run: str, origin: InventoryOrigin | None) -> bool:
+    def _follows(self, origin: InventoryOrigin | None) -> bool:
         """Return whether this copy comes after all settings of ``origin``."""
         copy = self._copy
         if origin is None:
             return False
         if origin == copy.origin or not copy.is_in_git:
-            return copy.is_at(origin, run)
+            return copy.is_at(origin)
         return origin.is_as_committed and copy.git.contains(origin.commit) and not copy.untracked - {GROUPS, "images"}
 
     def _describe_settings(self) -> Iterator[str]:
@@ -155,7 +156,7 @@ class InventoryReview:
                 for inventory, listing in zip(reversed(inventories), reversed(listings), strict=True):
                     if ((group, name) in listing) != change.joins:
                         break
-                    holders.append(PastInventory(inventory.run, inventory.at, inventory.origin))
+                    holders.append(PastInventory(inventory.at, inventory.origin))
                 if holders and not any(history.had(holder, change, name) for holder in holders):
                     doubtful.append(name)
             if doubtful:

@@ -87,7 +87,7 @@ class SettingsHistory:
         copy = self._copy
         if name.startswith(ENVIRONMENT) and name in names_in(self._own) and name in names_in(self._applied):
             # Git does not know the password, and a timer has another environment than a shell.
-            return not self._is_job and copy.is_at(applied.origin, applied.run)
+            return not self._is_job and copy.is_at(applied.origin)
         edited = differing(copy.definitions, applied.definitions)
         causes = edited & {name, UNREADABLE}
         if name not in causes or name.startswith("/"):
@@ -105,7 +105,7 @@ class SettingsHistory:
         """Return whether ``applied`` was this directory, and git has not replaced the text of ``names`` since."""
         copy = self._copy
         origin = applied.origin
-        if not copy.is_at(origin, applied.run):
+        if not copy.is_at(origin):
             return False
         if not copy.is_in_git:
             return True

@@ -6,7 +6,6 @@ from functools import cache, cached_property
 from typing import TYPE_CHECKING
 
 from scaler.app.applied.values import InventoryValues, digest, read_text
-from scaler.engine.journal import run_names
 from scaler.engine.shared.origin import read_origin
 from scaler.gateways.inventory import connections, definitions, power, variables
 from scaler.gateways.inventory.definitions import GROUPS, UNREADABLE
@@ -50,14 +49,10 @@ class WorkingCopy:
         """Whether git may have written files of the inventory."""
         return self.git.may_be_tracked() or len(self._untracked_files) < len(self._existing_files)
 
-    def is_at(self, origin: InventoryOrigin, run: str) -> bool:
-        """Return whether ``run`` used this directory on this machine, and no older files were restored since."""
+    def is_at(self, origin: InventoryOrigin) -> bool:
+        """Return whether ``origin`` is this directory on this machine, and no older files were restored since."""
         own = self.origin
-        if origin.machine_digest:
-            is_same_machine = origin.machine_digest == own.machine_digest
-        else:
-            # Older releases did not record the machine.
-            is_same_machine = run in run_names(self.cluster.name)
+        is_same_machine = origin.machine_digest == own.machine_digest
         return is_same_machine and origin.path_digest == own.path_digest and origin.modified_ns <= own.modified_ns
 
     def has_only_commits_since(self, origin: InventoryOrigin) -> bool:

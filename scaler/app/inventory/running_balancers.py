@@ -95,8 +95,7 @@ class BalancerFinder:
             if run.plan and run.kind.effect == "membership" and name in run.finished:
                 removals += [run.plan.is_leaving(name)]
         for summary in record.read_runs(self._session).values():
-            changes = (*summary.inventory, *summary.balancers)
-            removals += [not change.joins for change in changes if name in change.hosts]
+            removals += [not change.joins for change in summary.inventory if name in change.hosts]
         return removals[-1]
 
     def find_stale(self, cluster: Cluster) -> list[str]:

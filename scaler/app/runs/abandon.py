@@ -1,6 +1,6 @@
 """Give up an unfinished run: its working nodes get traffic again, all else stays, and it blocks nothing any more.
 
-That is a run without hosts and steps which resumes the unfinished one, so older releases also take it for its end.
+That is a run without hosts and steps which resumes the unfinished one.
 """
 
 from __future__ import annotations

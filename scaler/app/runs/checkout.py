@@ -86,7 +86,7 @@ def _split_missing_changes(
     edited = {}
     for name, record in missing_changes(session, runs).items():
         summary = runs[record.run]
-        if history.had(PastInventory(record.run, summary.order, summary.origin), record.change, name):
+        if history.had(PastInventory(summary.order, summary.origin), record.change, name):
             edited[name] = record
         else:
             unseen[name] = record
@@ -170,7 +170,7 @@ def _answers(session: Session, server: str) -> bool:
 def missing_changes(session: Session, runs: Runs) -> dict[str, RecordedChange]:
     """Return the additions and removals of hosts that ``runs`` have made but the inventory lacks, by host name.
 
-    A change counts only if the cluster still shows it, since people and older releases can undo it without a record.
+    A change counts only if the cluster still shows it, since people can undo it without a record.
     """
     return _missing_balancers(session, runs) | _missing_members(session, runs)
 
@@ -207,13 +207,17 @@ def _last_balancer_changes(runs: Runs) -> dict[str, RecordedChange]:
         if moved_endpoint:
             records.clear()
         # A host that joins or leaves the cluster can gain or lose a load balancer, which outdates its record.
-        membership_changes = summary.inventory
-        joined_or_left = _records_by_host(run, membership_changes)
+        joined_or_left = _records_by_host(run, _membership_changes(summary))
         for name in joined_or_left:
             records.pop(name, None)
-        balancer_changes = summary.balancers
+        balancer_changes = [change for change in summary.inventory if change.group == "loadbalancers"]
         records |= _records_by_host(run, balancer_changes)
     return records
+
+
+def _membership_changes(summary: JournalSummary) -> list[InventoryChange]:
+    """Return a run's changes of workers, masters and etcd members."""
+    return [change for change in summary.inventory if change.group != "loadbalancers"]
 
 
 def _records_by_host(run: str, changes: Collection[InventoryChange]) -> dict[str, RecordedChange]:
@@ -232,8 +236,7 @@ def _missing_members(session: Session, runs: Runs) -> dict[str, RecordedChange]:
     """
     records: dict[str, RecordedChange] = {}
     for run, summary in runs.items():
-        membership_changes = summary.inventory
-        records |= _records_by_host(run, membership_changes)
+        records |= _records_by_host(run, _membership_changes(summary))
     unwritten = _unwritten_records(session.cluster.listed or session.cluster, records)
     if not unwritten:
         return {}

@@ -46,7 +46,7 @@ def stop(session: Runner, holder: Holder) -> None:
 
 
 def _is_running(session: Runner, holder: Holder) -> bool:
-    """Return whether the run still holds the Lease or its pools; raises LockedError if it cannot get the request."""
+    """Return whether the run still holds the Lease or its pools; raises LockedError if its Lease has expired."""
     state = lease.read(session.kube)
     if session.has_ended(holder):
         return False
@@ -54,9 +54,4 @@ def _is_running(session: Runner, holder: Holder) -> bool:
         if state.held and state.held.holder.run == holder.run:
             raise LockedError(f"run {holder.run} no longer renews its lease", hint=UNLOCK)
         return False
-    if holder.run not in state.notes.stops:
-        raise LockedError(
-            f"run {holder.run} ignores the request, as releases up to 0.3.0 do",
-            hint=f"run this on {holder.host}: kill {holder.pid}",
-        )
     return True

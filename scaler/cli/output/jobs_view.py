@@ -73,7 +73,7 @@ def details(known: ClusterJobs, named: NamedJob, now: datetime) -> dict[str, Any
 
 def data(record: JobRecord) -> dict[str, Any]:
     """Return a record for programs."""
-    return {**record.model_dump(mode="json"), "seconds": round(record.seconds, 3)}
+    return {**record.to_json(), "seconds": round(record.seconds, 3)}
 
 
 def show_list(known: ClusterJobs, rows: Sequence[Mapping[str, Any]]) -> None:

@@ -11,7 +11,7 @@ from scaler.cli.output.console import lines, out, paragraph
 from scaler.engine.history import finish_or_abandon_hint
 from scaler.engine.journal import Reader, runs_dir
 from scaler.errors import PartialError, ScalerError, StepError
-from scaler.model.redaction import SECRETS
+from scaler.migrations import journals
 from scaler.model.summaries import by_host, host_list, shown
 
 if TYPE_CHECKING:
@@ -47,9 +47,9 @@ def data(run: Run, known: History) -> dict[str, Any]:
 
 
 def learn_secrets(run: Run) -> None:
-    """Keep the secrets in the journal of ``run`` out of the output; earlier releases wrote them there."""
+    """Keep the secrets in the journal of ``run`` out of the output."""
     for first in islice(Reader(run.path), 1):
-        SECRETS.learn_plan(first.data, is_recorded=True)
+        journals.learn_secrets(first.data)
 
 
 def details(run: Run, known: History) -> dict[str, Any]:
@@ -102,7 +102,7 @@ def _how_taken_over(run: Run, later: Run, host: str) -> str:
         return "abandoned"
     if later.plan and later.plan.rolls_back:
         return "rolled back"
-    continues = later.resumes or later.kind is run.kind or run.name in (later.continues or {}).get(host, ())
+    continues = later.resumes or later.kind is run.kind or run.name in later.continues.get(host, ())
     return "resumed" if continues else "taken over"
 
 

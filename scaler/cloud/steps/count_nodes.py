@@ -27,10 +27,7 @@ def uids(instances: Sequence[Instance], nodes: Iterable[Node]) -> dict[str, str]
 
 def report_changes(context: CloudContext, ready: Mapping[str, str], present: Mapping[str, str]) -> None:
     """Report which ``ready`` Nodes are new, and which earlier Nodes are not ``present`` any more."""
-    earlier = context.plan.wants.original_nodes
-    if earlier is None:
-        # The plan is from an older version of scaler, which did not store the Nodes from before the change.
-        return
+    earlier = context.plan.wants.original_nodes or {}
     added = {name: uid for name, uid in ready.items() if earlier.get(name) != uid}
     _report(context, added, [name for name, uid in earlier.items() if present.get(name) != uid])
 

@@ -93,9 +93,7 @@ def _update_copies(kube: Kube, clock: Clock, cluster: str, stored: Mapping[str, 
 
     for journal in list(_journals_to_copy(stored, local_runs, entries, newest)):
         has_current_copy = journal.run in copied_runs and entries[journal.run].version == journal.version
-        # An older release on this machine records a journal in parts as invalid.
-        may_be_readable_now = bool(entries[journal.run].problem and journal.summary.parts)
-        if not has_current_copy or may_be_readable_now:
+        if not has_current_copy:
             entries[journal.run] = _copy(kube, cluster, journal, entries[journal.run])
 
     deleted_from_cluster = copied_runs - stored.keys()

@@ -26,7 +26,7 @@ def merge(record: AppliedRecord, stored: Mapping[str, StoredJournal]) -> Applied
     if record.inventories and record.merged_until:
         unmerged = [order for order in orders if order > record.merged_until]
     if len(unmerged) >= KEPT_JOURNAL_COUNT:
-        # An older release may have applied settings, and that journal is deleted by now.
+        # A run that could not write the record may have applied settings, and its journal is deleted by now.
         record = record.with_gap()
     newest = max(filter(None, (*orders, record.merged_until)))
     return record.model_copy(update={"runs": _last_runs(record.runs | summaries), "merged_until": newest})
@@ -47,7 +47,7 @@ def _last_runs(runs: Mapping[str, JournalSummary]) -> dict[str, JournalSummary]:
 def _changes_of(summary: JournalSummary) -> set[object]:
     """Return a key for each change of a run."""
     changes: set[object] = set()
-    for change in (*summary.inventory, *summary.balancers):
+    for change in summary.inventory:
         changes.update((name, change.group, change.joins) for name in change.hosts)
     if summary.endpoint:
         changes.add(("endpoint", summary.endpoint.old))

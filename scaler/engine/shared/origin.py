@@ -20,7 +20,7 @@ def read_origin(cluster: Cluster) -> InventoryOrigin:
     """Return where the inventory of ``cluster`` comes from; shared journals get no path of this machine."""
     origin = InventoryOrigin(
         path_digest=_digest(str(cluster.hosts_file.resolve())),
-        machine_digest=_machine_digest(cluster),
+        machine_digest=read_machine_digest(cluster),
         modified_ns=definitions.last_modified_ns(cluster),
     )
     history = FileHistory(cluster.hosts_file)
@@ -38,7 +38,7 @@ def read_origin(cluster: Cluster) -> InventoryOrigin:
     return origin.model_copy(update=from_git)
 
 
-def _machine_digest(cluster: Cluster) -> str:
+def read_machine_digest(cluster: Cluster) -> str:
     """Return a digest of this machine and the directory's inode: containers can share a name and a path."""
     parts = [socket.gethostname()]
     with suppress(OSError):

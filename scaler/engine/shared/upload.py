@@ -89,16 +89,11 @@ class _RedactedJournal:
         """
         if len(self.content) > MAX_BYTES:
             raise InvalidError(f"it is larger than {MAX_BYTES >> 20} MB, the limit for a journal")
-        changes = list(self._inventory_changes())
-        # Load balancers have their own field, since older releases reject them in ``inventory``.
-        balancer_changes = tuple(change for change in changes if change.group == "loadbalancers")
-        other_host_changes = tuple(change for change in changes if change.group != "loadbalancers")
         summary = JournalSummary(
             order=sort_time,
             events=len(self.events),
             ended=self.events[-1].kind == "run-ended",
-            inventory=other_host_changes,
-            balancers=balancer_changes,
+            inventory=tuple(self._inventory_changes()),
             endpoint=self._finished_endpoint_move(),
             origin=self.origin,
             applied_settings=self._has_applied_settings(),
@@ -314,7 +309,7 @@ class Uploader:
     def _upload_if_behind(self, run: Run) -> None:
         """Upload the journal of an earlier ``run`` of this machine, if the cluster lacks some of its events.
 
-        The parts of a killed run are joined too, which replaces a lost part and lets older releases read the journal.
+        The parts of a killed run are joined too, which replaces a lost part.
         """
         if run.is_copy or run.running or run.problem or run.is_finished_by_later_run:
             return
@@ -329,7 +324,7 @@ class Uploader:
             # The run may have written the hosts file after its last upload.
             redacted_journal.origin = stored.summary.origin.model_copy(update={"is_as_committed": False})
         upload = redacted_journal.to_upload(run.sort_time, needed=True, grows=False)
-        # No part is reused: another release may have redacted the events differently.
+        # No part is reused: this process may know other secrets, and so redact the events differently.
         previous = stored.without_parts() if stored else None
         self._cluster_journals[run.name] = journals.write(self._kube, upload, previous)
 

@@ -3,12 +3,12 @@
 Their metadata says enough to choose among them, so a list never has to carry the journals.
 
 A long run would upload its beginning again with each step. So while it runs, each full ``PART_BYTES`` of its journal go
-into a Secret of their own, a part, and the run's Secret has only the rest. The last upload joins them again.
+into a Secret of their own, a part, and the run's Secret has only the rest. The last upload joins them again,
+so that kubectl can read the journal.
 
 * A part is written before the run's Secret counts it, and deleted after that Secret has stopped counting it. So the
   journal is complete after any write, and in any snapshot of etcd.
 * The run's Secret owns its parts, so the garbage collector deletes them with it, whoever deletes it.
-* Older releases do not list the parts. They refuse the format of the run's Secret, and keep the run as unfinished.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated, Literal, NamedTuple
 
-from pydantic import AwareDatetime, ConfigDict, Field
+from pydantic import AwareDatetime, ConfigDict, Field, model_validator
 
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.kube import (
@@ -33,6 +33,7 @@ from scaler.gateways.kube import (
     ObjectChangedError,
 )
 from scaler.gateways.kube.resources import SECRETS
+from scaler.migrations.summaries import merge_balancers
 from scaler.model.base import Value
 from scaler.model.names import NodeName
 from scaler.plan.endpoint_change import EndpointChange
@@ -51,8 +52,6 @@ PART_LABEL = "scaler.dev/journal-part"
 # The key for a part, and for the rest: a script that reads the other key never gets an incomplete journal.
 _PART_KEY = "part.gz"
 PART_BYTES = 64 << 10
-# A run with few steps, like a join of many hosts, has few uploads. It stays readable for older releases.
-MIN_SPLIT_EVENTS = 100
 # It becomes the name of a file.
 RUN_NAME = re.compile(r"[a-z0-9][-a-z0-9]{0,62}")
 # The API server accepts 1 MiB.
@@ -102,12 +101,12 @@ class JournalSummary(Value):
     events: int = 0
     ended: bool = False
     inventory: tuple[InventoryChange, ...] = ()
-    # Older releases reject a summary with the group loadbalancers in ``inventory``.
-    balancers: tuple[InventoryChange, ...] = ()
     endpoint: EndpointChange | None = None
     origin: InventoryOrigin | None = None
     applied_settings: bool = False
     parts: int = Field(default=0, ge=0)
+
+    _migrate = model_validator(mode="before")(merge_balancers)
 
 
 class StoredJournal(NamedTuple):
@@ -224,7 +223,7 @@ def _write(kube: Kube, upload: Upload, previous: StoredJournal | None) -> Stored
     """Store the journal in the form that suits it, or in the other form if that one is refused."""
     count = len(upload.content) // PART_BYTES
     # Parts need an existing Secret as their owner.
-    if previous is None or count == 0 or upload.summary.events < MIN_SPLIT_EVENTS:
+    if previous is None or count == 0:
         return _write_run(kube, upload, previous, parts=0)
     if upload.grows and previous.may_split:
         try:

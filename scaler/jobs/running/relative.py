@@ -80,7 +80,7 @@ class RelativeSize:
 
 
 def _is_same(one: JobRecord, other: JobRecord) -> bool:
-    """Return whether both records have the same action; the order of its options may differ between releases."""
+    """Return whether both records have the same action, with its options in any order."""
     return sorted(one.action.split()) == sorted(other.action.split())
 
 

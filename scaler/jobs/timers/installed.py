@@ -19,7 +19,7 @@ _SOURCE = "# From "
 
 
 class JobUnit(NamedTuple):
-    """A file that scaler job install wrote; in every release, its second line has the path of the jobs."""
+    """A file that scaler job install wrote; its second line has the path of the jobs."""
 
     path: Path
     cluster: str

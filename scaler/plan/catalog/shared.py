@@ -213,8 +213,6 @@ LOCAL_KEYS = {
         "dns_nodes",
         "marks_changes",
     },
-    # Only journals of 0.4.0 and earlier have it.
-    "plan.drain": {"respect_annotations"},
     "plan.endpoint": {"kubeconfigs", "restarts", "objects", "workloads", "local_files"},
     "plan.upgrade": {"hosts", "digests", "dns"},
     "plan.settings_change": {"hosts", "annotations"},

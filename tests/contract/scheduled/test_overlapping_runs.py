@@ -127,7 +127,7 @@ def test_a_run_acts_again_only_when_the_cluster_is_free(cloud: CloudCluster, bat
 
 
 @on("tke")
-def test_a_run_ends_if_an_earlier_release_has_had_the_lease(cloud: CloudCluster, batch: FakePool) -> None:
+def test_a_run_ends_if_its_reservation_was_removed(cloud: CloudCluster, batch: FakePool) -> None:
     growth = waiting_command(cloud, "scale --pool batch --to 6 --rollback", exit_code=6)
     now = cloud.clock.now()
     held = lease.write(cloud.kube, lock.this_process("scale", now, "old"), 60, now, lease.read(cloud.kube).version)

@@ -121,7 +121,7 @@ def test_the_documented_alerts_select_labels_that_prometheus_keeps() -> None:
 
 
 @pytest.mark.parametrize("count", [None, 0, 2])
-def test_outdated_nodes_are_stored_outside_the_record_that_earlier_releases_read(
+def test_the_number_of_outdated_nodes_is_stored_in_the_record_and_printed_only_if_there_are_any(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, count: int | None
 ) -> None:
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path))
@@ -129,7 +129,6 @@ def test_outdated_nodes_are_stored_outside_the_record_that_earlier_releases_read
     directory.mkdir(parents=True)
     written = record("up", health=Health(api=True, outdated_nodes=count))
     history.write(written)
-    assert "outdated_nodes" not in (directory / "1.json").read_text()
-    assert history.last("prod", "up") == written
-    history.write(record("up", id="2"), keep=1)
-    assert [path.name for path in directory.iterdir()] == ["2.json"]
+    assert [path.name for path in directory.iterdir()] == ["1.json"]
+    assert history.last("prod", "up") == written.without_secrets() == written
+    assert written.to_json()["health"].get("outdated_nodes", "missing") == (count or "missing")

@@ -10,6 +10,7 @@ import pytest
 from pydantic import ValidationError
 
 import scaler
+from scaler.migrations.rebalancing import AllSuspendedGroups
 from scaler.model import journal_facts as facts
 from scaler.model.journal_facts import Fact, fact_types, parse_fact
 from scaler.model.pools import Operation
@@ -54,6 +55,7 @@ EXAMPLES: list[tuple[Fact, dict[str, Any]]] = [
         facts.RebalancingChanged(suspended_rebalancing=["a"], resumed_rebalancing=[]),
         {"suspended_rebalancing": ["a"], "resumed_rebalancing": []},
     ),
+    (AllSuspendedGroups(suspended_rebalancing=["a"]), {"suspended_rebalancing": ["a"]}),
     (facts.DrainBegun(drain_begun=facts.DrainedNode(name="web-1")), {"drain_begun": NODE}),
     (facts.DrainEnded(drain_ended="web-1"), {"drain_ended": "web-1"}),
 ]
@@ -96,8 +98,7 @@ def test_a_malformed_value_is_refused() -> None:
         parse_fact({"member": "m2", "peer_url": URL})
 
 
-def test_a_fact_without_resumed_groups_lists_all_suspended_groups() -> None:
-    assert facts.RebalancingChanged(suspended_rebalancing=["c"]).apply_to({"a", "b"}) == {"c"}
+def test_a_run_keeps_the_groups_that_another_run_has_suspended() -> None:
     overlapping = facts.RebalancingChanged(suspended_rebalancing=["c"], resumed_rebalancing=["a"])
     assert overlapping.apply_to({"a", "b"}) == {"b", "c"}
 

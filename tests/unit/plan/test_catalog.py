@@ -145,8 +145,6 @@ def test_each_key_of_a_plan_is_either_shared_or_local() -> None:
     shared |= {f"plan.{key}" for change in CHANGES for key in change.fields}
     shared |= {f"{path}.*" for path in SHARED_MAPPINGS if path.startswith("plan")}
     assert not shared & local
-    # Only released journals have it.
-    local.remove("plan.drain.respect_annotations")
     # Other machines must know that a reboot has a command, so it gets the placeholder.
     assert {*stored_keys(Plan, "plan"), *stored_keys(PoolPlan, "plan")} == {*shared, *local, "plan.reboot.command"}
 

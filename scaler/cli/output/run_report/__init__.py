@@ -79,7 +79,7 @@ def render(cluster: str, run: Run, known: History, now: datetime) -> str:
         notes=[hints.add_cluster_option(str(each)) for each in notes] if isinstance(notes, list) else [],
         failures=_reasons(event for event in events if event.kind == "host-failed"),
         left=_reasons(event for event in events if event.kind == "host-left"),
-        continued=sorted({name for names in (run.continues or {}).values() for name in names}),
+        continued=sorted({name for names in run.continues.values() for name in names}),
         lanes=lanes,
         seconds=max(seconds, 1.0),
         ticks=_ticks(max(seconds, 1.0)),

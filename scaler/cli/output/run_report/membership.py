@@ -88,7 +88,7 @@ def _pools(run: Run, plan: PoolPlan) -> Iterator[BeforeAndAfter]:
 def _hosts(run: Run, plan: AnyPlan) -> Iterator[BeforeAndAfter]:
     alike = defaultdict(list)
     for name, origin, goal in _moves(plan):
-        before = _INCOMPLETE if plan.resumes or plan.rolls_back or (run.continues or {}).get(name) else origin
+        before = _INCOMPLETE if plan.resumes or plan.rolls_back or run.continues.get(name) else origin
         known = {"done": goal, "rolled-back": origin, "failed": before, "unchanged": before}
         known["left"] = "left as it is"
         alike[before, known.get(host_state(run, name), _INCOMPLETE)].append(name)

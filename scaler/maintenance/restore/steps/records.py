@@ -77,7 +77,7 @@ def _without_outdated(context: StepContext, record: AppliedRecord) -> AppliedRec
 def _matches_inventory(context: StepContext, summary: journals.JournalSummary) -> bool:
     """Return whether a run's changes of the inventory still hold; other machines check their inventory by them."""
     lost_or_rebuilt = {*context.plan.dead, *restore_of(context).rebuilt}
-    for change in (*summary.inventory, *summary.balancers):
+    for change in summary.inventory:
         listed = {host.name for host in getattr(context.cluster, change.group)}
         for name in change.hosts:
             is_listed = name in listed

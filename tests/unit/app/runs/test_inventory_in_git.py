@@ -61,7 +61,7 @@ def test_a_change_that_was_never_pushed_is_repeated_as_the_hint_says(machines: C
 
 
 @pytest.mark.usefixtures("behind")
-def test_a_change_that_an_older_release_has_reverted_is_not_demanded(machines: Controllers) -> None:
+def test_a_change_that_was_reverted_by_hand_is_not_demanded(machines: Controllers) -> None:
     del machines.kube.objects["Node", "", "n1"]
     assert machines.scaler("add-node", "n2", "--yes")["data"]["added"] == ["n2"]
 

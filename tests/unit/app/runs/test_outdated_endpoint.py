@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING
 
 import pytest
@@ -55,8 +54,6 @@ def test_a_missing_load_balancer_is_repeated_as_the_hint_says(
     machines = Controllers(tmp_path, monkeypatch, plane.session)
     data, groups = machines.scaler(*change, "--yes")["data"], plane.groups()
     assert not data.get("installer")
-    # Older releases know only three groups under this key.
-    assert "inventory" not in json.loads(machines.secret(data["run"])["metadata"]["annotations"]["scaler.dev/summary"])
     machines.use("second")
     machines.scaler(*hinted(machines, data["run"], "add-loadbalancer", "lb4"), "--yes")
     assert plane.groups() == groups

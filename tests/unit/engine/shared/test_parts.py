@@ -31,7 +31,6 @@ SIZES = (100, 400, 500, 1600, 1700, len(CONTENT))
 @pytest.fixture(autouse=True)
 def _small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journals, "PART_BYTES", 500)
-    monkeypatch.setattr(journals, "MIN_SPLIT_EVENTS", 0)
 
 
 @pytest.fixture
@@ -113,12 +112,6 @@ def test_a_deleted_secret_leaves_no_part_and_is_written_again(kube: FakeKube) ->
     assert read(kube) == CONTENT[:1700]
 
 
-def test_a_run_with_few_events_keeps_the_released_format(kube: FakeKube, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(journals, "MIN_SPLIT_EVENTS", 1701)
-    write(kube, 100, 1700)
-    assert (read(kube), part_names(kube)) == (CONTENT[:1700], [])
-
-
 @pytest.mark.parametrize(("code", "message"), [(403, "exceeded quota"), (400, "admission webhook denied the request")])
 def test_a_refused_part_keeps_the_journal_in_one_secret_and_frees_the_others(
     kube: FakeKube, code: int, message: str
@@ -163,22 +156,12 @@ def test_the_limit_is_for_all_parts_together(kube: FakeKube, limit: int) -> None
         journals.read_content(kube, kube.of("Secret")["scaler-run-r"], limit)
 
 
-def test_another_machine_resumes_and_leaves_its_journal_in_the_released_format(
-    machines: Controllers, killed: str
-) -> None:
+def test_another_machine_resumes_and_leaves_its_journal_in_one_secret(machines: Controllers, killed: str) -> None:
     data = machines.scaler("runs", "resume", killed, "--yes")["data"]
     assert (data["added"], machines.runs("--unfinished")) == (["n1"], [])
     assert machines.secret(data["run"])["metadata"]["labels"][journals.LABEL] == "v1"
     assert len(machines.events(data["run"])) == history.runs("prod")[-1].count
     assert not any(data["run"] in name for name in part_names(machines.kube))
-
-
-def test_a_release_without_parts_keeps_the_run_until_it_is_upgraded(machines: Controllers, killed: str) -> None:
-    with pytest.MonkeyPatch.context() as older:
-        older.setattr(journals, "_SPLIT_FORMAT", "")
-        machines.scaler("add-node", "n2", "--yes")
-        assert [(run["run"], run["status"]) for run in machines.runs("--unfinished")] == [(killed, "unreadable")]
-    assert machines.scaler("runs", "resume", "--yes")["data"]["added"] == ["n1"]
 
 
 def test_a_lost_part_is_reported_and_the_machine_of_the_run_replaces_it(machines: Controllers, killed: str) -> None:
