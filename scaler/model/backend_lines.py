@@ -6,40 +6,35 @@ import re
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
+from scaler.model import balancer_config
+from scaler.model.server_lines import parse_server, resolve
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-ASIDE = "# set aside by scaler: "
-_SERVER = re.compile(
-    rf"(?P<aside>{ASIDE})?\s*server\s+(?:(?P<label>[\w.:-]+)\s+)?(?:ipv[46]@)?"
-    r"(?P<host>[\w.-]+|\[[\da-fA-F:]+\]|[\da-fA-F]*:[\da-fA-F:]+):6443\b[^;{}#]*;?\s*(?:#\s*(?P<comment>.*))?$"
-)
-_ANY_SERVER = re.compile(r"""\bserver\s+(?:[\w.:-]+\s+)?["']?([\w.-]+):6443\b""")
-_SECTION = re.compile(r"\s*(?:upstream|backend|listen)\s+([^\s{#]+)")
-_SPECIAL = re.compile(r"[ \t]+(backup|down|disabled)\b")
-# What is not copied to another server's line: its comment, its unique ID, and that it is out of service.
-_NOT_COPIED = re.compile(r"[ \t]*#[^\r]*|[ \t]+(?:id[ \t]+\d+|down|disabled)(?![^\s;#])")
-# Options whose value may be the server's own name or address.
-_OWN_VALUE = re.compile(r"(\s(?:addr|cookie|verifyhost|check-sni)\s+|\ssni\s+str\()([\w.:-]+)")
+    from scaler.model.server_lines import ServerLine
 
-_Section = dict[int, re.Match[str]]
+ASIDE = "# set aside by scaler: "
+_PORT = "6443"
+# Also in a string, or in the file of another program.
+_ANY_SERVER = re.compile(rf"""\bserver\s+(?:[\w.:-]+\s+)?["']?([\w.-]+):{_PORT}\b""")
 
 
 def is_backend(line: str) -> bool:
     """Return whether ``line`` names an API server."""
-    return bool(_SERVER.match(line))
+    parts = parse_server(line.removeprefix(ASIDE))
+    return parts is not None and parts["port"] == _PORT
 
 
 def hosts(text: str) -> set[str]:
     """Return the names or addresses of all API servers in ``text``, of whichever cluster."""
-    return {_address(found, {}) for line in text.split("\n") if (found := _SERVER.match(line))}
+    return {server.host for servers in _all_sections(text) for server in servers}
 
 
 def addresses_by_name(text: str) -> dict[str, str]:
     """Return the addresses by name in a text that scaler rendered: nginx has the name in a comment."""
-    servers = filter(None, map(_SERVER.match, text.split("\n")))
-    return {found["label"] or found["comment"]: _address(found, {}) for found in servers}
+    servers = [server for servers in _all_sections(text) for server in servers]
+    return {server.parts["label"] or server.parts["comment"]: server.host for server in servers}
 
 
 def backends(text: str, known: Mapping[str, str], section: str = "") -> list[str]:
@@ -47,88 +42,74 @@ def backends(text: str, known: Mapping[str, str], section: str = "") -> list[str
 
     If the ``section`` of the masters is given, only sections with the same servers count.
     """
-    found = (each for _, servers in _sections(text, known, section) for each in servers.values() if not each["aside"])
-    return list(dict.fromkeys(_address(each, known) for each in found))
+    lines = text.split("\n")
+    servers = [server for servers in _sections(text, known, section) for server in servers]
+    active = [server for server in servers if not lines[server.at].startswith(ASIDE)]
+    return list(dict.fromkeys(resolve(server.host, known) for server in active))
 
 
 def section_names(text: str, known: Mapping[str, str]) -> set[str]:
     """Return the names of the upstreams or backends that have one of the ``known`` hosts."""
-    return {name for name, _ in _sections(text, known, "")}
+    return {servers[0].section for servers in _sections(text, known, "")}
 
 
 def with_backends(
     text: str, known: Mapping[str, str], wanted: Mapping[str, str], aside: Collection[str] = (), section: str = ""
 ) -> str:
     """Return ``text`` with exactly the ``wanted`` masters; the addresses in ``aside`` are commented out."""
+    _must_be_editable(text, known, section)
     lines = [[line] for line in text.split("\n")]
-    for _, servers in _sections(text, known, section, to_edit=True):
-        addresses = {at: _address(found, {**wanted, **known}) for at, found in servers.items()}
-        for at, address in addresses.items():
-            line = lines[at][0].removeprefix(ASIDE)
-            lines[at] = [ASIDE * (address in aside) + line] if address in wanted.values() else []
-        pattern = min(servers.values(), key=lambda found: bool(_SPECIAL.search(_options(found).partition("#")[0])))
-        labels = {servers[at]["label"] for at, address in addresses.items() if address in wanted.values()}
+    for servers in _sections(text, known, section):
+        addresses = {server: resolve(server.host, {**wanted, **known}) for server in servers}
+        for server, address in addresses.items():
+            lines[server.at] = [ASIDE * (address in aside) + server.text] if address in wanted.values() else []
+        pattern = min(servers, key=lambda server: server.is_backup or server.is_disabled)
+        labels = {server.parts["label"] for server, address in addresses.items() if address in wanted.values()}
         for name, address in wanted.items():
             if address not in {*addresses.values(), *aside}:
                 label = f"{name}-{address}" if name in labels else name
-                lines[max(servers)].append(line_like(pattern, known, name, label, address))
+                lines[servers[-1].at].append(pattern.text_for(known, name, label, address))
     return "\n".join(line for each in lines for line in each)
 
 
-def _address(found: re.Match[str], known: Mapping[str, str]) -> str:
-    return _resolved(found["host"].strip("[]"), known)
-
-
-def _resolved(host: str, known: Mapping[str, str]) -> str:
-    return next((address for name, address in known.items() if name.lower() == host.lower().rstrip(".")), host)
-
-
-def _options(found: re.Match[str]) -> str:
-    return found.string[found.end("host") :]
-
-
-def line_like(found: re.Match[str], known: Mapping[str, str], name: str, label: str, address: str) -> str:
-    """Return the line of a new server, with the indentation and the options of the ``found`` one."""
-    head, old = found.string[: found.start("host")], _address(found, known)
-    if found["label"]:
-        head = f"{head[: found.start('label')]}{label}{head[found.end('label') :]}"
-
-    def own(option: re.Match[str]) -> str:
-        if option[2] == old or (option[1].strip() == "addr" and _resolved(option[2], known) == old):
-            return option[1] + address
-        is_own = option[2] == found["label"] or _resolved(option[2], known) == old
-        return option[1] + name if is_own else option[0]
-
-    options = _OWN_VALUE.sub(own, _NOT_COPIED.sub("", _options(found)))
-    return head.removeprefix(ASIDE) + (f"[{address}]" if ":" in address else address) + options
-
-
-def _sections(
-    text: str, known: Mapping[str, str], section: str, *, to_edit: bool = False
-) -> list[tuple[str, _Section]]:
-    """Return the name of each section of this cluster, with its server lines by their index."""
-    names, sections = [""], [_Section()]
+def _must_be_editable(text: str, known: Mapping[str, str], section: str) -> None:
+    """Refuse a master without a line of its own, which could not be removed."""
+    found = [server.at for servers in _sections(text, known, section) for server in servers if not server.has_own_line]
     for at, line in enumerate(text.split("\n")):
-        if found := _SERVER.match(line):
-            sections[-1][at] = found
-            continue
-        if found := _SECTION.match(line):
-            names.append(found[1])
-            sections.append({})
-        others = _ANY_SERVER.findall(line.partition("#")[0]) if to_edit and section in {"", names[-1]} else []
-        if any(_resolved(host, known) in known.values() for host in others):
-            raise PreflightError(
-                f"line {at + 1} of a load balancer's configuration names a master in a way that scaler cannot edit",
-                hint="give each server a line of its own, without quotes, or use loadbalancer: external",
-            )
-    lists = [frozenset(_address(found, known) for found in each.values()) for each in sections]
+        names = [] if section or is_backend(line) else _ANY_SERVER.findall(line.partition("#")[0])
+        found += [at for name in names if resolve(name, known) in known.values()]
+    if found:
+        raise PreflightError(
+            f"line {min(found) + 1} of a load balancer's configuration names a master in a way that scaler cannot edit",
+            hint="give each server a line of its own, or use loadbalancer: external",
+        )
+
+
+def _all_sections(text: str) -> list[list[ServerLine]]:
+    """Return the API servers of each section that has some, including those that are set aside."""
+    restored = "\n".join(line.removeprefix(ASIDE) for line in text.split("\n"))
+    sections = []
+    for section in balancer_config.parse(restored):
+        servers = [server for server in section.servers if server.parts["port"] == _PORT]
+        if servers:
+            sections.append(servers)
+    return sections
+
+
+def _sections(text: str, known: Mapping[str, str], section: str) -> list[list[ServerLine]]:
+    """Return the API servers of each section of this cluster."""
+
+    def addresses(servers: list[ServerLine]) -> frozenset[str]:
+        return frozenset(resolve(server.host, known) for server in servers)
+
+    sections = _all_sections(text)
     if section:
-        ours = {each for name, each in zip(names, lists, strict=True) if name == section and each}
+        ours = {addresses(servers) for servers in sections if servers[0].section == section}
     else:
-        ours = {each for each in lists if not each.isdisjoint(known.values())}
+        ours = {each for each in map(addresses, sections) if not each.isdisjoint(known.values())}
     if len(ours) > 1:
         raise PreflightError(
             f"a load balancer has different lists of masters: {'; '.join(sorted(', '.join(sorted(e)) for e in ours))}",
             hint="make them equal, or use loadbalancer: external",
         )
-    return [(name, servers) for name, servers, each in zip(names, sections, lists, strict=True) if each in ours]
+    return [servers for servers in sections if addresses(servers) in ours]

@@ -1,25 +1,36 @@
-"""Read the servers of all sections of an HAProxy or nginx, and change single lines; every other byte stays."""
+"""Read and change the line of a server of HAProxy or nginx; every other byte stays."""
 
 from __future__ import annotations
 
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.model import backend_lines
-from scaler.model.frontends import NGINX_TOKEN
-
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
+    from collections.abc import Collection, Iterable, Mapping
 
 MARK = " # disabled by scaler"
 _ADDRESS = (
     r"""["']?(?:(?:ipv|tcp)[46]?@)?(?P<host>\[[\da-fA-F:.]+\]|[\da-fA-F:]*:[\da-fA-F]*:[\da-fA-F]+(?=:)|[\w.-]+)"""
 )
 _PORT = r"""(?::(?P<port>[^\s;#"']*))?["']?(?![^\s;#])"""
-_HAPROXY_SERVER = re.compile(rf"\s*server\s+(?P<label>[\w.:-]+)\s+{_ADDRESS}{_PORT}(?P<options>[^#]*?)\s*(?:#.*)?")
-_NGINX_SERVER = re.compile(rf"\s*server\s+(?P<label>){_ADDRESS}{_PORT}(?P<options>[^;{{}}#]*?)\s*;\s*(?:#.*)?")
-# The sections of HAProxy that can have a line "server".
-_HAPROXY_SECTION = re.compile(r"""(?:\xef\xbb\xbf)?\s*(backend|listen|peers|ring)\s+["']?([^\s#"']+)""")
+_COMMENT = r"\s*(?:#\s*(?P<comment>.*))?"
+_HAPROXY_SERVER = re.compile(rf"\s*server\s+(?P<label>[\w.:-]+)\s+{_ADDRESS}{_PORT}(?P<options>[^#]*?){_COMMENT}")
+_NGINX_SERVER = re.compile(rf"\s*server\s+(?P<label>){_ADDRESS}{_PORT}(?P<options>[^;{{}}#]*?)\s*;{_COMMENT}")
+# What is not copied to another server's line: its comment, its unique ID, and that it is out of service.
+_NOT_COPIED = re.compile(r"[ \t]*#[^\r]*|[ \t]+(?:id[ \t]+\d+|down|disabled)(?![^\s;#])")
+# Options whose value may be the server's own name or address.
+_OWN_VALUE = re.compile(r"(\s(?:addr|cookie|verifyhost|check-sni)\s+|\ssni\s+str\()([\w.:-]+)")
+
+
+def parse_server(text: str) -> re.Match[str] | None:
+    """Return the parts of a text that is one server."""
+    is_nginx = text.partition("#")[0].rstrip().endswith((";", "{", "}"))
+    return (_NGINX_SERVER if is_nginx else _HAPROXY_SERVER).fullmatch(text)
+
+
+def resolve(host: str, known: Mapping[str, str]) -> str:
+    """Return the address of ``host`` if it is one of the ``known`` names, and else ``host``."""
+    return next((address for name, address in known.items() if name.lower() == host.lower().rstrip(".")), host)
 
 
 class ServerLine(NamedTuple):
@@ -28,13 +39,12 @@ class ServerLine(NamedTuple):
     section: str
     at: int
     text: str
-    is_nginx: bool
     has_own_line: bool = True
 
     @property
     def parts(self) -> re.Match[str]:
-        """The label, which only HAProxy has, the host, the port and the options."""
-        found = (_NGINX_SERVER if self.is_nginx else _HAPROXY_SERVER).fullmatch(self.text)
+        """The label, which only HAProxy has, the host, the port, the options and the comment."""
+        found = parse_server(self.text)
         if not found:
             raise ValueError(self.text)
         return found
@@ -66,7 +76,7 @@ class ServerLine(NamedTuple):
 
     @property
     def _keyword(self) -> str:
-        return "down" if self.is_nginx else "disabled"
+        return "disabled" if self.parts["label"] else "down"
 
     def disabled(self) -> ServerLine:
         """Return the line with the keyword and scaler's mark. It is no comment, since other lines may refer to it."""
@@ -85,6 +95,22 @@ class ServerLine(NamedTuple):
         options = re.sub(rf"\s{self._keyword}(?!\S)", "", self.parts["options"])
         return self._replace(text=self.text[:start] + options + self.text[end:].replace(MARK, ""))
 
+    def text_for(self, known: Mapping[str, str], name: str, label: str, address: str) -> str:
+        """Return the line of a new server with this indentation and these options; ``known`` has addresses by name."""
+        parts, old_address = self.parts, resolve(self.host, known)
+        head = self.text[: parts.start("host")]
+        if parts["label"]:
+            head = f"{head[: parts.start('label')]}{label}{head[parts.end('label') :]}"
+
+        def own(option: re.Match[str]) -> str:
+            is_old_host = resolve(option[2], known) == old_address
+            if option[2] == old_address or (option[1].strip() == "addr" and is_old_host):
+                return option[1] + address
+            return option[1] + name if is_old_host or option[2] == parts["label"] else option[0]
+
+        options = _OWN_VALUE.sub(own, _NOT_COPIED.sub("", self.text[parts.end("host") :]))
+        return head + (f"[{address}]" if ":" in address else address) + options
+
     def copy_for(self, name: str, address: str, old_name: str, labels: Collection[str]) -> ServerLine:
         """Return the line of another host with the same options; its label is none of ``labels``."""
         old_label = self.parts["label"]
@@ -92,16 +118,11 @@ class ServerLine(NamedTuple):
         first_choice = label if replaced else name
         choices = [first_choice, *(f"{first_choice}-{number + 2}" for number in range(len(labels)))]
         label = next(choice for choice in choices if choice not in labels)
-        text = backend_lines.line_like(self.parts, {old_name: self.host}, name, label, address)
+        text = self.text_for({old_name: self.host}, name, label, address)
         text = re.sub(r"(\scookie\s+)\S+", rf"\g<1>{label}", text)
         text = re.sub(rf"(\strack\s+\S+/){re.escape(old_label)}(?!\S)", rf"\g<1>{label}", text)
         text = re.sub(rf"(\strack\s+\S*?)\b{re.escape(old_name)}(?![a-z\d])", rf"\g<1>{name}", text)
         return self._replace(text=text)
-
-
-def parse(text: str, *, is_nginx: bool) -> list[tuple[str, list[ServerLine]]]:
-    """Return the name and the servers of each section. Unix sockets and addresses in variables are left out."""
-    return list(_nginx_upstreams(text)) if is_nginx else _haproxy_backends(text)
 
 
 def with_lines(text: str, changed: Mapping[int, ServerLine | None], added: Iterable[ServerLine] = ()) -> str:
@@ -112,46 +133,3 @@ def with_lines(text: str, changed: Mapping[int, ServerLine | None], added: Itera
     for server in added:
         groups[server.at].append(server.text)
     return "\n".join(line for group in groups for line in group)
-
-
-def _haproxy_backends(text: str) -> list[tuple[str, list[ServerLine]]]:
-    sections: list[tuple[str, list[ServerLine]]] = []
-    name = ""
-    for at, line in enumerate(text.split("\n")):
-        if header := _HAPROXY_SECTION.match(line):
-            name = header[2] if header[1] in {"backend", "listen"} else ""
-            sections.append((name, []))
-        elif name and _HAPROXY_SERVER.fullmatch(line):
-            sections[-1][1].append(ServerLine(name, at, line, is_nginx=False))
-    return [(name, servers) for name, servers in sections if name]
-
-
-def _nginx_upstreams(text: str) -> Iterator[tuple[str, list[ServerLine]]]:
-    name = ""
-    servers: list[ServerLine] = []
-    for at, line, words in _nginx_statements(text):
-        statement = " ".join(words)
-        match words:
-            case ["upstream", quoted_name, "{"]:
-                name = quoted_name.strip("\"'")
-                servers = []
-            case ["server", address, *_] if name and not address.startswith("unix:"):
-                if _NGINX_SERVER.fullmatch(line):
-                    servers.append(ServerLine(name, at, line, is_nginx=True))
-                elif _NGINX_SERVER.fullmatch(statement):
-                    servers.append(ServerLine(name, at, statement, is_nginx=True, has_own_line=False))
-            case ["}"] if name:
-                yield name, servers
-                name = ""
-
-
-def _nginx_statements(text: str) -> Iterator[tuple[int, str, list[str]]]:
-    """Yield the words of each statement, with the index and the text of the line in which it ends."""
-    words: list[str] = []
-    for at, line in enumerate(text.removeprefix("\xef\xbb\xbf").split("\n")):
-        for token in NGINX_TOKEN.findall(line):
-            if not token.startswith("#"):
-                words.append(token)
-            if token in {"{", "}", ";"}:
-                yield at, line, words
-                words = []

@@ -37,7 +37,7 @@ class FakeIngress:
         match argv[-1]:
             case "balancers.servers.read" if host.name in self.texts:
                 files = {PATH: self.texts[host.name]}
-                program = {"unit": "l4lb.service", "files": files, "check": [], "reload": "reload", "is_nginx": True}
+                program = {"unit": "l4lb.service", "files": files, "check": [], "reload": "reload"}
                 return returned(running=[program], real_paths={path: path for path in request_of(stdin)["paths"]})
             case "balancers.servers.read_connections":
                 is_connected = self.plane.clock.monotonic() < self.connected_until

@@ -11,7 +11,7 @@ from scaler.drivers.lb.in_place import RunningBalancer
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import host_script
-from scaler.model import server_lines
+from scaler.model import balancer_config
 from scaler.model.base import Value
 from scaler.model.names import canonical
 
@@ -48,7 +48,6 @@ class _States(Value):
 class BalancerProgram(RunningBalancer, _States):
     """A running load balancer; only an HAProxy with an admin ``socket`` has ``states``."""
 
-    is_nginx: bool
     socket: str = ""
 
 
@@ -139,8 +138,9 @@ def read(ssh: Ssh, cluster: Cluster, balancer: Host) -> list[ServerSection]:
     for program in reading.running:
         for path, text in program.files.items():
             named = {each.section: each for each in entries if not each.file or reading.real_paths[each.file] == path}
-            for name, servers in server_lines.parse(text, is_nginx=program.is_nginx):
-                if control_plane_ports.isdisjoint(server.parts["port"] for server in servers):
+            for section in balancer_config.parse(text):
+                name, servers = section.name, section.servers
+                if name and control_plane_ports.isdisjoint(server.parts["port"] for server in servers):
                     by_alias = _by_alias(servers, reading)
                     sections.append(ServerSection(balancer, program, path, name, named.get(name), servers, by_alias))
     return sections

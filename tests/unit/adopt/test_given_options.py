@@ -59,7 +59,7 @@ def test_ex_lb_is_used_and_other_groups_are_named(tmp_path: Path) -> None:
 
 def test_the_ingress_section_of_an_ex_lb_is_named_with_kubeaszs_command(ssh: Hosts, tmp_path: Path) -> None:
     files = {"/etc/l4lb/conf/l4lb.conf": f"upstream ingress-nodes {{\n server {N1}:30080;\n}}\n"}
-    reading = returned(running=[{"unit": "l4lb.service", "files": files, "check": [], "reload": "", "is_nginx": True}])
+    reading = returned(running=[{"unit": "l4lb.service", "files": files, "check": [], "reload": ""}])
     ssh.programs.insert(0, lambda _, argv, __: reading if argv[-1] == "balancers.servers.read" else None)
     command = f"ezctl setup {tmp_path.name} ex-lb -t restart_lb"
     assert adopt(option(tmp_path))["warnings"] == [naming("ingress-nodes", "lb", "n1", command)]

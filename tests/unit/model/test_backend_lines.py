@@ -20,6 +20,8 @@ LINES = {
     " server a 10.0.0.1:6443 cookie a verifyhost m1": " server m2 10.0.0.2:6443 cookie m2 verifyhost m2",
     " server m1 10.0.0.1:6443 disabled sni str(api)": " server m2 10.0.0.2:6443 sni str(api)",
     " server m2 ipv4@10.0.0.1:6443": " server m2-10.0.0.2 ipv4@10.0.0.2:6443",
+    ' server m1 "10.0.0.1:6443" check': ' server m2 "10.0.0.2:6443" check',
+    " server m1 tcp4@10.0.0.1:6443": " server m2 tcp4@10.0.0.2:6443",
     " server 10.0.0.1:6443 down;": " server 10.0.0.2:6443;",
 }
 
@@ -54,7 +56,9 @@ def test_ipv6_addresses_have_brackets() -> None:
     [
         "upstream a { server 10.0.0.2:6443;\n server 10.0.0.1:6443;\n}",
         "upstream a {\n server 10.0.0.1:6443;\n server m2:6443; }",
-        'backend a\n server m1 10.0.0.1:6443\n server m2 "10.0.0.2:6443"',
+        "upstream a {\n server 10.0.0.1:6443;\n server 10.0.0.2:6443\n  weight=2;\n}",
+        "upstream a {\n server 10.0.0.1:6443;\n server\n  10.0.0.2:6443;\n}",
+        'config: "upstream a { server 10.0.0.2:6443; }"',
     ],
 )
 def test_a_master_that_could_not_be_removed_is_refused(text: str) -> None:

@@ -6,13 +6,14 @@ import random
 
 import pytest
 
-from scaler.model.server_lines import ServerLine, parse, with_lines
+from scaler.model.balancer_config import parse
+from scaler.model.server_lines import ServerLine, with_lines
 
 HOSTS = ("10.0.0.1", "10.0.0.11", "W1.example.net", "[fd00::1]", "down", "cafe")
 
 
-def servers(text: str, *, is_nginx: bool) -> list[ServerLine]:
-    return [line for _, lines in parse(text, is_nginx=is_nginx) for line in lines]
+def servers(text: str) -> list[ServerLine]:
+    return [line for section in parse(text) if section.name for line in section.servers]
 
 
 def configuration(draw: random.Random, *, is_nginx: bool) -> tuple[str, list[tuple[str, str, bool]]]:
@@ -39,23 +40,23 @@ def test_each_edit_can_be_undone_to_the_byte(*, is_nginx: bool) -> None:
     for seed in range(300):
         draw = random.Random(seed)  # noqa: S311 - seeded
         text, expected = configuration(draw, is_nginx=is_nginx)
-        found = servers(text, is_nginx=is_nginx)
+        found = servers(text)
         assert [(line.section, line.host, line.is_disabled) for line in found] == expected, seed
 
         disabled = with_lines(text, {line.at: line.disabled().disabled() for line in found})
-        again = servers(disabled, is_nginx=is_nginx)
+        again = servers(disabled)
         assert [line.is_disabled for line in again] == [True] * len(found), seed
         assert with_lines(disabled, {line.at: line.enabled() for line in again}) == text, seed
 
         original = draw.choice(again)
         grown = with_lines(text, {}, [original.copy_for("w9", "10.0.0.9", "w1", [])])
-        (new,) = [line for line in servers(grown, is_nginx=is_nginx) if line.host == "10.0.0.9"]
+        (new,) = [line for line in servers(grown) if line.host == "10.0.0.9"]
         assert (new.section, new.parts["port"]) == (original.section, original.parts["port"]), seed
         assert (new.is_disabled, new.is_marked) == (False, False), seed
         assert with_lines(grown, {new.at: None}) == text, seed
 
         damaged = "".join(char for char in text if draw.random() < 0.9)
-        assert all(line.host for line in servers(damaged, is_nginx=is_nginx)), seed
+        assert all(line.host for line in servers(damaged)), seed
 
 
 @pytest.mark.parametrize(
@@ -67,10 +68,15 @@ def test_each_edit_can_be_undone_to_the_byte(*, is_nginx: bool) -> None:
     ],
 )
 def test_a_copy_has_nothing_that_identifies_the_original(old: str, new: str) -> None:
-    (line,) = servers(f"backend b\nserver {old}", is_nginx=False)
+    (line,) = servers(f"backend b\nserver {old}")
     assert line.copy_for("w9", "10.0.0.9", "w1", ["taken-w9"]).text == f"server {new}"
 
 
 def test_servers_that_share_a_line_are_found_but_cannot_be_edited() -> None:
-    found = servers("upstream u { server a:80; server b:80; server unix:/s; }", is_nginx=True)
+    found = servers("upstream u { server a:80; server b:80; server unix:/s; }")
     assert [(line.host, line.has_own_line) for line in found] == [("a", False), ("b", False)]
+
+
+def test_a_semicolon_in_an_option_of_haproxy_hides_no_server() -> None:
+    (line,) = servers('backend b\n server a 10.0.0.1:80 agent-send "a; b" cookie a;b')
+    assert (line.host, line.has_own_line) == ("10.0.0.1", True)

@@ -25,8 +25,8 @@ def read(*, paths: List[str]) -> Json:
     names: Set[str] = set()
     for program in running:
         text = "\n".join(program["files"].values())
-        program["is_nginx"] = program["check"][1] == "-t"
-        label = "" if program["is_nginx"] else r"\S+[ \t]+"
+        is_nginx = program["check"][1] == "-t"
+        label = "" if is_nginx else r"\S+[ \t]+"
         names.update(re.findall(_SERVER_NAME % label, text))
         for path in () if _SEVERAL_PROCESSES.search(text) else _ADMIN_SOCKET.findall(text):
             with contextlib.suppress(OSError):
