@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
-from scaler.gateways.kube import ForbiddenError, Kube, resources
+from scaler.gateways.kube import Kube, resources
 from scaler.gateways.local.files import new_file, write_atomically
 from scaler.gateways.local.store import Binary, Store
 from scaler.gateways.parallel import Threads
@@ -97,12 +97,8 @@ def fetch_images(
 
 def imported_images(kube: Kube, node: str) -> dict[str, str]:
     """Return the images of DaemonSets in the host's network that ``node`` got from archives, with their IDs."""
-    try:
-        pods = kube.get(resources.PODS, fields=f"spec.nodeName={node}")
-    except ForbiddenError:
-        return {}
     images: dict[str, str] = {}
-    for pod in pods:
+    for pod in kube.get(resources.PODS, fields=f"spec.nodeName={node}"):
         owners = {owner["kind"] for owner in pod["metadata"].get("ownerReferences", ())}
         if pod["spec"].get("hostNetwork") and "DaemonSet" in owners:
             images.update(_imported_by(pod))
