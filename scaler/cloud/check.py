@@ -118,9 +118,12 @@ def _rights(test_namespace: str | None) -> Iterator[_Right]:
     yield _Right("lock", "create", resources.LEASES, namespace="kube-system")
     yield _Right("lock", "get update", resources.LEASES, namespace="kube-system", name="scaler")
     yield _Right("drain", "patch delete", resources.NODES)
-    yield _Right("drain", "get list", resources.PODS)
+    yield _Right("drain", "get list patch delete", resources.PODS)
     yield _Right("drain", "create", resources.PODS, "eviction")
-    yield _Right("drain", "get", resources.STATEFUL_SETS)
+    for each in (resources.REPLICA_SETS, resources.DEPLOYMENTS, resources.STATEFUL_SETS):
+        yield _Right("drain", "get list", each)
+    for each in (resources.SERVICES, resources.DAEMON_SETS, resources.RESOURCE_QUOTAS):
+        yield _Right("drain", "list", each)
     for each in (resources.DISRUPTION_BUDGETS, resources.PERSISTENT_VOLUMES, resources.VOLUME_ATTACHMENTS):
         yield _Right("drain", "list", each)
     yield _Right("drain", "list", resources.JOBS)

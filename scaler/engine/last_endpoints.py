@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from functools import cached_property
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from scaler.gateways.kube import ForbiddenError, Kube
 from scaler.gateways.kube.services import read_services, serving_pods
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
@@ -17,6 +15,7 @@ from scaler.plan.drain.obstacles import Cause
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from scaler.gateways.kube import Kube
     from scaler.model.drain import Drain
     from scaler.model.services import KubeService
     from scaler.model.workload import Workload
@@ -33,10 +32,7 @@ class EndpointReader:
 
     @cached_property
     def _services(self) -> list[KubeService]:
-        # The role of an installed CronJob may lack this right.
-        with suppress(ForbiddenError):
-            return read_services(self._kube)
-        return []
+        return read_services(self._kube)
 
     def of_cluster(self, workload: Workload) -> list[Endpoints]:
         """Return all endpoints; ``workload`` has the pods of all nodes."""

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import ConfigDict, ValidationError
 
-from scaler.gateways.kube import ForbiddenError, KubeError, UnknownResourceError, node_metadata, resources
+from scaler.gateways.kube import KubeError, UnknownResourceError, node_metadata, resources
 from scaler.gateways.kube.resources import ADMISSION_POLICIES, ADMISSION_POLICY_BINDINGS, WEBHOOKS
 from scaler.model import versions
 from scaler.model.base import Value
@@ -110,14 +110,12 @@ def admit(kube: Kube, nodes: Collection[str]) -> bool:
     """Undo ``deny`` for ``nodes``, which takes effect within seconds; return whether any of them was denied."""
     names, denied = [_object_name(node) for node in nodes], False
     for kinds in _DENIAL_RESOURCES if names else ():
-        # A user who may not read these resources has created no denial.
-        with suppress(UnknownResourceError, ForbiddenError):
+        with suppress(UnknownResourceError):
             denials = [each["metadata"]["name"] for each in kube.get(kinds[-1], names)]
             denied = denied or bool(denials)
             for kind in kinds:
                 kube.delete(kind, denials)
-    with suppress(ForbiddenError):
-        allow_renewal(kube, nodes, create=False)
+    allow_renewal(kube, nodes, create=False)
     return denied
 
 
@@ -155,8 +153,7 @@ def read_lost_hosts(kube: Kube, nodes: Collection[str], now: datetime) -> dict[s
     lost = {}
     for kinds in _DENIAL_RESOURCES if nodes else ():
         plurals = ",".join(kind.plural for kind in kinds)
-        # A user who may not read these resources cannot delete a denial either.
-        with suppress(UnknownResourceError, ForbiddenError):
+        with suppress(UnknownResourceError):
             for metadata in (each["metadata"] for each in kube.get(kinds[-1], list(node_by_name))):
                 recorded = metadata.get("annotations", {}).get(_LOST_HOST)
                 if recorded and not _has_expired(metadata, now):

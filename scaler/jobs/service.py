@@ -15,6 +15,7 @@ from scaler.app.session import any_opened, read_any
 from scaler.errors import BusyError, InputError, ScalerError, UnmetError
 from scaler.jobs import config_file, due, last_valid, notify, secrets
 from scaler.jobs import history as job_history
+from scaler.jobs.cronjob import own_rights
 from scaler.jobs.last_valid import Reporting
 from scaler.jobs.model import JOB_NAME
 from scaler.jobs.results import Reporter
@@ -167,7 +168,7 @@ def run(
         if not known.broken:
             last_valid.save(settings, known.directory)
         reporter.report_killed(name)
-        journals_error = _download_journals(known)
+        journals_error, rights_error = _read_cluster(known, named)
         previous = job_history.records(known.cluster, name)
         job_run = runner.begin(
             named,
@@ -180,17 +181,17 @@ def run(
             jobs=known.jobs.named(),
         )
         job_run.inventory = None if isinstance(known.inventory, CloudCluster) else known.inventory
-        job_run.journals_error = journals_error
+        job_run.journals_error, job_run.rights_error = journals_error, rights_error
         job_run.add_findings(*known.findings)
         return tries.run_and_report(job_run, previous, partial(_read_again, known, commit=commit), reporter)
 
 
-def _download_journals(known: ClusterJobs) -> ScalerError | None:
-    """Read the unfinished runs of all machines for the guards; return the error, which the job's commands report."""
+def _read_cluster(known: ClusterJobs, named: NamedJob) -> tuple[ScalerError | None, ScalerError | None]:
+    """Read the unfinished runs of all machines, and the rights of a CronJob; return the error of each."""
     if not known.inventory:
-        return None
+        return None, None
     with any_opened(known.inventory) as session:
-        return session.download_journals().error
+        return session.download_journals().error, own_rights.refusal(session, named.job.action)
 
 
 def _read_again(known: ClusterJobs, next_try: JobRun, *, commit: bool) -> None:
@@ -198,7 +199,7 @@ def _read_again(known: ClusterJobs, next_try: JobRun, *, commit: bool) -> None:
     present = read(str(known.directory), [next_try.named.name])
     next_try.named = _job_to_run(present, next_try.named.name, commit=commit)
     next_try.jobs = present.jobs.named()
-    next_try.journals_error = _download_journals(present)
+    next_try.journals_error, next_try.rights_error = _read_cluster(present, next_try.named)
 
 
 def _job_to_run(known: ClusterJobs, name: str, *, commit: bool) -> NamedJob:

@@ -75,13 +75,11 @@ def _usage(pod: Pod) -> Resources:
 class SurgeLimits(NamedTuple):
     """What keeps the ReplicaSets of a cluster from starting a pod's replacement before its eviction.
 
-    ``quotas`` are by namespace. scaler may not patch the pods of the ``forbidden`` namespaces. In the
-    ``hash_selecting`` ones, a Service selects the label that scaler removes. With ``budgets_need_owners``, most budgets
-    fail if one of their pods is released.
+    ``quotas`` are by namespace. In the ``hash_selecting`` namespaces, a Service selects the label that scaler removes.
+    With ``budgets_need_owners``, most budgets fail if one of their pods is released.
     """
 
     is_enabled: bool = True
     quotas: Mapping[str, Sequence[Quota]] = {}
-    forbidden: frozenset[str] = frozenset()
     hash_selecting: frozenset[str] = frozenset()
     budgets_need_owners: bool = False

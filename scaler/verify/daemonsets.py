@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pydantic import AliasPath, Field
 
 from scaler.errors import ScalerError
-from scaler.gateways.kube import ForbiddenError, resources
+from scaler.gateways.kube import resources
 from scaler.model.pods import Pod, PodMeta, PodSpec
 from scaler.model.redaction import redact
 from scaler.model.state import ApiObject
@@ -77,15 +77,13 @@ class UnreadyPod(NamedTuple):
 
 
 def read_all(kube: Kube) -> list[SiteDaemonSet]:
-    """Return all DaemonSets; none if the user may not list them."""
-    with suppress(ForbiddenError):
-        return list(kube.scan(resources.DAEMON_SETS, SiteDaemonSet))
-    return []
+    """Return all DaemonSets."""
+    return list(kube.scan(resources.DAEMON_SETS, SiteDaemonSet))
 
 
 def running(kube: Kube) -> list[SiteDaemonSet]:
     """Return the DaemonSets that are Ready on some node; the others show nothing about a new one."""
-    return [each for each in kube.scan(resources.DAEMON_SETS, SiteDaemonSet) if each.ready]
+    return [each for each in read_all(kube) if each.ready]
 
 
 def unready_pods(kube: Kube, daemonsets: Sequence[SiteDaemonSet], node: Node) -> list[UnreadyPod]:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler.gateways.kube import ForbiddenError, resources
+from scaler.gateways.kube import resources
 from scaler.gateways.kube.services import read_services
 from scaler.gateways.parallel import Threads
 from scaler.model.controllers import Quota, Replicated, SurgeLimits
@@ -32,7 +31,7 @@ def is_replicated(owner: Owner) -> bool:
 
 
 def read(kube: Kube, pods: Iterable[Pod]) -> dict[str, Replicated]:
-    """Return the ReplicaSets, StatefulSets and Deployments of ``pods`` that can be read, by their UIDs."""
+    """Return the ReplicaSets, StatefulSets and Deployments of ``pods``, by their UIDs."""
     direct = _read_owners(kube, {(pod.metadata.namespace, pod.owner) for pod in pods if pod.owner})
     parents = {(each.metadata.namespace, each.owner) for each in direct.values() if each.owner}
     return direct | _read_owners(kube, parents)
@@ -49,16 +48,12 @@ def _read_owners(kube: Kube, owners: Collection[tuple[str, Owner]]) -> dict[str,
 
 def _read_kind(kube: Kube, resource: resources.Resource, owners: Collection[tuple[str, Owner]]) -> list[Replicated]:
     if len(owners) > _FEW:
-        # The role of an installed CronJob may only get them.
-        with suppress(ForbiddenError):
-            return list(kube.scan(resource, Replicated))
+        return list(kube.scan(resource, Replicated))
 
     def read_one(key: tuple[str, Owner]) -> Replicated | None:
         namespace, owner = key
-        with suppress(ForbiddenError):
-            if body := kube.find(resource, owner.name, namespace=namespace):
-                return Replicated.model_validate(body)
-        return None
+        body = kube.find(resource, owner.name, namespace=namespace)
+        return Replicated.model_validate(body) if body else None
 
     with Threads(_AT_ONCE) as pool:
         return [each for each in pool.map(read_one, owners) if each]
@@ -66,25 +61,15 @@ def _read_kind(kube: Kube, resource: resources.Resource, owners: Collection[tupl
 
 def surge_limits(kube: Kube, controllers: Iterable[Replicated], *, is_enabled: bool) -> SurgeLimits:
     """Return the limits for a surge of ``controllers``; nothing is read unless one of them has a Deployment."""
-    namespaces = {each.metadata.namespace for each in controllers if each.owner and each.owner.kind == "Deployment"}
-    if not (is_enabled and namespaces):
+    has_deployment = any(each.owner and each.owner.kind == "Deployment" for each in controllers)
+    if not (is_enabled and has_deployment):
         return SurgeLimits(is_enabled)
+    hash_selecting = {each.metadata.namespace for each in read_services(kube) if TEMPLATE_HASH in each.selector}
     quotas: dict[str, list[Quota]] = {}
-    hash_selecting: set[str] = set()
-    with suppress(ForbiddenError):
-        hash_selecting = {each.metadata.namespace for each in read_services(kube) if TEMPLATE_HASH in each.selector}
-    with suppress(ForbiddenError):
-        for quota in kube.scan(resources.RESOURCE_QUOTAS, Quota):
-            quotas.setdefault(quota.metadata.namespace, []).append(quota)
+    for quota in kube.scan(resources.RESOURCE_QUOTAS, Quota):
+        quotas.setdefault(quota.metadata.namespace, []).append(quota)
     return SurgeLimits(
         quotas=quotas,
-        forbidden=_without_right_to_patch(kube, namespaces),
         hash_selecting=frozenset(hash_selecting),
         budgets_need_owners=minor(kube.version()) < _UNMANAGED_PODS_SINCE,
     )
-
-
-def _without_right_to_patch(kube: Kube, namespaces: Collection[str]) -> frozenset[str]:
-    if kube.can_i(verb="patch", resource="pods"):
-        return frozenset()
-    return frozenset(name for name in namespaces if not kube.can_i(verb="patch", resource="pods", namespace=name))

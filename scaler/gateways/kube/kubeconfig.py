@@ -52,12 +52,20 @@ def read(path: Path) -> Kubeconfig:
 def client_certificate(path: Path) -> bytes:
     """Return the current context's client certificate, PEM; empty if its user has another authentication method."""
     with _current_context(path) as (config, context):
-        user: dict[str, str] = next(
-            (u["user"] for u in config.get("users") or () if u["name"] == context.get("user")), {}
-        )
+        user = _user_of(config, context)
         if data := user.get("client-certificate-data"):
             return base64.b64decode(data)
         return (path.parent / file).read_bytes() if (file := user.get("client-certificate")) else b""
+
+
+def token_file(path: Path) -> str:
+    """Return the ``tokenFile`` of the current context's user; empty if it has another authentication method."""
+    with _current_context(path) as (config, context):
+        return _user_of(config, context).get("tokenFile", "")
+
+
+def _user_of(config: Mapping[str, Any], context: Mapping[str, str]) -> dict[str, str]:
+    return next((each["user"] for each in config.get("users") or () if each["name"] == context.get("user")), {})
 
 
 def expiry_message(path: Path) -> str:

@@ -8,7 +8,6 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import KubeError, ObjectChangedError, controllers, resources
-from scaler.gateways.kube.errors import ForbiddenError
 from scaler.gateways.parallel import Threads
 from scaler.model.pods import Pod
 from scaler.model.workload import Attachment, BatchJob, Budget, PersistentVolume, Workload
@@ -74,7 +73,7 @@ def _is_evictable(pod: Pod) -> bool:
 def _count_ready(
     kube: Kube, pods: Sequence[Pod], replicated: Mapping[str, Replicated], *, are_all: bool
 ) -> dict[str, int]:
-    """Return the Ready pods in the cluster of each controller of ``pods``, unless that is deleted or unreadable."""
+    """Return the Ready pods in the cluster of each controller of ``pods``, unless that is deleted."""
     owners = {(pod.metadata.namespace, pod.owner) for pod in pods if pod.owner and pod.spec.restart_policy == "Always"}
     others = {(namespace, owner) for namespace, owner in owners if not controllers.is_replicated(owner)}
     counted = {pod.key: pod for pod in pods}
@@ -172,11 +171,10 @@ def delete_orphans(kube: Kube, node: str, *, may_still_run: bool = False) -> Non
 
     While their containers ``may_still_run``, the pods stay that must not run twice, like those of a StatefulSet.
     """
-    with suppress(ForbiddenError):
-        orphans = on_node(kube, node)
-        if may_still_run:
-            orphans = [pod for pod in orphans if pod.owner and pod.owner.kind in {"ReplicaSet", "DaemonSet", "Node"}]
-        end_at_once(kube, [*orphans, *placeholders_for(kube, node)])
+    orphans = on_node(kube, node)
+    if may_still_run:
+        orphans = [pod for pod in orphans if pod.owner and pod.owner.kind in {"ReplicaSet", "DaemonSet", "Node"}]
+    end_at_once(kube, [*orphans, *placeholders_for(kube, node)])
 
 
 def budgets(kube: Kube) -> list[Budget]:

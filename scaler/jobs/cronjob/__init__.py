@@ -180,7 +180,7 @@ def _kubeconfig(cluster: Cluster | CloudCluster) -> str:
         own = kubeconfig.read(cluster.settings.admin_kubeconfig)
         server = {"server": own.server, "certificate-authority-data": own.ca_data}
         server |= {"tls-server-name": own.server_name} if own.server_name else {}
-    return kubeconfig.render_for(server, {"tokenFile": f"{pod.TOKEN_DIRECTORY}/token"}).decode()
+    return kubeconfig.render_for(server, {"tokenFile": pod.TOKEN_FILE}).decode()
 
 
 def _cronjob(

@@ -34,6 +34,7 @@ ENVIRONMENT = "scaler-env"
 STATE = "scaler-state"
 STORE = "scaler-store"
 TOKEN_DIRECTORY = "/run/scaler/token"  # noqa: S105 - a path
+TOKEN_FILE = f"{TOKEN_DIRECTORY}/token"
 _USER = 65532
 _TMP = "/tmp"  # noqa: S108 - the pod's own
 # The kubelet adds the group's right to read, and the files belong to root: ssh accepts such a key.

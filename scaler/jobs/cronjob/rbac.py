@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from itertools import product
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.drivers import cni
@@ -50,6 +51,26 @@ def rules(cluster: Cluster | CloudCluster, actions: Iterable[Action]) -> dict[st
         named = {"resourceNames": list(names)} if names else {}
         found[namespace].append({"apiGroups": [group], "resources": plurals, **named, "verbs": list(same)})
     return found
+
+
+def requests(cluster: Cluster | CloudCluster, action: Action) -> dict[str, dict[str, str]]:
+    """Return the attributes of an access review for each right of ``action``, by a text like "list pods"."""
+    found = {}
+    for grant in _grants(cluster, action):
+        for verb, path, name in product(grant.verbs.split(), grant.resources.split(), grant.names or [""]):
+            resource, _, subresource = path.partition("/")
+            kind = f"{path}.{grant.group}" if grant.group else path
+            place = f"in {grant.namespace}" if grant.namespace else ""
+            text = " ".join(filter(None, (verb, kind, name, place)))
+            found[text] = {
+                "verb": verb,
+                "group": grant.group,
+                "resource": resource,
+                "subresource": subresource,
+                "namespace": grant.namespace,
+                "name": name,
+            }
+    return dict(sorted(found.items()))
 
 
 def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:

@@ -50,7 +50,9 @@ def must_be_due(run: JobRun, previous: Sequence[JobRecord] = ()) -> None:
 
 
 def check_guards(run: JobRun) -> None:
-    """Raise GuardError if an unfinished run blocks a host that the action names, or if an alert fires."""
+    """Raise GuardError if a right is missing, an unfinished run blocks a host of the action, or an alert fires."""
+    if run.rights_error:
+        raise run.rights_error
     guards, action = run.named.job.guards, run.named.job.action
     if action.changes:
         unfinished.must_not_overlap(blockers(run), action.named_hosts, {}, run.quoted_directory)

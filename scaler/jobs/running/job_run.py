@@ -71,6 +71,8 @@ class JobRun:
     inventory: Cluster | None = None
     # Why the runs of other machines could not be read.
     journals_error: ScalerError | None = None
+    # The refusal of a CronJob whose service account lacks a right.
+    rights_error: ScalerError | None = None
     # Why an earlier run is still unfinished; other workers are repaired or scaled all the same.
     stuck: ScalerError | None = None
     relative_size: relative.RelativeSize | None = None

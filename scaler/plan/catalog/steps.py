@@ -446,7 +446,7 @@ STEPS = {
         "Reboot",
         "take out of service",
         {"disables-backend", "moves-vip"},
-        rights={"read-api-endpoints"},
+        rights={"read-api-endpoints", "review-access"},
     ),
     "command_run": StepEntry("maintenance.reboot.steps.hosts:RUN_COMMAND", "Reboot", "run the command"),
     "reboot_requested": StepEntry("maintenance.reboot.steps.hosts:REQUEST_REBOOT", "Reboot", "reboot"),

@@ -66,8 +66,6 @@ def _cluster_forbids(workload: Workload, pod: Pod) -> Iterator[str]:
     for quota in limits.quotas.get(namespace, ()):
         if not quota.admits(pod):
             yield f"ResourceQuota {quota.metadata.name} allows no second pod"
-    if namespace in limits.forbidden:
-        yield "scaler may not patch pods, which a surge needs"
     if namespace in limits.hash_selecting:
         yield f"a Service in its namespace selects the label {TEMPLATE_HASH}"
     for budget in workload.budgets_of(pod):

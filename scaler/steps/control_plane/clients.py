@@ -13,7 +13,7 @@ from scaler.drivers import lb
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import ForbiddenError, resources
-from scaler.gateways.parallel import catch_error, run_each
+from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import https
 from scaler.steps.control_plane.api_servers import client_for
 
@@ -63,11 +63,16 @@ def passing_probes(context: StepContext, host: Host) -> Probes:
     kube = client_for(context, host).within(_PROBE_SECONDS)
     cluster = context.cluster
     node = host.name if cluster.settings.masters_are_nodes or not cluster.workers else cluster.workers[0].name
+    kubelet = f"logs and exec on {node}"
     probes = _access_probes(context, host, node)
-    probes[f"logs and exec on {node}"] = partial(kube.probe_kubelet, node)
+    probes[kubelet] = partial(kube.probe_kubelet, node)
     probes["Leases"] = partial(_list_leases, kube)
-    faults = _find_faults(probes)
-    return {client: probe for client, probe in probes.items() if client not in faults}
+    faults = run_each(probes, lambda client: probes[client]())
+    for client, fault in faults.items():
+        # Only a kubelet may deny the API server; any other denial means that scaler itself may not probe.
+        if isinstance(fault, ForbiddenError) and client != kubelet:
+            raise fault
+    return {client: probe for client, probe in probes.items() if not faults[client]}
 
 
 def must_pass(context: StepContext, host: Host, probes: Probes) -> None:
@@ -106,12 +111,8 @@ def _access_probes(context: StepContext, host: Host, node: str) -> Probes:
 
 
 def _why_denied(kube: Kube, user: str, groups: list[str], **attributes: str) -> str:
-    result = catch_error(lambda: kube.allows(user, [*groups, "system:authenticated"], **attributes))
-    # An account that may not create reviews learns nothing about other users.
-    if result is True or isinstance(result, ForbiddenError):
+    if kube.allows(user, [*groups, "system:authenticated"], **attributes):
         return ""
-    if isinstance(result, ScalerError):
-        return result.message
     return f"{user} may not {attributes['verb']} {attributes['resource']}"
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.gateways.kube import ForbiddenError, each_node, nodes, pods
+from scaler.gateways.kube import each_node, nodes, pods
 from scaler.gateways.kube.services import read_services, serving_pods
 from scaler.model import node_agents, traffic_signal
 from scaler.model.node_agents import DaemonRole
 from scaler.model.run_state import RunState
-from scaler.model.services import KubeService, is_serving, replica_labels
+from scaler.model.services import is_serving, replica_labels
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
@@ -24,13 +24,8 @@ class Exposure:
     def __init__(self, kube: Kube) -> None:
         self._kube = kube
         self._serving_names: list[str] = []
-        self._services: list[KubeService] = []
-        try:
-            self._services = read_services(kube)
-            self._has_node_ports = any(service.is_external for service in self._services)
-        except ForbiddenError:
-            # A wait too many does no harm.
-            self._has_node_ports = True
+        self._services = read_services(kube)
+        self._has_node_ports = any(service.is_external for service in self._services)
 
     def role_of(self, pod: Pod) -> DaemonRole:
         """Return what the pod of a DaemonSet is to its node."""

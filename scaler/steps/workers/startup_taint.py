@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.gateways.kube import ForbiddenError, resources
+from scaler.gateways.kube import resources
 from scaler.install.installer import node_installer
 from scaler.model.pods import Pod
 from scaler.model.state import STARTUP_TAINT, Taint
@@ -55,16 +55,9 @@ def choose_nodes(kube: Kube, plan: Plan, say: Callable[[str], None] = lambda _: 
 
 
 def _reasons_against_taint(kube: Kube) -> list[str]:
-    """Return a message for each DaemonSet of the network that does not tolerate the startup taint.
-
-    If reading the DaemonSets is forbidden, return the message of that error.
-    """
-    try:
-        daemonsets = kube.get(resources.DAEMON_SETS)
-    except ForbiddenError as e:
-        return [e.message]
+    """Return a message for each DaemonSet of the network that does not tolerate the startup taint."""
     reasons = []
-    for daemonset in daemonsets:
+    for daemonset in kube.get(resources.DAEMON_SETS):
         if _is_network_daemonset_without_toleration(daemonset):
             metadata = daemonset["metadata"]
             reasons.append(f"DaemonSet {metadata['namespace']}/{metadata['name']} does not tolerate it")

@@ -27,6 +27,7 @@ from scaler.verify.namespace import HOLDER_ANNOTATION
 from tests.fakes.context import host
 from tests.fakes.kube import Request, all_well
 from tests.fakes.session import FakeSession, Opened, session
+from tests.interface.shape import assert_keeps
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -75,6 +76,11 @@ def test_without_names_all_workers_are_verified_with_a_master_and_cleaned_up(liv
         ("w2", ("m1",), ()),
     ]
     assert (use_case.error(done), done.left, namespaces(live)) == (None, "", set())
+
+
+@pytest.mark.usefixtures("live")
+def test_the_json_has_all_keys() -> None:
+    assert_keeps("verify", json.loads(invoke_cli("w1", "--output", "json").stdout))
 
 
 def test_another_worker_is_preferred_to_a_master_as_peer(live: FakeSession) -> None:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler import assets
+from tests.interface.shape import assert_keeps
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -96,6 +97,7 @@ def test_units_are_planned_written_left_and_taken_out(inventory: Path) -> None:
     assert (envelope["data"]["changed"], {each["change"] for each in envelope["data"]["units"]}) == (False, {"keep"})
     code, envelope = scaler(inventory, "job", "uninstall", "--directory", str(place))
     assert (code, list(place.iterdir())) == (0, [])
+    assert_keeps("job-uninstall", envelope)
 
 
 def test_the_error_for_an_unknown_job_lists_the_jobs(inventory: Path) -> None:

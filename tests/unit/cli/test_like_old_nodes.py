@@ -5,15 +5,18 @@ from __future__ import annotations
 import re
 import threading
 from typing import TYPE_CHECKING, Any
+from unittest.mock import patch
 
 import pytest
 
 from scaler.cli.output.progress import ProgressPrinter
 from scaler.cli.output.report import Output, Report
 from scaler.engine.run import Engine
+from scaler.gateways.kube import KubeError
 from scaler.model.state import STARTUP_TAINT
 from scaler.plan.recipes import together
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
+from scaler.verify import daemonsets
 from tests.fakes.kube import all_well
 from tests.messages import naming, texts
 from tests.unit.cli.admission import ADD, VERIFY, Site, site
@@ -122,11 +125,18 @@ def test_a_required_daemonset_keeps_the_node_cordoned(site: Site, way: str) -> N
     assert not site.kube.of("Node")["n3"]["spec"]["unschedulable"]
 
 
-@pytest.mark.parametrize(("mode", "exit_code"), [("warn", 0), ("require", 9)])
-def test_daemonsets_that_cannot_be_read_are_reported(site: Site, mode: str, exit_code: int) -> None:
-    configure(site.live, verify_daemonsets=mode)
+def test_no_node_joins_without_the_right_to_list_daemonsets(site: Site) -> None:
     site.kube.refuse = lambda request: "no right" if request[:2] == ("list", "DaemonSet") else None
     code, envelope = site.run(*ADD)
+    assert (code, envelope["data"]["added"], str(envelope)) == (9, [], naming("no right"))
+
+
+@pytest.mark.parametrize(("mode", "exit_code"), [("warn", 0), ("require", 9)])
+def test_daemonsets_whose_pods_cannot_be_read_are_reported(site: Site, mode: str, exit_code: int) -> None:
+    configure(site.live, verify_daemonsets=mode)
+    add_agent(site.kube, "n3", {})
+    with patch.object(daemonsets, "unready_pods", side_effect=KubeError("no right")):
+        code, envelope = site.run(*ADD)
     assert (code, str(envelope["data"])) == (exit_code, naming("not checked", "no right"))
 
 

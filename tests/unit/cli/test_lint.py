@@ -15,6 +15,7 @@ from tests.fakes import context
 from tests.fakes.session import Opened, session
 from tests.fakes.ssh import FakeMachine
 from tests.golden.templates import UNITS, VALUES
+from tests.interface.shape import assert_keeps
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -94,6 +95,7 @@ def test_what_scaler_set_up_is_clean(hosts: Hosts) -> None:
     assert (done.exit_code, findings(done)) == (0, [])
     assert "m1" in {c["host"] for c in json.loads(done.stdout)["data"]["components"]}
     assert hosts.version == "1.20.2"
+    assert_keeps("lint", json.loads(done.stdout))
 
 
 def test_three_planted_errors_are_found_with_host_and_line(hosts: Hosts) -> None:

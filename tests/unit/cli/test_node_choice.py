@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from scaler.app import session as sessions
 from scaler.cli.main import app
-from scaler.gateways.kube import ForbiddenError, resources
+from scaler.gateways.kube import resources
 from scaler.gateways.local.scaler_process import CommandResult, Envelope
 from scaler.jobs import messages, service
 from scaler.jobs.model import Jobs
@@ -243,21 +243,6 @@ def test_of_the_nodes_with_all_endpoints_one_stays(live: FakeSession) -> None:
     shop(live)
     edge(live, "n2", "n3")
     assert set(leaving("1")) == {"n3", "n1"}
-
-
-def test_the_last_endpoint_of_an_ingress_stays_without_the_right_to_list_services(
-    live: FakeSession, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    scan = live.fakes.kube.scan
-
-    def refuse(resource: resources.Resource, *arguments: Any, **options: Any) -> Any:
-        if resource == resources.SERVICES:
-            raise ForbiddenError("services is forbidden")
-        return scan(resource, *arguments, **options)
-
-    monkeypatch.setattr(live.fakes.kube, "scan", refuse)
-    edge(live, "n3", containers=[{"ports": [{"hostPort": 443}]}])
-    assert leaving("2") == ["n2"]
 
 
 @pytest.mark.parametrize(

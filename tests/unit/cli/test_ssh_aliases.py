@@ -20,6 +20,7 @@ from scaler.gateways.inventory import preview, writing
 from scaler.gateways.ssh.hops import hop_of
 from scaler.jobs.cronjob import files
 from scaler.model.inventory import Host
+from tests.interface.shape import assert_keeps
 from tests.servers.openssh import openssh
 from tests.unit.cli.new_hosts import with_inventory
 
@@ -121,7 +122,9 @@ def test_a_jump_host_of_only_some_hosts_can_be_trusted(tmp_path: Path, master_op
         command = scaler("trust -c prod")["error"]["hint"].rpartition("scaler ")[2]
         assert command.startswith("trust inner ")
         assert scaler(command)["ok"]
-        assert scaler("trust n1 -c prod")["ok"]
+        shown = scaler("trust n1 -c prod")
+        assert (shown["ok"], list(shown["data"])) == (True, ["hosts"])
+        assert_keeps("trust", shown)
 
 
 @pytest.mark.parametrize("name", ["-V", "a b", "a;b"])

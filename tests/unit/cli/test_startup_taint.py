@@ -74,9 +74,3 @@ def test_the_node_is_cordoned_if_the_taint_would_keep_its_network_off(
     kube.add("DaemonSet", "agent", namespace, spec={"template": {"spec": {"hostNetwork": True, **pod}}})
     interrupt_join()
     assert state(kube) == expected
-
-
-def test_the_node_is_cordoned_if_daemonsets_cannot_be_listed(kube: FakeKube) -> None:
-    kube.refuse = lambda request: "forbidden" if (request.kind, request.namespace) == ("DaemonSet", "") else None
-    interrupt_join()
-    assert state(kube) == CORDONED

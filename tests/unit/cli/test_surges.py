@@ -93,18 +93,24 @@ def test_a_reboot_names_the_outage_of_a_workload_and_refuses_it_on_request(site)
     assert site.run("reboot w1 --no-outage", exit_code=4)["error"]["message"] == naming("default/web")
 
 
-@pytest.mark.parametrize("reason", ["drain_surge", "may not patch pods"])
-def test_without_a_surge_the_plan_names_the_outage_and_the_pod_is_evicted(site, reason):
+def test_without_a_surge_the_plan_names_the_outage_and_the_pod_is_evicted(site):
     site.apps.add("web", "w1")
-    if reason == "drain_surge":
-        change_settings(site.cluster, drain_surge=False)
-    else:
-        # Like the role of a CronJob that an earlier release has installed.
-        site.kube.authorizes = lambda review: review["resourceAttributes"].get("verb") != "patch"
+    reason = "drain_surge"
+    change_settings(site.cluster, drain_surge=False)
     assert naming("w1", "Deployment default/web", "no Ready pod", reason) in site.plan("remove-node w1")["warnings"]
     assert site.run("remove-node w1 --no-outage", exit_code=4)["error"]["message"] == naming("default/web", reason)
     site.run("remove-node w1")
     assert (site.apps.lowest, site.apps.started) == ({"web": 0}, {"web": 1})
+
+
+@pytest.mark.parametrize("kind", ["Service", "ResourceQuota", "ReplicaSet", "Deployment"])
+def test_a_removal_is_not_planned_without_the_right_to_read_what_its_checks_need(site, kind):
+    site.apps.add("web", "w1")
+    site.kube.refuse = lambda request: (
+        "no right" if request.kind == kind and request.namespace != "kube-system" else None
+    )
+    assert site.run("remove-node w1", exit_code=1)["error"]["message"] == naming("no right")
+    assert (site.apps.nodes("web"), site.marked_nodes()) == (["w1"], set())
 
 
 @pytest.mark.parametrize(("option", "exit_code", "lowest"), [("", 0, 0), ("--no-outage", 9, 1)])

@@ -151,12 +151,10 @@ def test_the_rules_of_a_job_allow_all_requests_of_a_drain(managed: Managed) -> N
     assert denied_requests(managed.api, rules) == set()
 
 
-def test_a_node_leaves_without_the_rights_for_services_and_placeholders(
-    managed: Managed, daemons: FakeDaemonSets
-) -> None:
-    denied = {("list", "Service", ""), ("create", "Pod", "")}
+def test_a_node_leaves_although_its_placeholders_are_denied(managed: Managed, daemons: FakeDaemonSets) -> None:
+    denied = ("create", "Pod", "")
     managed.api.refuse = lambda request: (
-        "forbidden" if (request.verb, request.kind, request.subresource) in denied else ""
+        "forbidden" if (request.verb, request.kind, request.subresource) == denied else ""
     )
     assert "site/ingress" in managed.text("scale", "--pool", "web", "--to", "1", "--yes", "--output", "json")
     assert len(daemons.serving("ingress")) == 2

@@ -27,8 +27,10 @@ from scaler.jobs.cronjob import rbac
 from scaler.jobs.schedule import formats
 from tests.fakes.leaving import inhabit
 from tests.fakes.playbooks import Placed
+from tests.fakes.whole_cluster import WholeCluster
 from tests.messages import naming
 from tests.unit import examples
+from tests.unit.cli.commands import opened, run_json
 from tests.unit.cli.runs import envelope_of, live
 from tests.unit.jobs.rights import denied_requests
 
@@ -287,6 +289,15 @@ def test_the_rules_for_remove_node_allow_all_its_requests(live: FakeSession, tmp
     live.fakes.playbooks.hosts["n1"] = Placed()
     live.fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
     assert_allowed(live, "remove-node")
+
+
+def test_the_rules_for_reboot_allow_all_its_requests(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = WholeCluster(tmp_path, masters=3)
+    opened(cluster, monkeypatch, tmp_path)
+    cluster.kube.requests.clear()
+    assert run_json("reboot", "m2", "w1", "--yes")["ok"]
+    rules = rbac.rules(cluster.context.cluster, [action(do="reboot", all=True)])
+    assert denied_requests(cluster.kube, rules) == set()
 
 
 def test_a_job_that_checks_can_only_read() -> None:

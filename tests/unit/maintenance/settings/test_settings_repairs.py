@@ -113,6 +113,13 @@ def test_a_renewal_fails_only_for_a_client_that_worked_before(build: Build, *, w
     assert (ended["exit_code"] != 0, "system:node:m1" in str(ended.get("error"))) == (was_allowed, was_allowed)
 
 
+def test_no_api_server_restarts_if_scaler_may_not_review_access(build: Build) -> None:
+    cluster = build()
+    cluster.kube.refuse = lambda request: "no right" if request.kind == "SubjectAccessReview" else None
+    ended = run_json("certs", "renew", "m1", "--all", "--yes")
+    assert (ended["ok"], str(ended), cluster.restarts) == (False, naming("no right"), [])
+
+
 def test_rolls_back_a_master_that_the_load_balancers_count_as_down(build: Build) -> None:
     cluster = build()
     files = cluster.files_on_hosts
