@@ -96,7 +96,7 @@ class Client(Value):
     user: str
     group: str = ""
     # The kubeconfig's tls-server-name.
-    server_name: str = Field(default="", exclude_if=lambda name: not name)
+    server_name: str = ""
 
 
 class Serving(Value):
@@ -125,7 +125,7 @@ class ControlPlane(Value):
     allocates_pod_cidrs: bool = False
     network_daemonset: bool = False
     # The masters have static routes to pods, although they are no nodes.
-    needs_routes: bool = Field(default=False, exclude_if=lambda needed: not needed)
+    needs_routes: bool = False
     certificate_days: int = Field(default=365, ge=0, le=1_000_000)
 
 
@@ -137,7 +137,7 @@ class WorkerModel(Value):
     verified: tuple[str, ...] = ()
     undecided: tuple[str, ...] = ()
     # Started before ``units``. They set rules in the kernel and end, which systemd may count as a failure.
-    setup_units: tuple[_Unit, ...] = Field(default=(), exclude_if=lambda units: not units)
+    setup_units: tuple[_Unit, ...] = ()
     units: tuple[_Unit, ...]
     kubelet: Kubelet
     kube_proxy: Client | None = None
@@ -152,8 +152,8 @@ class WorkerModel(Value):
     packages: dict[HostPath, str] = Field(default={})
     programs: dict[HostPath, Program] = Field(default={})
     files: dict[HostPath, ModelFile] = Field(default={})
-    owners: dict[HostPath, _Owner] = Field(default={}, exclude_if=lambda owners: not owners)
-    pod_files: dict[HostPath, PodFile] = Field(default={}, exclude_if=lambda files: not files)
+    owners: dict[HostPath, _Owner] = Field(default={})
+    pod_files: dict[HostPath, PodFile] = Field(default={})
     ignored: tuple[HostPath, ...] = ()
     # Never part of a plan's output or a journal: the operator may have provided secrets.
     texts: dict[str, str] = Field(default={}, exclude=True, repr=False)

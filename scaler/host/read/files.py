@@ -182,9 +182,9 @@ def owners(paths: List[str]) -> Iterator[Tuple[str, str]]:
 class Collector:
     """The units, files and programs that were found so far."""
 
-    def __init__(self, *, secrets: bool, of_node: bool = False, indirect: bool = True, digests: bool = True) -> None:
+    def __init__(self, *, secrets: bool, of_node: bool = False, digests: bool = True) -> None:
         self.digests = digests
-        self.secrets, self.of_node, self.indirect = secrets, of_node and indirect, indirect
+        self.secrets, self.of_node = secrets, of_node
         self.setup_units: List[str] = []
         self.units: List[str] = []
         self.directories: Set[str] = set()
@@ -199,7 +199,7 @@ class Collector:
         # Search only the process's PATH and its own directory: a program of the same name elsewhere may belong to a
         # package that the node does not use.
         own = ":".join(filter(None, [process.environment().get("PATH"), beside]))
-        places = dict.fromkeys(("runc", "crun", "conmon", *(HELPERS["dockerd"] if self.indirect else ())), own)
+        places = dict.fromkeys(("runc", "crun", "conmon", *HELPERS["dockerd"]), own)
         helpers = [shutil.which(name, path=places.get(name, beside)) for name in HELPERS.get(process.name, ())]
         line = " ".join(process.argv)
         defaults = () if process.name == "nginx" and " -c " in line else DEFAULTS.get(process.name, ())
@@ -215,7 +215,7 @@ class Collector:
         if name in self.units or name in parents:
             return
         unit = properties(name)
-        keys = ("Requires", "Requisite", "BindsTo", "TriggeredBy") if self.indirect else ("Requires",)
+        keys = ("Requires", "Requisite", "BindsTo", "TriggeredBy")
         for other in sorted(" ".join(unit[key] for key in keys).split()):
             if re.fullmatch(r"(?!systemd-|dbus)[\w.-]+\.socket", other):
                 if properties(other)["ActiveState"] == "active":
@@ -281,7 +281,7 @@ class Collector:
 
     def follow(self, text: str) -> None:
         directories = [path for paths in DIRECTORY_SETTING.findall(text) for path in paths.split(":")]
-        directories += PATH.findall(" ".join(DIRECTORY_LIST_SETTING.findall(text))) if self.indirect else []
+        directories += PATH.findall(" ".join(DIRECTORY_LIST_SETTING.findall(text)))
         if re.search(r"(?m)^kind: *Pod\b", text):
             # Only hostPath volumes are on the host; the other paths of a static pod are inside its containers.
             directories, text = re.findall(r"hostPath:[\s{]+path: *[\"']?(/etc/(?!ssl|kubernetes\s)[\w./-]+)", text), ""
@@ -296,7 +296,7 @@ class Collector:
         """Add the enabled units that forward the API's address to the masters with IPVS or DNAT rules."""
         servers = " ".join(each["server"] for each in self.kubeconfigs.values())
         addresses = "|".join(map(re.escape, re.findall(r"//(?!127\.)([\d.]+)", servers)))
-        for name, text in enabled_services() if addresses and self.indirect else ():
+        for name, text in enabled_services() if addresses else ():
             programs = re.findall(r"\b(ipvsadm(?= )|iptables(?= .*DNAT))", text)
             if programs and name not in self.units + self.setup_units and re.search(r"\b(%s)\b" % addresses, text):
                 self.add_unit(name)
@@ -329,16 +329,13 @@ class Collector:
                 self.add(real, follow=False)
 
 
-def read(
-    *, names: List[str], pod_network: str, paths: List[str], secrets: bool, indirect: bool = True, digests: bool = True
-) -> Json:
+def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool, digests: bool = True) -> Json:
     """Read the components called ``names``, and the files that match ``paths``.
 
-    With a ``pod_network``, also read the CNI configuration and the units that set routes to pods. Without ``indirect``,
-    leave out the items that models of earlier releases lack: related units, lists of plugin directories, Docker's
-    programs in other directories, and file owners. Without ``digests``, leave out the programs.
+    With a ``pod_network``, also read the CNI configuration and the units that set routes to pods.
+    Without ``digests``, leave out the programs.
     """
-    collector = Collector(secrets=secrets, of_node="kubelet" in names, indirect=indirect, digests=digests)
+    collector = Collector(secrets=secrets, of_node="kubelet" in names, digests=digests)
     every = components(each for each in processes(names) if each.unit())
     running = {name: every[name] for name in names if name in every}
     for each in running.values():
@@ -354,15 +351,11 @@ def read(
             collector.add(path, follow=False)
     started_last = [running[name].unit() for name in KUBERNETES if name in running]
     return dict(
-        {
-            key: value
-            for key, value in vars(collector).items()
-            if key not in ("secrets", "of_node", "indirect", "digests")
-        },
+        {key: value for key, value in vars(collector).items() if key not in ("secrets", "of_node", "digests")},
         programs={path: found.result() for path, found in collector.programs.items() if found},
         units=sorted(collector.units, key=started_last.__contains__),
         directories=sorted(collector.directories),
-        owners=dict(owners([*collector.files, *collector.directories])) if indirect else {},
+        owners=dict(owners([*collector.files, *collector.directories])),
         commands={name: command(each) for name, each in running.items()},
         read_only=[path for path in collector.files if not is_replaceable(path)],
         hosts=text_of("/etc/hosts"),

@@ -92,7 +92,6 @@ def find(
     pod_network: str = "",
     paths: Iterable[str] = (),
     secrets: bool = False,
-    indirect: bool = True,
     digests: bool = True,
 ) -> ComponentFiles:
     """Read the files of ``components``, and ``paths``, on ``host``.
@@ -105,7 +104,6 @@ def find(
         "pod_network": pod_network,
         "paths": list(paths),
         "secrets": secrets,
-        "indirect": indirect,
         "digests": digests,
     }
     return host_script.read(

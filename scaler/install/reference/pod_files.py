@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from contextlib import suppress
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -49,8 +48,6 @@ _SETTINGS = ("/etc", "/opt", "/usr/local")
 # Files that network DaemonSets generate in the CNI configuration directory.
 _GENERATED = re.compile(r"kubeconfig|/calico-tls/|\.(conf|conflist|json)$")
 _UNREADABLE = "the files that pods need could not be read"
-# How many nodes are tried until one answers.
-_MAX_OTHER_NODES = 3
 
 
 class _Mount(NamedTuple):
@@ -281,7 +278,7 @@ def complete(
             continue
         # A master may have its own certificate at a path where all workers share one certificate.
         same = {p: file.copied for p, file in listed.items() if source.compared or not file.copied}
-        files = needs.select_copies(same | _compare_again(session, state, model, needs, listed))
+        files = needs.select_copies(same)
         if not source.compared:
             # No worker is Ready, so the files come from a master. Leave out files that only the pods of masters need.
             files = listed | {path: file for path, file in files.items() if file.required or path in listed}
@@ -291,28 +288,6 @@ def complete(
     files = {path: file.model_copy(update={"copied": path in model.files}) for path, file in files.items()}
     warnings += _check_hosts(session.ssh, hosts, {p: file for p, file in files.items() if not file.copied}, warnings)
     return source.model_copy(update={"model": model.model_copy(update={"pod_files": files})}), warnings
-
-
-def _compare_again(
-    session: PlanningSession, state: ClusterState, model: WorkerModel, needs: PodNeeds, listed: Mapping[str, PodFile]
-) -> dict[str, bool]:
-    """Return, by path, whether nodes share the network's key pairs that name no node but are ``listed`` as not copied.
-
-    Models of earlier releases list each pair so whose key differs between the nodes.
-    """
-    paths = [path for path, file in listed.items() if file.required and not file.copied and needs.shared_identity(path)]
-    if not paths:
-        return {}
-    ready = {node.name: node for node in state.nodes if node.ready and node.name != needs.values.node_name}
-    hosts = [host for host in (*session.cluster.working(), *session.cluster.masters) if host.name in ready]
-    if not hosts:
-        return dict.fromkeys(paths, True)
-    for host in hosts[:_MAX_OTHER_NODES]:
-        with suppress(ScalerError):
-            other = inspect(session.ssh, session.kube, host, ready[host.name], model)
-            if all(path in other.files for path in paths):
-                return {path: needs.shares(path, other) for path in paths}
-    return {}
 
 
 def _with_copies(ssh: Ssh, host: Host, model: WorkerModel, paths: Sequence[str]) -> WorkerModel:
@@ -341,7 +316,8 @@ def _check_hosts(
             raise PreflightError(
                 "\n".join([f"pods on {name} would have no network: it lacks {describe(required)}", *map(str, causes)]),
                 hint="these files differ on each node, or no Ready node could provide them: put them "
-                f"on {name}, or list them under 'ignored' in the worker model's {stored.INDEX}; nothing was changed",
+                f"on {name}, or list them under 'ignored' in the worker model's {stored.INDEX}; to compare the nodes "
+                "again: scaler adopt --refresh; nothing was changed",
             )
         elif missing:
             message = f"it lacks files that scaler does not copy: {describe(missing)}"

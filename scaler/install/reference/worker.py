@@ -86,14 +86,13 @@ def read(
     daemonset: bool,
     paths: Iterable[str] = (),
     secrets: bool = False,
-    indirect: bool = True,
 ) -> RunningWorker:
     """Read the worker on ``host``, and the extra ``paths``.
 
     With ``daemonset``, a DaemonSet sets up the pod network, so the CNI configuration and route units are left out.
     """
     network = "" if daemonset else pod_network
-    found = find(ssh, host, _COMPONENTS, pod_network=network, paths=paths, secrets=secrets, indirect=indirect)
+    found = find(ssh, host, _COMPONENTS, pod_network=network, paths=paths, secrets=secrets)
     worker = RunningWorker(node, found, pod_network)
     if worker.kubeconfig("kubelet") not in found.kubeconfigs:
         raise PreflightError(f"{host.name}: no systemd service runs a kubelet with a kubeconfig there")

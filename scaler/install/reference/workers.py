@@ -50,12 +50,13 @@ from scaler.install.workers import (
     sign_requests,
     signing_request,
 )
+from scaler.migrations import worker_models
 from scaler.model import entry_lines
 from scaler.model.endpoints import by_family, first_ipv6, split_pair
 from scaler.model.findings import Finding
 from scaler.model.names import is_address
 from scaler.model.node_marks import Marks
-from scaler.model.worker_model import ModelFile, NodeValues, is_for_peers, placeholder
+from scaler.model.worker_model import ModelFile, NodeValues, is_for_peers
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.pki.certificates import (
     CLIENT,
@@ -149,7 +150,7 @@ class ModelWorkers(WorkerInstaller):
         del hosts
         if not joining:
             return NodeBuild()
-        model = _without_ipv6_ranges(self.usable_model(), state)
+        model = worker_models.migrate(self.usable_model(), state)
         now = session.clock.now()
         masters = _running_masters(session.cluster, state)
         with Threads(1) as pool:
@@ -158,7 +159,7 @@ class ModelWorkers(WorkerInstaller):
         ca = ca_search.result()
         warnings: list[Finding] = []
         if running:
-            warnings += self._compare(session, model, running)
+            self._must_equal(model, running)
             fix = f"to update the worker model: {_refresh_command(running.node.name)}"
             warnings += [
                 Finding.action("model-address-outdated", moved, fix=fix) for moved in moved_names(model, running)
@@ -176,23 +177,16 @@ class ModelWorkers(WorkerInstaller):
             )
         return NodeBuild(MODEL_STEPS, source, warnings=tuple(warnings))
 
-    def _compare(self, session: PlanningSession, model: WorkerModel, running: RunningWorker) -> Iterator[Finding]:
-        """Refuse a model that differs from ``running``; only report files that earlier releases did not collect."""
+    def _must_equal(self, model: WorkerModel, running: RunningWorker) -> None:
+        """Refuse a model that differs from ``running``."""
         name, different = running.node.name, list(differences(model, running))
-        if not different:
-            return
-        if any(differences(model, _read_node(session, model, running.node, indirect=False))):
+        if different:
             raise PreflightError(
                 "\n".join([f"the running node {name} differs from the worker model:", *different]),
                 hint=f"if {name} is right: {_refresh_command(name)}; if the model is right, give these files "
                 f"'compare: false', or list them under 'ignored', in {self._directory / stored.INDEX}; "
                 "nothing was changed",
             )
-        yield Finding.action(
-            "model-incomplete",
-            f"new nodes may not start: {'; '.join(different)}",
-            fix=f"to update the worker model: {_refresh_command(name)}",
-        )
 
     def complete_build(
         self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], build: NodeBuild
@@ -524,15 +518,6 @@ def _masters_images(
     return {}
 
 
-def _without_ipv6_ranges(model: WorkerModel, state: ClusterState) -> WorkerModel:
-    """Replace the reference's IPv6 pod CIDR by a placeholder; models of earlier releases have the literal value."""
-    node = state.node(model.reference)
-    if not (cidr := first_ipv6(node.spec.pod_cidrs[1:]) if node else ""):
-        return model
-    texts = {path: text.replace(cidr, placeholder("pod_cidr6")) for path, text in model.texts.items()}
-    return model.model_copy(update={"texts": texts})
-
-
 def _read_running(
     session: PlanningSession, model: WorkerModel, state: ClusterState, progress: Progress
 ) -> RunningWorker | None:
@@ -551,10 +536,10 @@ def _read_running(
     return None
 
 
-def _read_node(session: PlanningSession, model: WorkerModel, node: Node, *, indirect: bool = True) -> RunningWorker:
+def _read_node(session: PlanningSession, model: WorkerModel, node: Node) -> RunningWorker:
     host, pod_cidr = session.cluster.hosts()[node.name], session.cluster.settings.pod_cidr
     daemonset, paths = model.control_plane.network_daemonset, (*model.files, *model.programs)
-    return worker.read(session.ssh, host, node, pod_cidr, daemonset=daemonset, paths=paths, indirect=indirect)
+    return worker.read(session.ssh, host, node, pod_cidr, daemonset=daemonset, paths=paths)
 
 
 def _refresh_command(node: str) -> str:

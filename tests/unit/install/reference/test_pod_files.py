@@ -223,7 +223,7 @@ def test_a_node_that_cannot_be_read_blocks_only_a_join_that_is_known_to_need_its
 
 
 def list_as_own(site: Site) -> None:
-    """Store the model as earlier releases did for keys that differ."""
+    """Store a model that says that each node has its own keys."""
     own = PodFile(needed_by="the CNI configuration", copied=False, required=True)
     stored.write(site.directory, site.model.model_copy(update={"pod_files": dict.fromkeys(SHARED, own)}))
 
@@ -233,19 +233,13 @@ def test_different_keys_for_one_subject_are_copied(site: Site) -> None:
     assert (site.adopt(), site.copies()) == ((), SHARED)
 
 
-@pytest.mark.parametrize(("compared", "down"), [("n1", ""), ("n1", "n2"), ("m1", ""), ("", "")])
-def test_a_model_that_lists_such_keys_as_own_needs_no_refresh(site: Site, compared: str, down: str) -> None:
+def test_keys_that_the_model_lists_as_own_are_copied_after_a_refresh(site: Site) -> None:
     site.write(pair("calico"), "n2")
     list_as_own(site)
-    if down:
-        site.ssh.machines[down].unreachable = True
-    assert site.copies(compared) == SHARED
-
-
-def test_the_only_ready_node_provides_such_a_key(site: Site) -> None:
-    list_as_own(site)
-    site.state = examples.state(site.state.nodes[0])
-    assert site.copies() == SHARED
+    with pytest.raises(PreflightError) as refusal:
+        site.plan()
+    assert refusal.value.hint == naming("scaler adopt --refresh")
+    assert (site.adopt(), site.copies()) == ((), SHARED)
 
 
 @pytest.mark.parametrize("self_signed", [False, True])
