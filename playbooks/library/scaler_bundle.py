@@ -119,6 +119,7 @@ from scaler.host.change.node import joining
 from scaler.host.digests import KNOWN, digest_of
 from scaler.host.programs import run, systemctl
 from scaler.host.read.records import kept_name
+from scaler.migrations.on_hosts import manifest_links
 
 CACHE = Path("/var/cache/scaler")
 PYTHON = "/usr/bin/python3"
@@ -209,6 +210,8 @@ class Bundle(Staging):
         self.rename_into_place(changed)
         written.record(self.files, names)
         remove(self.intent)
+        if changed:
+            manifest_links.delete(str(self.receipt.parent))
         restart = {unit for file in changed for unit in file["units"]}
         self.faults += run_loaders(self.running, [file["dest"] for file in self.files], self.fail)
         self.faults += override_warnings(names)
@@ -249,7 +252,7 @@ class Bundle(Staging):
                     self.notices.append(
                         f"{path} is replaced; the previous version is {self.kept / kept_name(str(path))}"
                     )
-            # The receipt's time is all that is known about files of earlier versions, and it is about to change.
+            # Each installed file needs its entry before the receipt changes.
             written.store()
         except OSError as e:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
@@ -350,7 +353,7 @@ class Bundle(Staging):
         remove(KNOWN)
         before = receipt.get("before", {"paths": {}, "mounts": []})
         stays += restore_kernel(before.get("kernel")) if self.module.params["kernel"] else []
-        # Receipts of older versions do not have the state of the directories that pods fill.
+        # A directory whose state is not recorded may have files of others.
         known = [each for each in self.module.params["filled_by_pods"] if each in before.get("filled_by_pods", ())]
         filled = dict.fromkeys((*self.module.params["wipe"], *before.get("wipe", ()), *known))
         for directory in filled:

@@ -10,7 +10,7 @@ from scaler.host.change import written
 from scaler.host.change.files import write
 from scaler.host.digests import BLOCK, digest_of
 from scaler.host.programs import run
-from scaler.host.read.records import is_untouched, listed_files, written_entries
+from scaler.host.read.records import listed_files, written_entries
 
 _CREDENTIAL = re.compile(rb"PRIVATE KEY|(?:key-data|token|secret): *\S|://[^/\s]+:[^/\s]+@")
 
@@ -26,8 +26,7 @@ class Written:
         self.saved = directory / "saved"
         stored = written_entries(self.directory)
         self.files: Dict[str, Dict[str, Any]] = {
-            name: stored.get(name) or _from_times(Path(name), written_at)
-            for name, written_at in listed_files(self.directory).items()
+            name: stored.get(name, {"sha256": ""}) for name in listed_files(self.directory)
         }
 
     def is_edited(self, name: str) -> bool:
@@ -151,12 +150,6 @@ def _save(path: Path, directory: Path) -> Path:
     copy = directory / f"{str(path).strip('/').replace('/', '_')[-200:]}.{str(digest_of(path))[:8]}"
     write(str(copy), path.read_bytes())
     return copy
-
-
-def _from_times(path: Path, written_at: float) -> Dict[str, Any]:
-    """Return the record of a file that an earlier version of scaler wrote, which kept none."""
-    untouched = path.is_file() and is_untouched(str(path), written_at)
-    return {"sha256": digest_of(path) if untouched else ""}
 
 
 def _encoded(path: Path) -> str:

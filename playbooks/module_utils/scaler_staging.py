@@ -240,7 +240,6 @@ class Staging:
     def rename_into_place(self, changed: List[Dict[str, Any]]) -> None:
         """Rename all staged files into place, and flush their directories."""
         for file in changed:
-            remove_manifest_link(Path(file["dest"]))
             self.staged.pop(file["dest"]).rename()
         for directory in {target_of(file).parent for file in changed}:
             disk.flush(directory)
@@ -260,11 +259,3 @@ def remove_accounts(users: List[str], groups: List[str]) -> None:
         run(["userdel", name])
     for name in groups:
         run(["groupdel", name])
-
-
-def remove_manifest_link(unit: Path) -> None:
-    """Delete the hard link that a unit of an earlier release makes to itself: the new unit would leave it behind."""
-    link = Path("/etc/kubernetes/manifests", unit.stem + ".manifest")
-    with contextlib.suppress(OSError):
-        if unit.suffix == ".service" and link.samefile(unit):
-            link.unlink()

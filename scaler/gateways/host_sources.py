@@ -12,7 +12,7 @@ from scaler import assets, host
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_IMPORT = re.compile(r"^from (scaler\.host[\w.]*|scaler_\w+) import (\([^)]*|.*)", re.MULTILINE)
+_IMPORT = re.compile(r"^from (scaler\.(?:host|migrations)[\w.]*|scaler_\w+) import (\([^)]*|.*)", re.MULTILINE)
 # Any Python reads this as far as the check of its version.
 _LOADER = """\
 import sys
@@ -57,7 +57,7 @@ def _imports_in(text: str) -> Iterator[str]:
 
 
 def _path_of(module: str) -> Path:
-    if module.startswith(host.__name__):
+    if module.startswith("scaler."):
         return Path(host.__file__).parents[2] / f"{module.replace('.', '/')}.py"
     path = assets.PLAYBOOKS / "library" / f"{module}.py"
     return path if path.is_file() else assets.PLAYBOOKS / "module_utils" / path.name

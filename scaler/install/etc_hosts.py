@@ -42,7 +42,7 @@ def write(ssh: Ssh, host: Host, blocks: Mapping[str, str], warn: Callable[[Findi
 
 
 def prepare_boot(ssh: Ssh, host: Host, warn: Callable[[Finding], None]) -> None:
-    """Copy the blocks to the template, which lacks those of older releases. A failure does not prevent the boot."""
+    """Copy the blocks to the template, which an update may have replaced. A failure does not prevent the boot."""
     try:
         if entry_lines.blocks_in(ssh.run(host, ["cat", PATH], timeout=15).out):
             write(ssh, host, {}, warn)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -18,6 +17,7 @@ from tests.lab.releases import extract, start, unfinished
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from pathlib import Path
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating("release")]
 
@@ -91,21 +91,8 @@ def test_a_master_joins_hosts_of_the_release_and_restarts_no_etcd_and_no_node(cl
     assert manifests(cluster, "m3") == []
 
 
-def test_the_manual_and_the_playbook_delete_hard_links_and_no_real_manifest(cluster: Cluster, release: Path) -> None:
-    def shell(line: str) -> None:
-        cluster.hosts["m1"].exec(["sh", "-ec", f"cd /etc/systemd/system; {line}"])
-
-    if not release.name.startswith("4fe46c8"):
-        pytest.skip("this release made no links")
-    assert len(manifests(cluster, "m1")) == 3
-    real, restart = "kube-scheduler.manifest", "systemctl restart kube-controller-manager"
-    shell(f"rm {MANIFESTS}/{real}; echo 'kind: Pod' > {MANIFESTS}/{real}; cp -a kube-*.service /root")
-    page = (Path(__file__).parents[2] / "contributing/formats.md").read_text()
-    section = page.partition("Delete hard links on masters")[2]
-    shell(section.partition("```sh")[2].partition("```")[0] + restart)
-    assert manifests(cluster, "m1") == [real]
-
-    shell(f"mv /root/kube-*.service .; systemctl daemon-reload; {restart}")
-    assert manifests(cluster, "m1") == ["kube-controller-manager.manifest", real]
+def test_the_masters_that_got_a_new_list_have_no_hard_links_and_no_edited_units(cluster: Cluster) -> None:
+    cluster.hosts["m1"].exec(["systemctl", "restart", "kube-controller-manager"])
+    assert manifests(cluster, "m1") == []
     output = play(cluster, assets.PLAYBOOKS / "master_install.yml", "--limit", "m1")
-    assert (recap(output, "m1")["failed"], manifests(cluster, "m1")) == (0, [real]), output
+    assert (recap(output, "m1")["failed"], "changed by hand" in output) == (0, False), output

@@ -24,7 +24,13 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 ROOT = assets.PLAYBOOKS.parent
-FILES = ("playbooks/library/*.py", "playbooks/module_utils/*.py", "templates/**/*.py", "scaler/host/**/*.py")
+FILES = (
+    "playbooks/library/*.py",
+    "playbooks/module_utils/*.py",
+    "templates/**/*.py",
+    "scaler/host/**/*.py",
+    "scaler/migrations/on_hosts/*.py",
+)
 INLINE = re.compile(r'^(\w+) = [rf]*"""\\?\nimport ', re.MULTILINE)
 # vermin does not know the type of a variable, and so misses its methods.
 NEWER = re.compile(

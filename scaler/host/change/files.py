@@ -141,17 +141,17 @@ def _if_exists(path: str) -> str:
     return path if os.path.exists(path) else ""
 
 
-def write(path: str, content: bytes, *, mode: Optional[int] = None, keep_time: bool = False) -> None:
+def write(path: str, content: bytes, *, mode: Optional[int] = None) -> None:
     """Replace a file, which keeps its attributes, or create a private one; ``mode`` applies in both cases."""
     with StagedFile(path) as staged:
-        staged.fill([content], like=_if_exists(path), keep_time=keep_time, mode=mode)
+        staged.fill([content], like=_if_exists(path), mode=mode)
         staged.commit()
 
 
-def write_record(path: str, record: Dict[str, Any], *, keep_time: bool = False) -> None:
+def write_record(path: str, record: Dict[str, Any]) -> None:
     """Write ``record`` as JSON with sorted keys, and create its directory."""
     disk.make_directories(os.path.dirname(path))
-    write(path, json.dumps(record, indent=1, sort_keys=True).encode(), keep_time=keep_time)
+    write(path, json.dumps(record, indent=1, sort_keys=True).encode())
 
 
 def copy(source: str, target: str) -> None:

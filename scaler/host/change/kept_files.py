@@ -12,8 +12,8 @@ from typing import Callable
 from scaler.host import disk
 from scaler.host.change import written
 from scaler.host.change.files import remove, remove_directory
-from scaler.host.common import Json, digest
-from scaler.host.read.records import copy_of, unedited_names, written_entries
+from scaler.host.common import Json
+from scaler.host.read.records import copy_of, written_entries
 
 # Copies a file, given its source and its target.
 Copier = Callable[[str, str], None]
@@ -27,11 +27,9 @@ def create_directory(directory: str) -> None:
 
 def keep_file(path: str, directory: str, copy: Copier, records: str) -> Json:
     """Keep ``path`` in ``directory``, and return its entry in the record of written files."""
+    written.store_all(records)
     real_path = os.path.realpath(path)
     if os.path.isfile(real_path):
-        # Without a recorded digest, a file counts as edited once it has another link, or has been restored.
-        if path not in written_entries(records) and path in unedited_names(real_path, records):
-            written.set_entry(path, {"sha256": digest(real_path)}, records)
         copy(real_path, copy_of(path, directory))
     return written_entries(records).get(path, {"sha256": ""})
 

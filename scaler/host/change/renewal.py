@@ -20,6 +20,7 @@ def update_records(record: Json, records: str) -> None:
 
     Otherwise later playbooks would treat the files as edited by hand, and a renewed CA as another cluster's.
     """
+    written.store_all(records)
     unedited = [name for name, digests in record["own"].items() if digest(name) in digests]
     for name in unedited:
         _update_claims(record["own"][name], digest(name), records)
@@ -33,8 +34,7 @@ def _update_claims(previous: List[str], current: str, records: str) -> None:
         receipt = load(path)
         if receipt.get("claim", {}).get("ca") in set(previous) - {current}:
             receipt["claim"]["ca"] = current
-            # Keep the receipt's modification time: files that are newer than their receipt count as edited.
-            files.write_record(path, receipt, keep_time=True)
+            files.write_record(path, receipt)
 
 
 def format_like(block: str, pem: str) -> str:
@@ -51,6 +51,7 @@ def change_certificates(record: Json, records: str, paths: List[str], change: Ca
 def change_files(record: Json, record_path: str, paths: List[str], change: Callable[[str, str], str]) -> None:
     """Pass the text of each of ``paths`` through ``change``; the record is stored before any file is replaced."""
     contents, records = {}, os.path.dirname(record_path)
+    written.store_all(records)
     for path in paths:
         old = text_of(path)
         new = change(path, old)

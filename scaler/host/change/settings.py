@@ -152,8 +152,8 @@ class _KeptGroup:
         self._store_receipt(receipt)
 
     def _store_receipt(self, receipt: Json) -> None:
-        # The receipt's time shows which files of an earlier release are edited. Its keys keep their order.
-        files.write(self.receipt, json.dumps(receipt, indent=1).encode(), keep_time=True)
+        # Its keys keep their order.
+        files.write(self.receipt, json.dumps(receipt, indent=1).encode())
 
     def _set_entries(self, path: str, kept: Json) -> None:
         """Give ``path`` its ``kept`` entries in the receipt and in the record of written files; without any, none."""

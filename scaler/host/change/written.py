@@ -11,15 +11,20 @@ from typing import Dict, Iterable
 
 from scaler.host.change import files
 from scaler.host.common import Json, digest, read_bytes
-from scaler.host.read.records import written_entries, written_path
+from scaler.host.read.records import stored_entries, written_entries, written_path
 
 
 def store(entries: Dict[str, Json], records: str) -> None:
     """Replace all entries in the directory ``records``, if they differ."""
     if not entries:
         files.remove(written_path(records))
-    elif entries != written_entries(records):
+    elif entries != stored_entries(records):
         files.write_record(written_path(records), {"version": 1, "files": entries})
+
+
+def store_all(records: str) -> None:
+    """Store an entry for each installed file; call this before a change of the files or their receipts."""
+    store(written_entries(records), records)
 
 
 def set_entry(name: str, entry: Json, records: str) -> None:

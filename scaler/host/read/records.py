@@ -8,9 +8,8 @@ import os
 from typing import Dict, List
 
 from scaler.host.common import CONTROL_PLANE, RECORDS, Json, digest, read_bytes
+from scaler.migrations.on_hosts import written_files
 
-# Files are renamed into place after their receipt was written, at most this much later.
-_RENAME_SECONDS = 10.0
 # The bundles that may have installed a component or a group of services; all others are in the worker's bundle.
 _BUNDLES = {
     **dict.fromkeys((*CONTROL_PLANE, "apiserver", "controllers"), ("master",)),
@@ -31,9 +30,13 @@ def written_path(records: str) -> str:
     return os.path.join(records, "written")
 
 
+def stored_entries(records: str) -> Dict[str, Json]:
+    return dict(load(written_path(records)).get("files", {}))
+
+
 def written_entries(records: str) -> Dict[str, Json]:
     """Return the entry of each file that scaler has written, by path; ``change.written`` describes the entries."""
-    return dict(load(written_path(records)).get("files", {}))
+    return written_files.complete(stored_entries(records), listed_files(records))
 
 
 def receipts(records: str) -> List[str]:
@@ -50,26 +53,11 @@ def listed_files(records: str) -> Dict[str, float]:
     return times
 
 
-def is_untouched(path: str, receipt_time: float) -> bool:
-    """Return whether a file of an earlier release, which recorded no digests, is still as scaler wrote it.
-
-    That release wrote the receipt with each change. The change time also shows an older file that was moved there.
-    """
-    status = os.stat(path)
-    return status.st_mtime <= receipt_time and status.st_ctime <= receipt_time + _RENAME_SECONDS
-
-
 def unedited_names(path: str, records: str) -> List[str]:
     """Return the names under which scaler has installed the file ``path``, unless it was edited since."""
     entries = written_entries(records)
-    receipt_times = listed_files(records)
-
-    def is_unedited(name: str) -> bool:
-        if name in entries:
-            return bool(entries[name]["sha256"] == digest(path))
-        return is_untouched(path, receipt_times[name])
-
-    return [name for name in receipt_times if os.path.realpath(name) == path and is_unedited(name)]
+    names = [name for name in listed_files(records) if os.path.realpath(name) == path]
+    return [name for name in names if name in entries and entries[name]["sha256"] == digest(path)]
 
 
 def kept_name(path: str) -> str:

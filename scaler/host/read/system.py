@@ -137,11 +137,7 @@ def fapolicyd_allows() -> Optional[List[str]]:
 def may_be_edited(paths: Iterable[str]) -> bool:
     """Return whether any of ``paths`` may have changed since scaler wrote it; scaler_bundle does the exact check."""
     records = written_entries(RECORDS)
-    written_at = max([os.stat(path).st_mtime for path in glob.glob(RECORDS + "/*.json")] or [0])
-    for path in filter(os.path.isfile, paths):
-        if digest(path) != records[path]["sha256"] if path in records else os.stat(path).st_mtime > written_at:
-            return True
-    return False
+    return any(digest(path) != records.get(path, {}).get("sha256") for path in filter(os.path.isfile, paths))
 
 
 def read(*, balancers: List[str], joins: bool, balancer_files: Sequence[str] = ()) -> Json:

@@ -285,7 +285,7 @@ def test_the_new_record_of_an_edited_file_comes_with_the_restart_and_goes_with_a
     worker.call("keep", digests={path: "1" * 64}, units=[KUBELET], state_files=[], edited=entries)
     assert records.written_entries(worker.records) == before
     worker.call("activate", deleted=[])
-    assert records.written_entries(worker.records) == entries
+    assert records.written_entries(worker.records) == before | entries
     worker.call("restore")
     worker.call("activate", deleted=[])
     assert (records.written_entries(worker.records), worker.config.read_text()) == (before, "edited")

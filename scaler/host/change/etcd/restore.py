@@ -283,7 +283,7 @@ def swap(place: Place, suffix: str) -> Json:
         if record["phase"] in ("swapped", "finished"):
             return {}
         _write_record(place, dict(record, phase="swapping"))
-        # An older release may have staged the files, beside a mount point.
+        # Another run may have staged the files. This step changes nothing if they are in place.
         _hand_over(place)
         for directory in swaps(place):
             replace(directory, suffix)
