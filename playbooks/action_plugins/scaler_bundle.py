@@ -3,8 +3,7 @@
 Round trips: one where nothing big is missing or it was sent ahead, three otherwise (ask, send one archive, apply); and
 a short one to say that the result has arrived. A play with the ``scaler_operation`` of one whose connection was lost
 gets that one's result. Files that were changed by hand cost one more: the host reports them, and what becomes of each
-is decided here. So does a play without ``scaler_profile``, if a file has ``legacy``: its other values in that profile.
-So does each variable of ``node_features`` that is not set.
+is decided here.
 """
 
 from __future__ import annotations
@@ -32,6 +31,7 @@ from scaler.gateways.ansible.templates import environment, variables_of
 from scaler.gateways.inventory.variables import types
 from scaler.gateways.local import vault
 from scaler.gateways.local.store import read_manifest
+from scaler.migrations import node_variables
 from scaler.model import edited_files, node_features, profiles, role_values
 from scaler.model.redaction import SECRETS
 
@@ -59,7 +59,7 @@ class ActionModule(HostModule):
             variables = {**variables, profiles.VARIABLE: self._profile(variables)}
         rendered = {entry.get("dest") for entry in wanted if "template" in entry}
         features = [name for name, path in node_features.FILES.items() if path in rendered]
-        variables = {**variables, **{name: self._has_feature(name, variables) for name in features}}
+        variables = {**variables, **{name: boolean(self._node_variable(name, variables)) for name in features}}
         args["files"] = [self._file(entry, variables, store, digests, blobs) for entry in wanted]
         if args.pop("sent_ahead", False):
             args["sent"] = SENT_AHEAD
@@ -91,20 +91,15 @@ class ActionModule(HostModule):
         return answer
 
     def _profile(self, variables: dict[str, Any]) -> str:
-        """Return the profile that scaler or the operator gave, or else the one that the host has."""
-        given = self._templar.template(variables.get(profiles.VARIABLE, ""))
-        profile = str(given or self._shell(f"echo; {profiles.OF_HOST}").split()[-1])
+        """Return the profile; a file with ``legacy`` has other values in that one."""
+        profile = str(self._node_variable(profiles.VARIABLE, variables))
         if profile not in {profiles.CIS, profiles.LEGACY}:
             raise AnsibleActionFail(f"{profiles.VARIABLE} is neither {profiles.CIS} nor {profiles.LEGACY}")
         return profile
 
-    def _has_feature(self, name: str, variables: dict[str, Any]) -> bool:
-        """Return the value that scaler or the operator gave, or else the host's own; a new host gets the feature."""
+    def _node_variable(self, name: str, variables: dict[str, Any]) -> object:
         given = self._templar.template(variables.get(name))
-        if given is not None:
-            return bool(boolean(given))
-        script = 'echo; if [ ! -e "$1" ] || grep -qxF "$2" "$1"; then echo on; else echo off; fi'
-        return self._shell(script, node_features.FILES[name], node_features.mark(name)).split()[-1] == "on"
+        return node_variables.read_in_play(self._shell, name) if given in {None, ""} else given
 
     def _decide(self, files: list[dict[str, Any]], edits: list[dict[str, Any]], variables: dict[str, Any]) -> list[str]:
         """Set the ``edit`` of each file that was changed by hand; return notices, or fail if one cannot be kept."""
@@ -123,7 +118,7 @@ class ActionModule(HostModule):
                 continue
             if not edit["last_sha256"]:
                 notices.append(
-                    f"{dest} was changed after an earlier version of scaler wrote it, and is kept; to replace it, "
+                    f"{dest} was changed after scaler wrote it, and is kept; to replace it, "
                     f"{_overwrite(dest)}{_difference(file, edit)}"
                 )
             elif "keep" in file["edit"]:

@@ -11,6 +11,7 @@ from itertools import product
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from scaler import __version__
+from scaler.app import node_variables
 from scaler.app import session as sessions
 from scaler.app.applied.record import is_round_of_apply
 from scaler.app.applied.review import InventoryReview
@@ -477,6 +478,8 @@ class Change:
         and ``committer`` commits the changes to Git.
         """
         refuse(of_kind(proposal.plan.findings, FindingKind.loss))
+        if isinstance(session, sessions.Session) and not proposal.plan.empty:
+            proposal = proposal._replace(plan=proposal.plan.with_warnings(*node_variables.describe(session)))
         self.check_digest(session, proposal)
         if proposal.installer_update:
             self._planned_findings += proposal.installer_update.findings
@@ -488,6 +491,8 @@ class Change:
             self.report.warn(*proposal.plan.findings, *self._planned_findings)
             self.report.installer_update = proposal.installer_update
             return None
+        if isinstance(session, sessions.Session) and isinstance(proposal.plan, Plan) and not proposal.plan.empty:
+            node_variables.write(session, proposal.plan)
         observers: list[Observer] = [observer for observer in (installer_tracker, committer) if observer]
         # This observer prints the progress of the run.
         observers.append(self.new_observer())
@@ -580,6 +585,7 @@ class Change:
             checkout.explaining_refusals(session, applies_edits=self.applies_edits),
         ):
             self.report.warn(*session.warnings)
+            node_variables.take_from_nodes(session)
             yield session
 
     @contextmanager
@@ -639,9 +645,10 @@ def _warn_of_shared_journals(report: ChangeReport, session: Runner) -> None:
 
 
 def _check_running_workers(session: Runner, plan: AnyPlan) -> list[Finding]:
-    """Return what ``plan`` means for the traffic and the pods of running workers, or refuse it."""
+    """Return what ``plan`` means for the running workers, or refuse it, also if new hosts might differ from them."""
     if not (isinstance(session, sessions.Session) and isinstance(plan, Plan)):
         return []
+    node_variables.must_be_known(session, plan)
     return [*plan_check.check(session, plan), *running_pods.check(session, plan)]
 
 

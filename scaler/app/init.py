@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.app import addresses, networks, preflight
+from scaler.app import addresses, networks, node_variables, preflight
 from scaler.app.change import Change, Proposal
 from scaler.app.inventory.networks import must_be_supported
 from scaler.app.load_balancers.checks import check_router_id
@@ -76,6 +76,10 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     session.store.verify((*of_master, *binaries_for(cluster.settings, cluster.etcd, etcd_binaries), *kubectl), progress)
     session.check(preflight.with_preparation(session, plan, ()))
     own = must_be_new(session, plan, progress=progress)
+    if own:
+        node_variables.take_from_nodes(session)
+    else:
+        node_variables.take_defaults(session)
     progress("checking the hosts")
     findings = _run_preflight(session, own)
     warnings = [*plan.warnings, *pki.warnings(cluster.settings), *preflight.warnings_or_raise(findings)]

@@ -13,7 +13,6 @@ from scaler.errors import GuardError, ScalerError
 from scaler.facts import running
 from scaler.gateways.parallel import Threads
 from scaler.gateways.timeouts import limit_text, scaled
-from scaler.model import node_features, profiles
 from scaler.model import proxy as proxies
 from scaler.model.findings import Finding
 from scaler.model.network import ExpectedNetwork, Needs, Network
@@ -36,39 +35,14 @@ _DEFAULT_MODULES = {"calico": ("ip_set", "ipip"), "cilium": ("vxlan",), "flannel
 
 
 class NetworkSnapshot(NamedTuple):
-    """Hold the state of the pod network and of kube-proxy in the running cluster, and how its nodes are set up.
-
-    ``features`` are those of ``node_features`` that the nodes have; ``unknown_features`` could not be read.
-    ``may_masquerade`` means that no Ready node has answered, in a cluster whose nodes may have the features.
-    """
+    """Hold the state of the pod network and of kube-proxy in the running cluster."""
 
     network: Network = Network()
     proxy: ExistingProxy = ExistingProxy()
-    profile: str = ""
-    features: tuple[str, ...] = ()
-    unknown_features: tuple[str, ...] = ()
-    may_masquerade: bool = False
 
     def settings_to_inherit(self) -> plan.InheritedSettings:
-        """Return the settings that a plan takes from the existing nodes.
-
-        Raises GuardError if masquerading would be a guess: a wrong one cuts the new node's pods off from other hosts.
-        """
-        if self.may_masquerade and node_features.MASQUERADE in self.unknown_features:
-            raise GuardError(
-                f"cannot read whether the nodes masquerade their pods' traffic: {self.proxy.why}",
-                hint="run the command again when one of them answers; or set "
-                f"{node_features.MASQUERADE} to true or false in the inventory; nothing was changed",
-            )
-        variables = {
-            "kube_proxy_mode": self.proxy.mode,
-            "kube_proxy_ipvs_scheduler": self.proxy.scheduler,
-            # The profile ("cis" or "legacy") is the set of paths, modes and flags that the nodes were installed with.
-            profiles.VARIABLE: self.profile,
-        }
-        # Each feature is the name of a boolean inventory variable.
-        for feature in self.features:
-            variables[feature] = "true"
+        """Return the settings that a plan takes from the existing nodes."""
+        variables = {"kube_proxy_mode": self.proxy.mode, "kube_proxy_ipvs_scheduler": self.proxy.scheduler}
         inherited = {name: value for name, value in variables.items() if value}
         return plan.InheritedSettings(inherited_variables=inherited, needs_join_step=self.network.needs_join_step)
 
@@ -81,10 +55,6 @@ class NetworkSnapshot(NamedTuple):
             warnings.append(
                 Finding.action("kube-proxy-fails", "kube-proxy.service fails", fix=fix, subject=self.proxy.host)
             )
-        if self.unknown_features:
-            names = " and ".join(self.unknown_features)
-            message = f"no running node could be read, so the new node gets false for {names}"
-            warnings.append(Finding.action("features-unknown", message, fix=f"to choose, set {names} in the inventory"))
         return tuple(warnings)
 
 
@@ -99,7 +69,7 @@ def expected(settings: Settings) -> NetworkSnapshot:
 def inspect(
     session: Session, state: ClusterState, *, without: Collection[str] = (), lost: Sequence[Host] = ()
 ) -> NetworkSnapshot:
-    """Return a snapshot of the pod network, of the kube-proxy mode, and of the setup of the running nodes.
+    """Return a snapshot of the pod network and of the kube-proxy mode.
 
     The nodes named in ``without`` are not queried. ``lost`` are etcd members that ``session.cluster`` omits.
     """
@@ -117,61 +87,19 @@ def inspect(
     mode_is_known = bool(proxy.mode or settings.kube_proxy_mode)
     if not mode_is_known and pod_network.replaces_proxy:
         proxy = proxy.model_copy(update={"mode": "none"})
-
-    # New nodes inherit the profile (paths and flags) and the features (boolean settings) of the surveyed nodes.
-    if survey.answering_nodes:
-        return _with_profile_and_features(NetworkSnapshot(pod_network, proxy), survey.answering_nodes)
-    # If the survey failed, the features that the inventory does not set remain unknown.
-    survey_error = proxy.why
-    unknown_features = _unset_features(settings) if survey_error else ()
-    all_reads_failed = survey.has_queried and not survey.has_response
-    may_masquerade = all_reads_failed and not _predates_features(settings, state)
-    return NetworkSnapshot(pod_network, proxy, unknown_features=unknown_features, may_masquerade=may_masquerade)
+    return NetworkSnapshot(pod_network, proxy)
 
 
 def inspect_hosts(session: Session, state: ClusterState, hosts: Sequence[Host]) -> NetworkSnapshot:
-    """Read the network, with the kube-proxy mode and the setup of ``hosts``, which need no Node.
-
-    If the hosts do not report both, Ready nodes are read instead.
-    """
-    survey = _NodeSurvey(session)
-    proxy = survey.query_proxy(hosts)
-    if proxy and survey.answering_nodes:
-        return _with_profile_and_features(NetworkSnapshot(read_pod_network(session), proxy), survey.answering_nodes)
+    """Read the network, with the kube-proxy mode of ``hosts``, which need no Node, or else with that of Ready nodes."""
+    if proxy := _NodeSurvey(session).query_proxy(hosts):
+        return NetworkSnapshot(read_pod_network(session), proxy)
     return inspect(session, state)
 
 
 def inspect_workers(session: Session) -> NetworkSnapshot:
-    """Read the kube-proxy mode, the profile and the features from the first workers, without the API."""
-    survey = _NodeSurvey(session)
-    proxy = survey.query_proxy(session.cluster.working()) or ExistingProxy()
-    if survey.answering_nodes:
-        return _with_profile_and_features(NetworkSnapshot(proxy=proxy), survey.answering_nodes)
-    return NetworkSnapshot(proxy=proxy, profile=profiles.CIS, features=tuple(node_features.FILES))
-
-
-def _with_profile_and_features(snapshot: NetworkSnapshot, nodes: Sequence[running.Running]) -> NetworkSnapshot:
-    """Return ``snapshot`` with the profile and the features that all ``nodes`` have."""
-    kubelet_commands = [node.components["kubelet"] for node in nodes]
-    profile = profiles.of_commands("kubelet", kubelet_commands)
-    common_features = list(node_features.FILES)
-    for node in nodes:
-        common_features = [name for name in common_features if node.features.get(name)]
-    return snapshot._replace(profile=profile, features=tuple(common_features))
-
-
-def _unset_features(settings: Settings) -> tuple[str, ...]:
-    """Return the features that the inventory does not set, so that a new node takes them from the running nodes."""
-    if settings.adopted:
-        return ()
-    names = node_features.FILES if settings.cni == "routed" else [node_features.RESERVE]
-    return tuple(name for name in names if getattr(settings, name) is None)
-
-
-def _predates_features(settings: Settings, state: ClusterState) -> bool:
-    """Return whether the API shows a cluster from before the features: by default, its Nodes reserve no CPU."""
-    reserves_cpu = any(node.status.allocatable.get("cpu") != node.status.capacity.get("cpu") for node in state.nodes)
-    return settings.reserve_resources is None and not reserves_cpu
+    """Read the kube-proxy mode from the first workers, without the API."""
+    return NetworkSnapshot(proxy=_NodeSurvey(session).query_proxy(session.cluster.working()) or ExistingProxy())
 
 
 def read_pod_network(session: Session, lost: Sequence[Host] = ()) -> Network:
@@ -201,13 +129,10 @@ def may_leave(session: Session, names: Sequence[str], state: ClusterState, lost:
 
 
 class _NodeSurvey:
-    """Queries hosts over SSH for their kube-proxy mode; ``answering_nodes`` has the responses with a kubelet."""
+    """Queries hosts over SSH for their kube-proxy mode."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
-        self.answering_nodes: list[running.Running] = []
-        self.has_queried = False
-        self.has_response = False
         # Why a host reported no mode, by its name.
         self._why_no_mode: dict[str, str] = {}
         self._hosts_without_proxy: list[str] = []
@@ -235,12 +160,11 @@ class _NodeSurvey:
     def query_proxy(self, hosts: Sequence[Host]) -> ExistingProxy | None:
         """Query the first few ``hosts`` in parallel; return the first kube-proxy mode that one reports in time.
 
-        Also records the state of each node in ``self.answering_nodes``, and why a host reported no mode.
+        Also records why a host reported no mode.
         """
         hosts = hosts[:_AT_ONCE]
         # A host counts as silent until it has answered.
         for host in hosts:
-            self.has_queried = True
             self._why_no_mode[host.name] = f"{host.name}: no answer in {limit_text(SECONDS)}"
         with Threads(_AT_ONCE, wait_on_exit=False) as pool, suppress(TimeoutError):
             name_by_task = {pool.submit(self._read_host_state, host): host.name for host in hosts}
@@ -251,9 +175,6 @@ class _NodeSurvey:
                 except ScalerError as e:
                     self._why_no_mode[name] = e.message
                     continue
-                self.has_response = True
-                if "kubelet" in host_state.components:
-                    self.answering_nodes.append(host_state)
                 if host_state.proxy_mode:
                     return _proxy_of(name, host_state)
                 self._record_missing_mode(name, host_state)

@@ -116,7 +116,6 @@ def inspect(  # noqa: PLR0913 - all but three are named
             glibc=_required_glibc(session, host, becomes, model),
             site_routes=routes_of_running_nodes,
             running=running_nodes,
-            features=network_snapshot.features,
         )
         findings += _check_and_record(session, new_host, probe_host, is_fenced=host.address in fenced_addresses)
         findings += sample_warnings

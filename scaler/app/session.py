@@ -41,6 +41,7 @@ from scaler.gateways.tunnel.choice import TunnelChoice
 from scaler.gateways.tunnel.relay import as_socket
 from scaler.install.binaries import kubectl_binary
 from scaler.install.installer import choose as choose_installer
+from scaler.migrations.node_variables import NodeReading
 from scaler.model.clouds import CloudCluster
 from scaler.model.endpoints import join_host_port
 from scaler.model.findings import Finding
@@ -84,6 +85,8 @@ class Session(Runner):
     # HOST:PORT of the API server that is used in place of the kubeconfig's.
     server: str = ""
     has_failed_over: bool = False
+    # What the nodes have shown of the variables that the inventory does not set.
+    node_reading: NodeReading = field(default_factory=NodeReading)
     _allows_preparation: bool = field(default=False, init=False)
 
     def __post_init__(self) -> None:
@@ -125,6 +128,10 @@ class Session(Runner):
         """Work on ``cluster`` from now on: the loaded one with other groups, or with another API endpoint."""
         self.cluster = cluster
         self.routes.use(cluster)
+
+    def use_node_reading(self, reading: NodeReading) -> None:
+        """Keep ``reading`` for the checks of the plan."""
+        self.node_reading = reading
 
     def use_server(self, server: str) -> None:
         """Send API requests to HOST:PORT from now on; if ``server`` is empty, to the kubeconfig's server again."""

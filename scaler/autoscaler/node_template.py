@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.autoscaler.model import SCHEME
+from scaler.migrations import node_variables
 from scaler.model import reservations
 from scaler.model.base import Value
 from scaler.model.machine_pools import PoolTaint
@@ -89,12 +90,7 @@ def _reserves(snapshot: GroupSnapshot) -> bool:
     cluster = snapshot.cluster
     if cluster.settings.reserve_resources is not None or cluster.settings.adopted:
         return bool(cluster.settings.reserve_resources)
-    for master in cluster.masters:
-        if node := snapshot.node(master.name):
-            reserved = amount(node.status.capacity.get("cpu", "")) - amount(node.status.allocatable.get("cpu", ""))
-            if reserved > reservations.total(master.variables.get("kubelet_config"), {})["cpu"]:
-                return True
-    return False
+    return node_variables.masters_reserve(cluster, snapshot.node)
 
 
 def _measured(snapshot: GroupSnapshot, working: tuple[Host, ...]) -> tuple[dict[str, str], dict[str, str]]:

@@ -105,7 +105,7 @@ def inspect(ssh: Ssh, host: Host, *, etcd: bool, client: EtcdClient | None = Non
     client = client or EtcdClient()
     request = {
         "etcd": [client.address(host), client.certificate, client.key] if etcd else [],
-        "marks": {name: [path, node_features.mark(name)] for name, path in node_features.FILES.items()},
+        "marks": node_features.marks(),
     }
     failed = "its processes could not be read"
     return host_script.read(ssh, host, "running.read", request, Running, failed=failed, timeout=SECONDS)

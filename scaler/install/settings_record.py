@@ -33,6 +33,7 @@ NOT_RECORDED = frozenset(
         *("etcd_wanted", "etcd_initial_cluster", "etcd_initial_cluster_state", "kube_apiserver_etcd_servers"),
         # A host gets these at its join, and keeps them.
         *("node_name", "node_ip", "node_ip6", "node_pod_cidr", "kubernetes_arch", "host_accept_ra", "cluster_name"),
+        "scaler_profile",
         *role_files.CREDENTIAL_VARIABLES,
         # These change no text file.
         *("overwrite_files", "etcd_start_seconds", "cni_reflector", "containerd_static"),
@@ -44,7 +45,7 @@ def digest(cluster: Cluster, host: Host, *, master: bool) -> str:
     """Return the annotation for a Node that has the inventory's settings; a master's includes its control plane."""
     bundles: tuple[role_files.BundleName, ...] = ("worker", "master") if master else ("worker",)
     defaults = recorded_defaults(bundles)
-    variables = cluster.settings.model_dump(mode="json", include=set(defaults))
+    variables = cluster.written_settings.model_dump(mode="json", include=set(defaults))
     variables |= cluster.variables_of(host, master=master)
     recorded = {}
     for name, value in variables.items():

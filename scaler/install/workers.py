@@ -28,7 +28,7 @@ from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
 from scaler.install.node_access import role_binding
 from scaler.install.transfer import HostFile, from_store
-from scaler.model import node_features, profiles, versions
+from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.endpoints import first_ipv6
 from scaler.model.findings import Finding
@@ -317,10 +317,6 @@ class TemplateNodes(NodeInstaller):
     def __init__(self, plan: Plan) -> None:
         # Variables inherited from the existing nodes; an inventory that contradicts them has already been refused.
         self._inherited_variables = plan.inherited_variables
-        # Default to the legacy profile without features, except for init: there the playbook chooses, and keeps what
-        # a host has that is set up already.
-        oldest = {profiles.VARIABLE: profiles.LEGACY, **dict.fromkeys(node_features.FILES, False)}
-        self._defaults = {} if plan.creates_cluster else oldest
         # Tokens last longer for more hosts, because no CSR is approved before all hosts are installed.
         self._token_minutes = scaled_int(TOKEN_MINUTES + len(plan.hosts) // _HOSTS_PER_MINUTE)
 
@@ -395,9 +391,7 @@ class TemplateNodes(NodeInstaller):
         del batch
         directory = context.secrets(host.name)
         return {
-            **self._defaults,
             **self._inherited_variables,
-            **context.cluster.settings.model_dump(include=set(node_features.FILES), exclude_none=True),
             **node_inputs.read(context.cluster, host, master=context.is_master(host)),
             "_kubelet_on_master": context.is_master(host),
             "node_name": host.name,

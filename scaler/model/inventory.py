@@ -65,9 +65,6 @@ _GROUPS = ("masters", "etcd", "workers", "loadbalancers", "standby")
 ApiTunnel = Literal["auto", "always", "never"]
 FailureDomain = Annotated[LabelValue, Field(min_length=1), BeforeValidator(number_as_text)]
 
-# Left out of a journal unless it is set, so that earlier releases can read the journals of hosts without it.
-_IF_SET: Any = Field(default=None, exclude_if=lambda value: value is None)
-
 
 def program_or_none(value: object) -> str | None:
     """Return ``value`` if it is the name or path of a program, and no command line or Jinja expression."""
@@ -86,10 +83,10 @@ class Connection(WrittenValue):
     key: Path | None = None
     jump: SshEndpoint | None = None
     jump_user: User = "root"
-    way: SshWay | None = _IF_SET
-    explicit: tuple[str, ...] | None = _IF_SET
+    way: SshWay | None = None
+    explicit: tuple[str, ...] | None = None
     python: RemotePath = DEFAULT_PYTHON
-    sudo_exe: Annotated[str | None, BeforeValidator(program_or_none)] = _IF_SET
+    sudo_exe: Annotated[str | None, BeforeValidator(program_or_none)] = None
     # Never part of a journal, a plan or any other output.
     password: SecretStr | None = Field(default=None, exclude=True, repr=False)
     sudo_password: SecretStr | None = Field(default=None, exclude=True, repr=False)
@@ -157,11 +154,11 @@ class Host(Subject):
     pool: PoolName | None = None
     failure_domain: FailureDomain | None = None
     variables: dict[str, JsonValue] = Field(default={})
-    node_ip: Address | None = _IF_SET
-    node_ip6: Ipv6Address | None = _IF_SET
-    resolved_ip: Address | None = _IF_SET
+    node_ip: Address | None = None
+    node_ip6: Ipv6Address | None = None
+    resolved_ip: Address | None = None
     unresolved: str = Field(default="", exclude=True)
-    arch: Architecture | None = _IF_SET
+    arch: Architecture | None = None
     # Never part of a journal or a plan.
     power: Power | None = Field(default=None, exclude=True, repr=False)
 
@@ -288,6 +285,7 @@ class Settings(WrittenValue):
     known_hosts: Path
     master_is_worker: bool = False
     reserve_resources: bool | None = None
+    scaler_profile: Literal["cis", "legacy"] | None = None
     prepare_hosts: bool = False
     loadbalancer: Word = "haproxy"
     kube_apiserver_files: dict[RemotePath, Path] = Field(default={})
@@ -448,6 +446,13 @@ class Cluster(Value):
     site_balancers: tuple[Host, ...] = Field(default=(), exclude_if=lambda hosts: not hosts)
     # For apply, the groups above have the hosts that run, and this is the inventory as written; no run edits it then.
     listed: Cluster | None = Field(default=None, exclude=True, repr=False)
+    # The variables that have a value in ``settings``, and none in the inventory's files.
+    unwritten_variables: tuple[str, ...] = Field(default=(), exclude=True)
+
+    @property
+    def written_settings(self) -> Settings:
+        """The settings as the inventory's files have them."""
+        return self.settings.model_copy(update=dict.fromkeys(self.unwritten_variables))
 
     @property
     def name(self) -> str:

@@ -1,7 +1,4 @@
-"""Features that the nodes of a new cluster have, and that an existing cluster gets only if its inventory says so.
-
-Each has a boolean variable. While that is not set, a node keeps what it has, and a new node is like the running ones.
-"""
+"""Features of nodes that a boolean variable turns on, and whose marks show on a node whether it has them."""
 
 from __future__ import annotations
 
@@ -13,3 +10,8 @@ FILES = {MASQUERADE: "/etc/systemd/system/pod-routes.service", RESERVE: "/var/li
 def mark(name: str) -> str:
     """Return the line that the feature's template writes if the feature is on."""
     return f"# {name}: true"
+
+
+def marks() -> dict[str, tuple[str, str]]:
+    """Return the file and the mark of each feature."""
+    return {name: (path, mark(name)) for name, path in FILES.items()}

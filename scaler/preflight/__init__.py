@@ -14,7 +14,6 @@ from scaler.model.facts import HostFacts, NodeSetup
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.inventory import Cluster, Host
 from scaler.model.network import Network
-from scaler.model.node_features import RESERVE
 from scaler.model.preparation import Preparation
 from scaler.model.proxy import ExistingProxy
 from scaler.model.state import ClusterState
@@ -73,7 +72,6 @@ class NewHost(NamedTuple):
     ``glibc`` has the oldest glibc with which each component from the store, or program of the model, starts.
     ``site_routes`` has routes of running nodes that are not those of Kubernetes, each with a node that has it.
     ``running`` has a few running nodes that the host should be like, by name.
-    ``features`` are those of ``node_features`` that the running nodes have.
     """
 
     host: Host
@@ -90,15 +88,11 @@ class NewHost(NamedTuple):
     glibc: Mapping[str, str] = {}
     site_routes: Mapping[str, str] = {}
     running: Mapping[str, NodeSetup] = {}
-    features: tuple[str, ...] = ()
 
     @property
     def reserves(self) -> bool:
         """Return whether the host gets scaler's reservations."""
-        wanted = self.cluster.settings.reserve_resources
-        if wanted is None:
-            wanted = RESERVE in self.features or not self.state.nodes
-        return wanted and self.gets_own_files
+        return bool(self.cluster.settings.reserve_resources) and self.gets_own_files
 
     @property
     def gets_own_files(self) -> bool:

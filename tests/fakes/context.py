@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from scaler.gateways.local.store import Binary, Store
 
 CA = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+NODE_VARIABLES: dict[str, Any] = {"scaler_profile": "cis", "cni_masquerade": False, "reserve_resources": False}
 RUN = "20260301-020000-abcd"
 
 
@@ -107,7 +108,7 @@ class Fakes:
         scratch = directory / "scratch"
         scratch.mkdir(exist_ok=True)
         on_failure = more.pop("on_failure", "isolate")
-        known = cluster(directory, **more)
+        known = cluster(directory, **NODE_VARIABLES | more)
         self.context = StepContext(
             run=RUN,
             cluster=known,

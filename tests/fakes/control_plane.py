@@ -183,7 +183,7 @@ class FakeControlPlane:
         self.fakes = context.Fakes(directory, self.new, **groups, **more)
         self.adds_to = becomes or ("etcd" if etcd else "masters")
         self.context = self.fakes.context
-        planned_with = {"adds_to": self.adds_to, "inherited_variables": {profiles.VARIABLE: profiles.CIS}}
+        planned_with = {"adds_to": self.adds_to}
         self.context.plan = self.context.plan.model_copy(update=planned_with)
         self.etcd = self.fakes.etcd = self.context.etcd = FakeEtcd(
             [FakeMember(n + 1, f"https://{h.address}:2380", h.name) for n, h in enumerate(own)]
@@ -696,10 +696,9 @@ class FakeControlPlane:
         running = [name for name in wanted["names"] if f"{name}.service" in machine.units]
         config = machine.variables.get("etcd_config", {}) | (yaml.safe_load(machine.etcd_lines) or {})
         host = machine.host.model_copy(update={"variables": {**machine.variables, "etcd_config": config}})
-        cluster = self.context.cluster.model_copy(
-            update={"settings": self._settings_of_units(machine), "masters": (host,)}
-        )
-        files = planned.own_files(cluster, host, running, {}, machine.profile)
+        settings = self._settings_of_units(machine).model_copy(update={profiles.VARIABLE: machine.profile})
+        cluster = self.context.cluster.model_copy(update={"settings": settings, "masters": (host,)})
+        files = planned.own_files(cluster, host, running, {})
         files |= {path: text.encode() for path, text in machine.files.items() if path != "/etc/etcd/etcd.yaml"}
         processes = {name: planned.planned_command(name, files, {}).model_dump() for name in running}
         if "kube-apiserver" in processes:

@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from scaler import assets
+from scaler.migrations.node_variables import profile_of
 from scaler.model import profiles
 from scaler.preflight.parity import planned
 from tests.golden.templates import GOLDEN, MINORS, rendered
@@ -150,8 +151,7 @@ def test_a_cluster_of_an_earlier_release_keeps_its_paths_and_modes() -> None:
 @pytest.mark.parametrize("component", ["etcd", "kube-scheduler", "kubelet"])
 def test_a_profile_is_recognized_in_the_running_commands(component: str) -> None:
     new, old = command(component), command(component, scaler_profile=profiles.LEGACY)
-    found = [profiles.of_commands(component, each) for each in ([new, new], [old], [new, old], [])]
-    assert found == [profiles.CIS, profiles.LEGACY, profiles.LEGACY, profiles.LEGACY]
+    assert [profile_of({component: each}) for each in (new, old)] == [profiles.CIS, profiles.LEGACY]
 
 
 def test_the_fields_of_etcds_file_become_flags_and_variables_and_never_both() -> None:

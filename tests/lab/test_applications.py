@@ -4,18 +4,15 @@ from __future__ import annotations
 
 import json
 import os
-import sys
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import assets
-from scaler.gateways.local.process import run
 from scaler.lab import lab
 from scaler.lab.network import address6
 from scaler.lab.tools import within
 from tests.lab.conftest import create_hosts
+from tests.lab.inventory_edits import set_variables
 from tests.lab.judge import assert_cluster_works
 from tests.lab.name_server import NAME_SERVER, start_client, succeeds_in_client
 from tests.lab.networks import PAIRS
@@ -24,6 +21,7 @@ from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from pathlib import Path
 
     from tests.lab.conftest import Cluster
 
@@ -64,6 +62,7 @@ def test_pods_of_a_new_cluster_reach_the_site_also_without_the_first_master(tmp_
     text = cluster.variables.read_text()
     cluster.variables.write_text(text.replace('coredns_forward: ""', f"coredns_forward: {site}"))
     must(cluster, "init")
+    assert "scaler_profile: cis\ncni_masquerade: true\nreserve_resources: true\n" in cluster.variables.read_text()
     must(cluster, "add-node", "n1", "n2")
     assert_cluster_works(cluster)
     start_client(cluster)
@@ -87,27 +86,37 @@ def test_pods_of_a_new_cluster_reach_the_site_also_without_the_first_master(tmp_
     assert_cluster_works(cluster)
 
 
-def test_a_cluster_of_the_release_changes_only_on_request(tmp_path: Path) -> None:
-    cluster = create_hosts(NAME, tmp_path / "state", "--workers=2")
+def test_a_cluster_of_the_release_gets_a_worker_and_a_master_and_changes_only_on_request(tmp_path: Path) -> None:
+    cluster = create_hosts(NAME, tmp_path / "state", "--masters=2", "--workers=2")
     with start(cluster, extract("9430495", tmp_path), "init") as process:
         output, _ = process.communicate()
     assert process.returncode == 0, output
-    must(cluster, "add-node", "n1")
-    assert reserved_cpu(cluster) == {"m1": 0, "n1": 0}
+    released = cluster.variables.read_text()
     assert problems(cluster) == [naming("outside", "m1")]
+    plan = cluster.scaler("add-node", "n1", "--plan", "--cluster", NAME)
+    assert "scaler_profile: cis, cni_masquerade: false, reserve_resources: false" in " ".join(
+        (plan.out + plan.err).split()
+    )
+    assert cluster.variables.read_text() == released
+
+    must(cluster, "add-node", "n1")
+    migrated = cluster.variables.read_text()
+    added = "scaler_profile: cis\ncni_masquerade: false\nreserve_resources: false\n"
+    assert migrated.replace(added, "") == released != migrated
+    must(cluster, "add-master", "m2", "--allow-even")
+    assert cluster.variables.read_text() == migrated
+    assert reserved_cpu(cluster) == {"m1": 0, "m2": 0, "n1": 0}
+    for name in ("m1", "m2", "n1"):
+        units = cluster.hosts[name].exec(["systemctl", "cat", "kubelet", "pod-routes"]).out
+        assert ("--kubeconfig=/var/lib/kubelet/kubeconfig" in units, "--masquerade" in units) == (True, False)
     with pytest.raises(AssertionError, match="from the pod on n1: no answer from lb1"):
         assert_cluster_works(cluster, seconds=0)
 
-    cluster.variables.write_text(f"{cluster.variables.read_text()}cni_masquerade: true\nreserve_resources: true\n")
-    processes = [cluster.processes(name) for name in ("m1", "n1")]
-    ansible = str(Path(sys.executable).with_name("ansible-playbook"))
-    argv = [ansible, "-i", str(cluster.inventory), str(assets.PLAYBOOKS / "pod_routes.yml")]
-    run(argv, timeout=300, env={"ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg")})
-    assert [cluster.processes(name) for name in ("m1", "n1")] == processes
+    set_variables(cluster, cni_masquerade=True)
+    must(cluster, "apply")
+    set_variables(cluster, reserve_resources=True)
     # Without nft, the rules go into iptables.
     cluster.hosts["n2"].exec(["rm", "/usr/sbin/nft"])
     must(cluster, "add-node", "n2")
-    assert reserved_cpu(cluster) == {"m1": 0, "n1": 0, "n2": 200}
-    # The release has left no record of the settings of m1.
-    assert problems(cluster) == [naming("settings of n1 are older")]
+    assert reserved_cpu(cluster) == {"m1": 0, "m2": 0, "n1": 0, "n2": 200}
     assert_cluster_works(cluster)

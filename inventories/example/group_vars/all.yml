@@ -97,8 +97,11 @@ api_endpoint: 192.0.2.10:6443
 # master_is_worker: false
 
 # Whether nodes reserve processor and memory for the system, and masters for the control plane; kubelet_config changes
-# the amounts. Not set: true for a new cluster, and a new node is like the running ones.
+# the amounts. Not set: scaler init writes true.
 # reserve_resources: null
+
+# The paths, file modes and flags of the hosts: cis or legacy. Not set: scaler init writes cis. Do not change it later.
+# scaler_profile: null
 
 # Pools of your own machines. The pool of a host in 'standby' or 'workers' is set in hosts.yml (pool: web); the host
 # keeps it when it moves between the two groups. min and max limit the size that scaler scale, a job or an autoscaler
@@ -176,7 +179,7 @@ cluster_dns: 10.96.0.10
 # cni_routing: static
 
 # Whether traffic that leaves the pod network gets the node's address (cni: routed). Without that, pods reach only hosts
-# that have a route back to pod_cidr. Not set: true for a new cluster, and a new node is like the running ones.
+# that have a route back to pod_cidr. Not set: scaler init writes true.
 # cni_masquerade: null
 
 # Networks that see the pods' own addresses nevertheless, like [192.0.2.0/24, "2001:db8::/32"].

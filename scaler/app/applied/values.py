@@ -32,6 +32,7 @@ _NOT_APPLIED = frozenset(
         # Other commands change these, and apply refuses or ignores them.
         *VARIABLES.values(),
         *("coredns_image", "api_endpoint", "vip", "loadbalancer", "masters_are_loadbalancers", "network_manifests"),
+        "scaler_profile",
         # These say how scaler works, and may differ between machines.
         *("pki_dir", "admin_kubeconfig", "known_hosts", "binaries", "binaries_manifest", "worker_model", "api_tunnel"),
         *("installer_inventory", "timeout_factor", "lease_seconds", "reconnect_seconds", "peer_transfer", "hooks"),
@@ -60,7 +61,8 @@ class InventoryValues:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._shared = {name: value for name, value in _fields_of(cluster.settings).items() if name not in _NOT_APPLIED}
+        settings = _fields_of(cluster.written_settings)
+        self._shared = {name: value for name, value in settings.items() if name not in _NOT_APPLIED}
         self.files: dict[str, set[Path]] = defaultdict(set)
         hosts = cluster.hosts()
         alike = defaultdict(list)

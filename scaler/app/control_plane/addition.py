@@ -207,7 +207,7 @@ def _inspect_cluster(
     warnings += preflight.warnings_or_raise(findings)
     warnings += running_hosts.check(addition)
 
-    inherited_settings = _inherited_settings(network, running_hosts)
+    inherited_settings = network.settings_to_inherit()
     return ClusterSnapshot(
         state, membership_table, tuple(warnings), inherited_settings, build, tuple(findings), rejoin_finder.rejoins
     )
@@ -248,21 +248,11 @@ def _prepare_build_and_probe(
 def _inspect_network(
     session: Session, state: ClusterState, joining: Sequence[Host], lost: Sequence[Host]
 ) -> networks.NetworkSnapshot:
-    """Read the pod network and the setup of the nodes; the ``joining`` and ``lost`` masters are not queried."""
+    """Read the pod network and the kube-proxy mode; the ``joining`` and ``lost`` masters are not queried."""
     skipped_names = [host.name for host in (*joining, *lost)]
     # A CNI that stores its data in etcd may still list the lost members, and must recognise their addresses.
     lost_etcd_members = lost if session.cluster.has_stacked_etcd else ()
     return networks.inspect(session, state, without=skipped_names, lost=lost_etcd_members)
-
-
-def _inherited_settings(node_setup: networks.NetworkSnapshot, control_plane: parity.RunningHosts) -> InheritedSettings:
-    """Return the settings that new hosts inherit from the existing nodes.
-
-    ``node_setup`` describes their pod network, kube-proxy and hardening profile (cis or legacy).
-    Its profile is that of the kubelets; new masters and etcd members get that of the ``control_plane`` instead.
-    """
-    snapshot_with_profile = node_setup._replace(profile=control_plane.profile)
-    return snapshot_with_profile.settings_to_inherit()
 
 
 def _read_state(session: Session, becomes: Group) -> ClusterState:

@@ -54,11 +54,6 @@ class RunningHosts:
         self._comparison = Comparison(self._running_and_lost_setups, cluster.settings.control_plane_may_differ)
         self._etcd_quotas = etcd_health.read_quotas(session.etcd) if runs_etcd else {}
 
-    @property
-    def profile(self) -> str:
-        """Return the hardening profile (cis or legacy) that the running hosts have, and that new hosts inherit."""
-        return setups.profile(self._running_setups)
-
     def addition_of(self, new: Sequence[Host]) -> Addition:
         """Return an Addition: the ``new`` hosts, and the settings that they inherit from the running hosts.
 

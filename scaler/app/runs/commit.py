@@ -7,6 +7,7 @@ from contextlib import suppress
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.app import node_variables
 from scaler.app.applied.values import read_text
 from scaler.app.runs import plain_secrets
 from scaler.errors import InputError, ScalerError
@@ -46,8 +47,8 @@ def _declared_edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
 
 
 def _common_files(cluster: Cluster, plan: Plan) -> list[Path]:
-    """Return the files that list hosts, and the files with api_endpoint if ``plan`` may change that."""
-    files = [cluster.hosts_file, fenced.path_of(cluster)]
+    """Return the files that list hosts or get variables, and those with api_endpoint if ``plan`` may change that."""
+    files = [cluster.hosts_file, fenced.path_of(cluster), *node_variables.files_to_write(cluster)]
     if cluster.settings.installer_inventory:
         files.append(cluster.settings.installer_inventory)
     if plan.rolls_back or any(move.setting == "api_endpoint" for move in plan.endpoint_moves):

@@ -1,4 +1,4 @@
-"""Set and delete the variables that have the API endpoint and the versions; only their lines change."""
+"""Set and delete variables of an inventory; only their lines change."""
 
 from __future__ import annotations
 
@@ -16,13 +16,14 @@ from scaler.gateways.local import text
 from scaler.model.component_versions import VARIABLES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Mapping
 
     from scaler.gateways.inventory.entries import WrittenVariable
     from scaler.model.inventory import Cluster, Settings
 
 _ENDPOINT = "api_endpoint"
 _VERSIONS = (*VARIABLES.values(), "coredns_image")
+_NULLS = ("", "null", "~")
 _LINE = re.compile(r"[^\r\n]*(\r\n|\r|\n|\Z)")
 
 
@@ -49,7 +50,7 @@ def with_endpoint(cluster: Cluster, wanted: Settings) -> dict[Path, str]:
     contents: dict[Path, str] = {}
     # From the end of each file, so that the lines of the other edits keep their numbers.
     for at, name, value in sorted(edits, key=lambda edit: (edit[0].path == main, -edit[0].line)):
-        contents[at.path] = _edit(contents.get(at.path) or text.read(at.path), at, name, value)
+        contents[at.path] = _edit(contents.get(at.path) or text.read(at.path), at, name, value or None)
     return contents
 
 
@@ -58,7 +59,26 @@ def with_versions(cluster: Cluster, wanted: Settings) -> dict[Path, str]:
     names = [name for name in _VERSIONS if getattr(wanted, name) != getattr(cluster.settings, name)]
     files, contents = Sources(cluster.hosts_file, cluster.directory), dict[Path, str]()
     for at in (each for name in names for each in _definition(cluster, files, name, wanted)):
-        contents[at.path] = _edit(contents.get(at.path) or text.read(at.path), at, at.name, getattr(wanted, at.name))
+        value = getattr(wanted, at.name) or None
+        contents[at.path] = _edit(contents.get(at.path) or text.read(at.path), at, at.name, value)
+    return contents
+
+
+def with_unset(cluster: Cluster, values: Mapping[str, str | bool]) -> dict[Path, str]:
+    """Return the new text of each file that gets one of ``values``: in place of a null, or after ``cluster_name``."""
+    files = Sources(cluster.hosts_file, cluster.directory)
+    edits = []
+    for name, value in values.items():
+        places = files.definitions(name) or files.definitions("cluster_name")
+        if len(places) != 1:
+            raise InputError(f"scaler finds no single place for {name} in the files of {cluster.hosts_file}")
+        if places[0].name == name and (places[0].text or "").split("#")[0].strip().lower() not in _NULLS:
+            raise InputError(f"{places[0].place}: {name} has a value now")
+        edits.append((places[0], name, value))
+    contents: dict[Path, str] = {}
+    # From the end of each file, so that the lines of the other edits keep their numbers.
+    for at, name, value in reversed(sorted(edits, key=lambda edit: edit[0].line)):  # noqa: C413 - also reverses equals
+        contents[at.path] = _edit(contents.get(at.path) or text.read(at.path), at, name, value)
     return contents
 
 
@@ -79,25 +99,25 @@ def _definition(cluster: Cluster, files: Sources, name: str, wanted: Settings) -
         raise InputError(f"{name} is in no file of {cluster.hosts_file} that scaler can edit", hint=hint)
     for each in found if name != "masters_are_loadbalancers" else ():
         value = (each.text or "").split("#")[0].strip().strip("\"'").lower()
-        if value not in {present, f"v{present}", getattr(wanted, name), "", "null", "~"}:
+        if value not in {present, f"v{present}", getattr(wanted, name), *_NULLS}:
             raise InputError(f"{each.place}: {name} is not written as {present or 'an empty value'}", hint=hint)
     return found
 
 
 def _edit(content: str, at: WrittenVariable, name: str, value: object) -> str:
-    """Return ``content`` with ``value`` for the variable ``at``, or without it; another ``name`` is added after it."""
+    """Return ``content`` with ``value`` for the variable ``at``; None deletes it, and another ``name`` follows it."""
     key, start, end, flow = _locate(content, at)
     ini, old = isinstance(at.value, str), content[start:end]
     line = max(content.rfind("\n", 0, key), content.rfind("\r", 0, key)) + 1
     rest = next(_LINE.finditer(content, end))
-    if not value and flow:
+    if value is None and flow:
         comma = re.match(r"\s*, ?", content[end:])
         return (
             content[:key] + content[end + comma.end() :]
             if comma
             else re.sub(r",\s*\Z", "", content[:key]) + content[end:]
         )
-    if not value:
+    if value is None:
         return (
             content[:line] + (content[line:key] + rest[0].lstrip() if rest[0].strip() else "") + content[rest.end() :]
         )

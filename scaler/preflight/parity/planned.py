@@ -13,7 +13,6 @@ from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.ansible.role_variables import RoleVariables
 from scaler.gateways.local import user_files
 from scaler.host.read import parity
-from scaler.model import profiles
 from scaler.pki import bundles
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.setups import ControlPlaneSettings, Invocation, Setup
@@ -41,11 +40,11 @@ def _paths_on_host(name: str) -> list[str]:
 
 
 def own_files(
-    cluster: Cluster, host: Host, components: Sequence[str], credentials: Mapping[str, bytes], profile: str
+    cluster: Cluster, host: Host, components: Sequence[str], credentials: Mapping[str, bytes]
 ) -> dict[str, bytes]:
     """Return the units and files that scaler's roles install on ``host``, by path."""
     given = {**cluster.settings.model_dump(mode="json", exclude_none=True), **cluster.variables_of(host)}
-    given |= {"node_name": host.name, "node_ip": host.address, profiles.VARIABLE: profile}
+    given |= {"node_name": host.name, "node_ip": host.address}
     given["_kube_controller_manager_has_chain"] = len(bundles.certificates(credentials.get("ca.crt", b""))) > 1
     files = {}
     for component in components:
@@ -86,7 +85,7 @@ def from_roles(
 ) -> Setup:
     """Return the components of ``running`` as scaler's own roles would set them up on ``host``."""
     components = sorted({name for setup in running for name in setup.found.processes})
-    files = own_files(cluster, host, components, credentials, setups.profile(running))
+    files = own_files(cluster, host, components, credentials)
     present = _present(ssh, host, running)
     processes = {name: planned_command(name, files, present.environment) for name in components}
     pki = cluster.settings.pki_dir

@@ -18,7 +18,6 @@ from scaler.gateways.ansible.etcd_settings import SECTIONS
 from scaler.gateways.local import safe_yaml
 from scaler.gateways.ssh import host_script, on_each
 from scaler.host.read import parity
-from scaler.model import profiles
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
@@ -148,13 +147,6 @@ def read_all(ssh: Ssh, hosts: Sequence[Host], components: Sequence[str]) -> list
             raise result
         setups.append(result)
     return setups
-
-
-def profile(running: Sequence[Setup]) -> str:
-    """Return the profile of scaler's roles that the ``running`` masters, or else members of etcd, have."""
-    found = [setup.found.processes for setup in running]
-    component = "kube-scheduler" if any("kube-scheduler" in each for each in found) else ETCD
-    return profiles.of_commands(component, (each[component].argv for each in found if component in each))
 
 
 def leaving_hosts(cluster: Cluster, running: Sequence[Host]) -> list[Host]:

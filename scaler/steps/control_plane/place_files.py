@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import StepError
 from scaler.gateways.local.files import sha256
 from scaler.install.masters import Group, Installation, TemplateMasters
-from scaler.model import profiles
 from scaler.model.run_state import RunState
 from scaler.steps import send_ahead
 from scaler.steps.base import failures_on, hosts_except, run_playbook
@@ -151,10 +150,6 @@ def _common_variables(
     }
     if not first:
         variables |= {"etcd_initial_cluster": installation.initial_cluster, "etcd_initial_cluster_state": "existing"}
-    if not context.plan.creates_cluster:
-        # A new host gets the cluster's hardening profile (CIS or legacy), which selects paths, file modes and flags.
-        profile_variable = profiles.VARIABLE
-        variables[profile_variable] = context.plan.inherited_variables.get(profile_variable, profiles.LEGACY)
     if installation.start_seconds:
         variables["etcd_start_seconds"] = installation.start_seconds
     if units_to_start is not None:

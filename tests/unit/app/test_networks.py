@@ -13,7 +13,6 @@ from scaler.app.workers import add as add_node
 from scaler.errors import PreflightError
 from scaler.gateways import kube
 from scaler.gateways.ssh import SshResult
-from scaler.install.installer import node_installer
 from scaler.model.network import Network
 from tests.fakes import session as sessions
 from tests.fakes.context import hosts
@@ -39,19 +38,6 @@ def test_the_mode_is_read_from_a_ready_node(tmp_path: Path) -> None:
     }
     machine.proxy_scheduler = "sh"
     assert inspect(session).settings_to_inherit().inherited_variables["kube_proxy_ipvs_scheduler"] == "sh"
-
-
-@pytest.mark.parametrize("mode", ["ipvs", ""])
-@pytest.mark.parametrize(("file", "profile"), [("kubeconfig", "cis"), ("kubelet.kubeconfig", "legacy"), ("", "legacy")])
-def test_a_new_worker_gets_the_profile_of_a_running_kubelet(tmp_path: Path, file: str, profile: str, mode: str) -> None:
-    new = hosts("n1")
-    session = sessions.session(tmp_path, new)
-    kubelet = [f"--kubeconfig=/var/lib/kubelet/{file}", "--bootstrap-kubeconfig=/var/lib/kubelet/bootstrap.kubeconfig"]
-    components = ({"kubelet": ["kubelet", *kubelet]} if file else {}) | ({"kube-proxy": []} if mode else {})
-    found = SshResult(0, json.dumps({"components": components, "certificates": {}, "proxy_mode": mode}), "")
-    session.fakes.ssh.programs.append(lambda _, argv, __: found if "running.read" in argv else None)
-    plan = add_node.prepare(session, new, keep_going=False, progress=lambda _: None).plan
-    assert node_installer(plan).variables(session.fakes.context, new[0], new)["scaler_profile"] == profile
 
 
 def test_another_node_is_queried_if_a_master_does_not_answer(tmp_path: Path) -> None:

@@ -10,13 +10,12 @@ from scaler.app import preflight
 from scaler.gateways.kube import nodes
 from scaler.gateways.ssh import SshResult
 from scaler.model.network import Network
-from scaler.model.node_features import RESERVE
 from scaler.model.worker_model import placeholder
 from scaler.preflight import examine, probe
 from tests.fakes.context import hosts
 from tests.fakes.session import session
 from tests.messages import naming
-from tests.unit.examples import N1, state
+from tests.unit.examples import N1, cluster, settings, state
 from tests.unit.preflight.subjects import DUAL, adopted, subject, with_kubelet_config
 
 if TYPE_CHECKING:
@@ -85,11 +84,13 @@ def test_missing_ipv6_is_a_warning_if_the_nodes_files_need_no_address() -> None:
 
 
 @pytest.mark.parametrize(
-    ("becomes", "features", "refused"),
-    [("masters", (RESERVE,), True), ("workers", (RESERVE,), False), ("masters", (), False)],
+    ("becomes", "reserves", "refused"),
+    [("masters", True, True), ("workers", True, False), ("masters", False, False)],
 )
-def test_a_host_needs_more_memory_than_it_will_reserve(becomes: str, features: tuple[str], *, refused: bool) -> None:
-    host = subject(memory_bytes=1500 << 20, becomes=becomes)._replace(features=features)
+def test_a_host_needs_more_memory_than_it_will_reserve(becomes: str, *, reserves: bool, refused: bool) -> None:
+    host = subject(
+        memory_bytes=1500 << 20, becomes=becomes, cluster=cluster(settings=settings(reserve_resources=reserves))
+    )
     assert [each.message for each in examine(host) if each.check == "memory"] == [naming("1500Mi", "1636Mi")] * refused
 
 

@@ -33,7 +33,7 @@ class OwnValues:
         self._host = host
         self._installed = installed
         self._texts = installed.texts()
-        settings = cluster.settings.model_dump(include={*node_features.FILES, *_PROXY_VARIABLES})
+        settings = cluster.written_settings.model_dump(include={*node_features.FILES, *_PROXY_VARIABLES})
         self._inventory: dict[str, Any] = settings | cluster.variables_of(host)
 
     def variables(self) -> dict[str, Any]:

@@ -100,12 +100,15 @@ def drop_in(component: str, text: str) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("profile", [profiles.CIS, profiles.LEGACY])
-@pytest.mark.parametrize("adds_to", ["masters", "etcd"])
-def test_a_new_host_gets_the_profile_of_the_running_ones(tmp_path: Path, adds_to: Any, profile: str) -> None:
-    plane = FakeControlPlane(tmp_path, "m2") if adds_to == "masters" else FakeControlPlane(tmp_path, "e2", etcd=1)
+def test_a_new_master_must_get_the_profile_of_the_running_ones(tmp_path: Path, profile: str) -> None:
+    plane = FakeControlPlane(tmp_path, "m2", scaler_profile=profile)
     for machine in plane.machines.values():
         machine.profile = profile
-    assert plan(plane).inherited_variables[profiles.VARIABLE] == profile
+    assert not plan(plane).empty
+    for machine in plane.machines.values():
+        machine.profile = profiles.LEGACY if profile == profiles.CIS else profiles.CIS
+    with pytest.raises(PreflightError, match="audit-policy"):
+        plan(plane)
 
 
 BY_HAND: dict[str, tuple[dict[str, Any], dict[str, str], str]] = {
