@@ -38,7 +38,7 @@ class Loader(yaml.CSafeLoader):
     """The parser that Ansible uses. It reads dates as text, as Ansible's output and the API server have them."""
 
 
-Loader.add_constructor("tag:yaml.org,2002:timestamp", Loader.construct_scalar)
+Loader.add_constructor("tag:yaml.org,2002:timestamp", Loader.yaml_constructors["tag:yaml.org,2002:str"])
 
 
 def read(path: Path) -> Any:  # noqa: ANN401 - any YAML value
