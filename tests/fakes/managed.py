@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
-from scaler.errors import CloudError, ConflictError, InputError, QuotaError
+from scaler.errors import CloudError, ConflictError, CredentialsError, InputError, QuotaError
 from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.pools import Instance, Operation, Permission, Pool, PoolError, Progress
 from tests.fakes.clock import FakeClock
@@ -208,6 +208,24 @@ class FakePools:
             del self.by_name[name]
         else:
             self._update(name, state="ready", actual=len(self.of(name)))
+
+
+@dataclass
+class RebalancingPools(FakePools):
+    """Terminates machines to keep its zones even, like EKS."""
+
+    may_suspend: bool = True
+
+    def rebalancing_groups(self, pool_id: str) -> tuple[str, ...]:
+        return (pool_id,)
+
+    def set_rebalancing(self, group: str, *, on: bool) -> None:
+        del group, on
+        if not self.may_suspend:
+            raise CredentialsError("SuspendProcesses is denied")
+
+    def resume_command(self, group: str) -> str:
+        return f"resume {group}"
 
 
 class Managed(CloudSession):

@@ -17,11 +17,10 @@ from scaler.jobs import history as job_history
 from scaler.plan.pods import Fate
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers
-from tests.fakes.managed import Managed
+from tests.fakes.managed import Managed, RebalancingPools
 from tests.messages import naming
 from tests.released.shape import RELEASES
 from tests.unit.cli.commands import invoke_cli
-from tests.unit.cloud.test_losses import RebalancingPools
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -28,6 +28,23 @@ def test_no_folder_has_more_than_25_files_except_commands_and_models() -> None:
     assert {folder: count for folder, count in counts.items() if count > 25} == {}
 
 
+def test_only_migrations_speak_of_earlier_releases() -> None:
+    earlier = re.compile(
+        r"\b(older|earlier|previous|old) (releases?|scalers?|versions? of scaler)\b"
+        r'|(?<![."])\b0\.\d\.0\b(?!\.\d)|b388adc|6564a39|4fe46c8|9430495|dd022f8|801aff39',
+        re.IGNORECASE,
+    )
+    # These mean the releases of systemd, containerd, Calico and Kubernetes.
+    of_others = {
+        "model/logs.py",
+        "install/reference/images.py",
+        "drivers/cni/calico/allocations.py",
+        "verify/context.py",
+    }
+    speaking = {str(path) for path, text in SOURCES.items() if earlier.search(text)}
+    assert {path for path in speaking if not path.startswith("migrations/")} == of_others
+
+
 def test_a_public_class_name_is_defined_once() -> None:
     files = defaultdict(list)
     for path, text in SOURCES.items():

@@ -53,7 +53,8 @@ def texts() -> Iterator[tuple[str, str]]:
     """Yield each text that people read, with its place."""
     for name, command in COMMANDS.items():
         yield f"{name} --help", " ".join((command.help or "").split())
-    for path in SOURCES.rglob("*.py"):
+    # Migrations quote what releases have stored.
+    for path in set(SOURCES.rglob("*.py")) - {SOURCES / "migrations" / "journals.py"}:
         yield from ((f"{path}:{line}", text) for line, text in strings(path))
     for path in (*DOCS, *PLAYBOOKS):
         yield from ((f"{path}:{line}", text) for line, text in text_of(path))

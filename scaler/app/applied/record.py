@@ -16,7 +16,7 @@ from scaler.engine.shared.origin import read_machine_digest
 from scaler.errors import ScalerError
 from scaler.gateways.kube import ForbiddenError, InvalidError, applied
 from scaler.gateways.kube.applied import AppliedInventory, AppliedRecord, HostValues
-from scaler.migrations.summaries import add_machine
+from scaler.migrations.origins import add_machine
 from scaler.model.findings import Finding
 from scaler.plan.plan import Plan
 from scaler.steps.base import hosts_except

@@ -309,15 +309,15 @@ def test_a_worker_that_has_lost_its_routes_is_not_copied(start: Any, tmp_path: P
         ("--cluster-signing-cert-file=/ssl/api.pem", "m1"),
         ("--cluster-signing-cert-file=/ssl/etcd-ca.pem", "m1"),
         ("--controllers=*,-csrsigning", "m1"),
-        ("--controllers=*,bootstrapsigner", None),
+        ("--controllers=*,bootstrapsigner", ""),
     ],
 )
-def test_the_plan_decides_who_signs(start: Any, tmp_path: Path, flags: str, place: str | None) -> None:
+def test_the_plan_decides_who_signs(start: Any, tmp_path: Path, flags: str, place: str) -> None:
     start(SINGLE)
     adopt()
     start(replace(SINGLE, manager_flags=flags))
     plan = plan_add_node(tmp_path)["plan"]
-    assert plan["from_model"].get("ca_key_from") == place
+    assert plan["from_model"]["ca_key_from"] == place
     assert "PRIVATE KEY" not in json.dumps(plan)
 
 

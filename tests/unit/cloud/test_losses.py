@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from scaler.cloud.steps.pools import PoolDeleted
-from scaler.errors import CredentialsError
 from scaler.model.pools import Operation, PoolError, Progress
-from tests.fakes.managed import FakePools
+from tests.fakes.managed import RebalancingPools
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -24,24 +22,6 @@ HOST_PATH = {
     "volumes": [{"name": "data", "hostPath": {"path": "/data/mysql"}}],
     "containers": [{"name": "db", "volumeMounts": [{"name": "data", "mountPath": "/var/lib/mysql"}]}],
 }
-
-
-@dataclass
-class RebalancingPools(FakePools):
-    """Terminates machines to keep its zones even, like EKS."""
-
-    may_suspend: bool = True
-
-    def rebalancing_groups(self, pool_id: str) -> tuple[str, ...]:
-        return (pool_id,)
-
-    def set_rebalancing(self, group: str, *, on: bool) -> None:
-        del group, on
-        if not self.may_suspend:
-            raise CredentialsError("SuspendProcesses is denied")
-
-    def resume_command(self, group: str) -> str:
-        return f"resume {group}"
 
 
 def add_database(managed: Managed, node: str) -> None:
