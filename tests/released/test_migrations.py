@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -69,7 +69,7 @@ def test_the_secrets_in_a_journal_are_not_shown(machines: Controllers) -> None:
 def test_rebalancing_stays_suspended_until_a_later_run_lists_no_group(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    managed = Managed(tmp_path, monkeypatch)
+    managed: Any = Managed(tmp_path, monkeypatch)
     managed.cloud = RebalancingPools(managed.api)
     shrink, growth = sorted((EXAMPLES / "rebalancing/runs").iterdir())
     runs_dir("prod").mkdir(parents=True)
