@@ -19,7 +19,7 @@ from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.kube import Kube, kubeconfig, resources
 from scaler.gateways.local.process import run
 from scaler.jobs.actions import Action
-from scaler.jobs.cronjob import own_rights, pod
+from scaler.jobs.cronjob import own_rights
 from scaler.model.clouds import CloudCluster
 from tests.messages import naming
 
@@ -47,10 +47,10 @@ def test_the_printed_command_gives_a_cronjob_its_missing_right(
 
     shell("kubectl create namespace night-jobs && kubectl --namespace night-jobs create serviceaccount scaler")
     (tmp_path / "token").write_text(shell("kubectl --namespace night-jobs create token scaler").strip())
-    monkeypatch.setattr(pod, "TOKEN_FILE", str(tmp_path / "token"))
+    monkeypatch.setattr(own_rights, "TOKEN_FILE", str(tmp_path / "token"))
     server = kubeconfig.read(api_server.kubeconfig)
     config = tmp_path / "pod.kubeconfig"
-    config.write_bytes(kubeconfig.render(server.server, server.ca_data, {"tokenFile": pod.TOKEN_FILE}))
+    config.write_bytes(kubeconfig.render(server.server, server.ca_data, {"tokenFile": own_rights.TOKEN_FILE}))
     settings = cluster.settings.model_copy(update={"admin_kubeconfig": config})
     session = CloudSession(cluster.model_copy(update={"settings": settings}))
     action: Action = TypeAdapter(Action).validate_python(SCALE)

@@ -16,6 +16,7 @@ from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
 from scaler.jobs.actions import Apply, Reboot
 from scaler.jobs.cronjob import files, pod, rbac
+from scaler.jobs.cronjob.own_rights import TOKEN_DIRECTORY, TOKEN_FILE
 from scaler.jobs.schedule import formats, systemd, time_zones
 from scaler.jobs.targets import Mail
 from scaler.model.endpoints import join_host_port
@@ -174,13 +175,13 @@ def _kubeconfig(cluster: Cluster | CloudCluster) -> str:
     if isinstance(cluster, Cluster):
         local = cluster.settings.api_host in {"127.0.0.1", "::1", "localhost"}
         endpoint = join_host_port(cluster.masters[0].address, 6443) if local else cluster.settings.api_endpoint
-        server = {"server": f"https://{endpoint}", "certificate-authority": f"{pod.TOKEN_DIRECTORY}/ca.crt"}
+        server = {"server": f"https://{endpoint}", "certificate-authority": f"{TOKEN_DIRECTORY}/ca.crt"}
     else:
         must_have_kubeconfig(cluster)
         own = kubeconfig.read(cluster.settings.admin_kubeconfig)
         server = {"server": own.server, "certificate-authority-data": own.ca_data}
         server |= {"tls-server-name": own.server_name} if own.server_name else {}
-    return kubeconfig.render_for(server, {"tokenFile": pod.TOKEN_FILE}).decode()
+    return kubeconfig.render_for(server, {"tokenFile": TOKEN_FILE}).decode()
 
 
 def _cronjob(

@@ -12,7 +12,7 @@ from scaler.errors import GuardError, ScalerError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import catch_error, run_each
 from scaler.jobs.actions import SaveSnapshot
-from scaler.jobs.cronjob import pod, rbac
+from scaler.jobs.cronjob import rbac
 
 if TYPE_CHECKING:
     from scaler.engine.runner import Runner
@@ -21,6 +21,9 @@ if TYPE_CHECKING:
     from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster
 
+# Where a pod has the token of its service account.
+TOKEN_DIRECTORY = "/run/scaler/token"  # noqa: S105 - a path
+TOKEN_FILE = f"{TOKEN_DIRECTORY}/token"
 _FIRST_ANSWER_SECONDS = 10
 _MAX_NAMED = 5
 
@@ -49,7 +52,7 @@ def refusal(session: Runner, action: Action) -> GuardError | None:
 
 def _uses_token_of_pod(cluster: Cluster | CloudCluster) -> bool:
     # The job's commands report a kubeconfig that cannot be read.
-    return catch_error(lambda: kubeconfig.token_file(cluster.settings.admin_kubeconfig)) == pod.TOKEN_FILE
+    return catch_error(lambda: kubeconfig.token_file(cluster.settings.admin_kubeconfig)) == TOKEN_FILE
 
 
 def _missing_rights(kube: Kube, requests: dict[str, dict[str, str]]) -> list[str]:
@@ -63,7 +66,7 @@ def _missing_rights(kube: Kube, requests: dict[str, dict[str, str]]) -> list[str
 
 def _namespace_of_account() -> str:
     """Return the namespace in the subject of the pod's token, a JWT: system:serviceaccount:NAMESPACE:NAME."""
-    _, claims, _ = Path(pod.TOKEN_FILE).read_bytes().split(b".")
+    _, claims, _ = Path(TOKEN_FILE).read_bytes().split(b".")
     # A JWT has no padding.
     subject: str = json.loads(base64.urlsafe_b64decode(claims + b"=="))["sub"]
     return subject.split(":")[2]

@@ -12,6 +12,7 @@ from scaler.gateways.timeouts import scaled
 from scaler.jobs import secrets
 from scaler.jobs.actions import SaveSnapshot
 from scaler.jobs.cronjob.files import VAULT_VARIABLE, moves_hosts, must_be_mountable
+from scaler.jobs.cronjob.own_rights import TOKEN_DIRECTORY
 from scaler.jobs.timers.install import CLEANUP_SECONDS
 from scaler.model.inventory import Cluster
 
@@ -33,8 +34,6 @@ GIT = "scaler-git"
 ENVIRONMENT = "scaler-env"
 STATE = "scaler-state"
 STORE = "scaler-store"
-TOKEN_DIRECTORY = "/run/scaler/token"  # noqa: S105 - a path
-TOKEN_FILE = f"{TOKEN_DIRECTORY}/token"
 _USER = 65532
 _TMP = "/tmp"  # noqa: S108 - the pod's own
 # The kubelet adds the group's right to read, and the files belong to root: ssh accepts such a key.

@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.gateways.kube import kubeconfig
-from scaler.jobs.cronjob import pod
-from tests.contract.scheduled.test_apply_job import set_variables
+from scaler.jobs.cronjob import own_rights
 from tests.fakes.scheduled import scale_job
 from tests.interface.shape import assert_keeps
 from tests.messages import naming
@@ -25,8 +24,10 @@ def in_pod(own: OwnCluster, monkeypatch: pytest.MonkeyPatch) -> OwnCluster:
     claims = base64.urlsafe_b64encode(b'{"sub": "system:serviceaccount:night-jobs:scaler"}').rstrip(b"=")
     token.write_bytes(b"header." + claims + b".signature")
     config.write_bytes(kubeconfig.render("https://127.0.0.1:6443", "Y2E=", {"tokenFile": str(token)}))
-    monkeypatch.setattr(pod, "TOKEN_FILE", str(token))
-    set_variables(own, admin_kubeconfig=config)
+    monkeypatch.setattr(own_rights, "TOKEN_FILE", str(token))
+    context = own.hosts.context
+    settings = context.cluster.settings.model_copy(update={"admin_kubeconfig": config})
+    context.cluster = context.cluster.model_copy(update={"settings": settings})
     return own
 
 
@@ -53,6 +54,12 @@ def test_a_cronjob_needs_only_the_rights_of_its_own_action(in_pod: OwnCluster) -
     in_pod.write_jobs(down=scale_job("02:00", to=2), status={"schedule": "03:00", "action": {"do": "status"}})
     deny(in_pod, "list", "services")
     assert in_pod.timer("status", "02 03:00", exit_code=None)["result"] != "refused"
+
+
+def test_a_snapshot_is_saved_whatever_rights_its_cronjob_lacks(in_pod: OwnCluster) -> None:
+    in_pod.write_jobs(backup={"schedule": "02:00", "action": {"do": "snapshot"}})
+    in_pod.kube.authorizes = lambda _: False
+    assert in_pod.timer("backup", "02 02:00")["result"] == "done"
 
 
 def test_an_outage_is_not_reported_as_missing_rights(in_pod: OwnCluster) -> None:
