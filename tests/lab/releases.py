@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -13,6 +14,8 @@ from scaler.gateways.local.process import run
 
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
+
+_ADDED_VARIABLES = re.compile(r"(?m)^(scaler_profile|cni_masquerade|reserve_resources):.*\n")
 
 
 def extract(commit: str, directory: Path) -> Path:
@@ -24,7 +27,8 @@ def extract(commit: str, directory: Path) -> Path:
 
 
 def start(cluster: Cluster, release: Path, *argv: str) -> subprocess.Popen[str]:
-    """Start a change with the release."""
+    """Start a change with the release, on an inventory without the variables that today's scaler has added."""
+    cluster.variables.write_text(_ADDED_VARIABLES.sub("", cluster.variables.read_text()))
     main = "from scaler.cli.main import main; main()"
     return subprocess.Popen(
         [sys.executable, "-c", main, *argv, "--cluster", cluster.where.name, "--yes", "--output", "jsonl"],
