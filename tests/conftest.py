@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 
 pytest_plugins = ["tests.declared_plans", "tests.figures", "tests.kinds", "tests.named_hosts", "tests.scheduling"]
 # A failed assertion shows its values also in the modules that tests share.
-pytest.register_assert_rewrite("tests.contract", "tests.golden", "tests.lab", "tests.released", "tests.unit")
+pytest.register_assert_rewrite(
+    "tests.contract", "tests.golden", "tests.interface", "tests.lab", "tests.released", "tests.unit"
+)
 
 # A busy machine is no reason for a property to fail.
 settings.register_profile("same", deadline=None, derandomize=True)
