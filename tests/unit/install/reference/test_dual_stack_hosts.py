@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -14,7 +15,7 @@ from scaler.errors import PreflightError
 from scaler.gateways.ssh import SshResult, host_files
 from scaler.host.read.files import ACCEPT_RA
 from scaler.install.installer import node_installer
-from scaler.install.reference import master, master_bundle, master_credentials, workers
+from scaler.install.reference import master, master_bundle, master_credentials, stored, workers
 from scaler.install.reference.component_files import ComponentFiles, FoundFile
 from scaler.install.workers import POD_CIDRS
 from scaler.model.power import Power
@@ -29,11 +30,11 @@ from tests.unit.install.reference.workers import OTHER, model_of, worker
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
-    from pathlib import Path
 
     from scaler.install.reference.worker import RunningWorker
     from scaler.model.inventory import Host
 
+RELEASED_MODEL = Path(__file__).parents[3] / "released/4fe46c8/migrated/dual-stack-model"
 PODS = "10.244.0.0/16,fd00:2::/112"
 N1, NEW = host("n1", 1), host("n9", 9)
 RANGES = '"10.244.{0}.0/24" "fd00:2::{0}00/120" --node-ip=10.0.0.{0},fd00::{0}'
@@ -113,7 +114,8 @@ def test_existing_nodes_get_both_routes_until_a_rollback(tmp_path: Path, monkeyp
 def test_a_model_with_the_references_ipv6_range_does_not_pass_it_on(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    installer, model = workers.ModelWorkers(tmp_path), model_of(worker(1, "fd00:2::100/120"))
+    installer, model = workers.ModelWorkers(tmp_path), stored.read(RELEASED_MODEL)
+    assert model.texts[OTHER] == "fd00:2::100/120"
     monkeypatch.setattr(installer, "usable_model", lambda: model)
     fakes = Fakes(tmp_path, [NEW])
     fakes.ssh.machines["m1"] = FakeMachine({})
