@@ -165,10 +165,9 @@ def test_in_a_mesh_a_join_creates_nothing_and_a_removal_deletes_the_nodes_blocks
         pytest.param(
             manifests.pool(ipip="Always"),
             "BGP full mesh, AS 64512, IP-in-IP, pool 10.244.0.0/16",
-            marks=pytest.mark.long,
         ),
         (manifests.pool(vxlan="CrossSubnet"), "BGP full mesh, AS 64512, VXLAN across subnets, pool 10.244.0.0/16"),
-        pytest.param(manifests.pool(), "BGP full mesh, AS 64512, pool 10.244.0.0/16", marks=pytest.mark.long),
+        pytest.param(manifests.pool(), "BGP full mesh, AS 64512, pool 10.244.0.0/16"),
     ],
 )
 def test_each_tunnel_is_read_joined_and_left(kube: Kube, pool: JsonObject, way: str) -> None:

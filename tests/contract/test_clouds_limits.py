@@ -39,7 +39,6 @@ def test_an_autoscaled_regular_pool_grows_by_its_min(rig: Rig) -> None:
 
 
 @KINDS
-@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("options", CHANGES)
 def test_an_autoscaled_pool_gets_its_limits_and_its_size(rig: Rig, kind: str, options: str) -> None:
     pool = add_pool(rig, kind, autoscaled=True)

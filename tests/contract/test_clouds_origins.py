@@ -49,7 +49,7 @@ def assert_unchanged(rig: Rig, size: int) -> None:
 
 
 @ACK
-@pytest.mark.parametrize("fault", ["denied", "no address", "broken", pytest.param("throttle", marks=pytest.mark.long)])
+@pytest.mark.parametrize("fault", ["denied", "no address", "broken", "throttle"])
 def test_every_way_out_is_refused_while_origins_cannot_be_read(rig: Rig, fault: str) -> None:
     rig.pools["db"] = rig.provider.add_pool("db", 1)
     name = add_in_console(rig)

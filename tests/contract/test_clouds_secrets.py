@@ -135,7 +135,6 @@ def test_no_command_lets_out_credentials_or_user_data(planted: Rig) -> None:
     assert_nothing_left(planted, *outputs)
 
 
-@pytest.mark.sampled(every=2)
 def test_a_failed_job_lets_out_no_credentials(planted: Rig) -> None:
     (planted.home / "inventories/prod/jobs.yaml").write_text(JOBS)
     planted.provider.faults.set("quota")

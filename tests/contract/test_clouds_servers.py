@@ -95,7 +95,6 @@ def test_servers_join_once_and_are_kept_when_they_leave(rig: Rig) -> None:
 
 
 @ACK
-@pytest.mark.long
 def test_raises_the_expected_number_if_ack_does_not(rig: Rig) -> None:
     cloud(rig).account.raises_size = False
     add(rig, *ids(rig, 1))
@@ -158,7 +157,6 @@ def test_the_plan_refuses_what_tke_does_not_accept(rig: Rig) -> None:
 
 
 @ACK
-@pytest.mark.long
 def test_the_plan_refuses_what_ack_does_not_accept(rig: Rig) -> None:
     add(rig, *ids(rig, 1), "--key-pair", "operators", exit_code=20)
     rig.pools["web"].autoscaled = True
@@ -167,7 +165,6 @@ def test_the_plan_refuses_what_ack_does_not_accept(rig: Rig) -> None:
 
 
 @BOTH
-@pytest.mark.sampled(every=2)
 def test_a_refused_request_can_be_repeated_and_a_lost_response_is_survived(rig: Rig) -> None:
     (name,) = ids(rig, 1)
     rig.provider.faults.set("quota")
@@ -178,7 +175,6 @@ def test_a_refused_request_can_be_repeated_and_a_lost_response_is_survived(rig: 
 
 
 @BOTH
-@pytest.mark.sampled(every=2)
 def test_no_checkout_repeats_a_request_that_the_cloud_does_not_show_yet(rig: Rig) -> None:
     (name,) = ids(rig, 1)
     cloud(rig).account.lists_at_once = False
@@ -196,7 +192,6 @@ def test_no_checkout_repeats_a_request_that_the_cloud_does_not_show_yet(rig: Rig
 
 
 @TKE
-@pytest.mark.long
 @pytest.mark.parametrize("command", ["add-master", "add-node --pool web"])
 def test_only_resend_repeats_a_request_that_was_lost(rig: Rig, command: str) -> None:
     with_own_masters(rig)
@@ -212,7 +207,6 @@ def test_only_resend_repeats_a_request_that_was_lost(rig: Rig, command: str) -> 
 
 
 @BOTH
-@pytest.mark.long
 def test_a_killed_run_is_resumed_without_its_password(rig: Rig) -> None:
     (name,) = ids(rig, 1)
     (rig.home / "login").write_text(PASSWORD)
@@ -224,7 +218,6 @@ def test_a_killed_run_is_resumed_without_its_password(rig: Rig) -> None:
 
 
 @TKE
-@pytest.mark.long
 def test_a_waiting_run_leaves_a_server_to_the_run_of_another_pool(rig: Rig) -> None:
     first, second = ids(rig, 2)
     rig.provider.add_pool("db", 0)
@@ -315,7 +308,6 @@ def test_a_server_from_the_console_is_kept_on_every_way_out(rig: Rig, command: s
 
 
 @ACK
-@pytest.mark.long
 def test_a_pool_at_its_minimum_is_deleted_without_its_server(rig: Rig) -> None:
     rig.provider.add_pool("db", 1)
     name, pool = add_in_console(rig), rig.pools["web"]
@@ -333,7 +325,6 @@ def test_a_pool_is_not_deleted_while_it_has_a_server_to_keep(rig: Rig) -> None:
 
 
 @ACK
-@pytest.mark.long
 def test_the_rollback_of_a_replacement_keeps_a_server_that_joined_meanwhile(rig: Rig) -> None:
     rig.provider.faults.set("quota")
     run = rig.run("replace-node", rig.pools["web"].machines[0].node, "--yes", exit_code=16)["data"]["run"]
@@ -410,7 +401,6 @@ def test_a_master_that_has_failed_does_not_count_as_added(rig: Rig) -> None:
 
 
 @BOTH
-@pytest.mark.sampled(every=2)
 def test_a_resumed_removal_still_keeps_a_machine_of_the_pool(rig: Rig) -> None:
     machine = rig.pools["web"].machines[0]
     rig.provider.faults.set("cut_before")
@@ -421,14 +411,12 @@ def test_a_resumed_removal_still_keeps_a_machine_of_the_pool(rig: Rig) -> None:
 
 
 @BOTH
-@pytest.mark.sampled(every=2)
 def test_pool_check_lists_the_permission_to_add_servers(rig: Rig) -> None:
     commands = {each["command"]: each for each in rig.run("pool", "check")["data"]["commands"]}
     assert any(name.endswith(ADDITIONS) for name in commands["add-node INSTANCE"]["untested"])
 
 
 @pytest.mark.parametrize("server", ["aks", "eks", "gke"], indirect=True)
-@pytest.mark.sampled(every=2)
 def test_other_clouds_refuse_with_a_command_that_works(rig: Rig) -> None:
     pool = rig.pools["web"]
     rig.run("remove-node", pool.machines[0].node, "--keep-instances", "--yes", exit_code=20)

@@ -53,7 +53,6 @@ def test_a_min_is_reached_beside_an_old_machine_that_never_finishes_its_restart(
 
 
 @KINDS
-@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize(
     ("command", "autoscaled", "size", "stays"),
     [
@@ -79,7 +78,6 @@ def test_a_stopped_node_blocks_no_command(
     assert (pool.autoscaled, stopped in pool.machines) == (autoscaled, stays)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("server", "kind"), [("ack", "standard"), ("tke", "native")], indirect=["server"])
 def test_a_pool_with_a_stopped_node_is_replaced(rig: Rig, kind: str) -> None:
     stop(rig, add_pool(rig, kind, autoscaled=True))
@@ -89,7 +87,6 @@ def test_a_pool_with_a_stopped_node_is_replaced(rig: Rig, kind: str) -> None:
 
 
 @KINDS
-@pytest.mark.long
 def test_a_growth_is_resumed_beside_a_stopped_node(rig: Rig, kind: str) -> None:
     stop(rig, add_pool(rig, kind))
     rig.provider.fleet.seconds = 3600
@@ -122,7 +119,6 @@ def test_a_failed_replacement_says_how_to_turn_the_autoscaler_on_again(rig: Rig)
 
 
 @KINDS
-@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("replaces", [True, False])
 def test_a_repeated_size_replaces_a_failed_machine_or_names_it(
     rig: Rig, server: Any, kind: str, *, replaces: bool

@@ -101,7 +101,6 @@ def test_machines_join_and_leave(begin: Callable[..., Served]) -> None:
     assert "--keep-binaries" in remove["argv"]
 
 
-@pytest.mark.long
 def test_a_template_takes_missing_resources_from_a_node(begin: Callable[..., Served]) -> None:
     served = begin()
     with served.autoscaler() as autoscaler:
@@ -115,9 +114,7 @@ def test_a_template_takes_missing_resources_from_a_node(begin: Callable[..., Ser
         assert (capacity["cpu"], capacity["memory"]) == ("3", "7Gi")
 
 
-@pytest.mark.parametrize(
-    "smallest", [pytest.param(1, id="above-min"), pytest.param(3, id="below-min", marks=pytest.mark.long)]
-)
+@pytest.mark.parametrize("smallest", [pytest.param(1, id="above-min"), pytest.param(3, id="below-min")])
 def test_a_failed_machine_is_reported_deleted_and_replaced(begin: Callable[..., Served], smallest: int) -> None:
     served = begin(pools={"web": {**POOLS["web"], "min": smallest}}, standby={"s1": "web", "s2": "web"})
     for host in ("s1", "s2"):
@@ -144,7 +141,6 @@ def test_a_failed_machine_is_reported_deleted_and_replaced(begin: Callable[..., 
         assert served.group("workers") == {"w1", other}
 
 
-@pytest.mark.long
 def test_one_failed_host_does_not_stop_the_others_of_a_batch(begin: Callable[..., Served]) -> None:
     served = begin(standby={"s1": "web", "s2": "web", "s3": "web"})
     served.fail("s2", "no disk")
@@ -156,7 +152,6 @@ def test_one_failed_host_does_not_stop_the_others_of_a_batch(begin: Callable[...
         assert served.group("workers") == {"w1", "s1", "s3"}
 
 
-@pytest.mark.long
 def test_more_than_the_standby_hosts_is_out_of_resources(begin: Callable[..., Served]) -> None:
     served = begin(pools={"web": {**POOLS["web"], "max": 9}}, standby={"s1": "web"})
     with served.autoscaler() as autoscaler:
@@ -176,7 +171,6 @@ def test_more_than_the_standby_hosts_is_out_of_resources(begin: Callable[..., Se
 
 
 @pytest.mark.usefixtures("operators_state")
-@pytest.mark.long
 def test_a_decrease_cancels_only_requests_that_have_not_started(begin: Callable[..., Served]) -> None:
     served = begin()
     with served.autoscaler() as autoscaler, lock.locked("prod", "an operator's change"):
@@ -199,7 +193,6 @@ def operators_state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
 
 
-@pytest.mark.long
 def test_a_refused_batch_is_reported_with_its_error_kind(begin: Callable[..., Served]) -> None:
     served = begin()
     served.refuse("preflight")
@@ -211,7 +204,6 @@ def test_a_refused_batch_is_reported_with_its_error_kind(begin: Callable[..., Se
         assert "refused by the test" in one.message
 
 
-@pytest.mark.long
 def test_changes_by_an_operator_count_at_once(begin: Callable[..., Served]) -> None:
     served = begin()
     with served.autoscaler() as autoscaler:

@@ -60,7 +60,6 @@ def answers(autoscaler: Autoscaler) -> Callable[[], bool]:
     return lambda: status_of(autoscaler.refresh) is Code.OK
 
 
-@pytest.mark.long
 def test_concurrent_increases_never_exceed_max_or_share_a_host(served: Served) -> None:
     served.hold()
     clients = [served.autoscaler() for _ in range(12)]
@@ -97,7 +96,6 @@ def test_concurrent_increases_never_exceed_max_or_share_a_host(served: Served) -
         client.channel.close()
 
 
-@pytest.mark.long
 def test_concurrent_increases_and_deletions_in_two_groups_are_consistent(served: Served) -> None:
     with served.autoscaler() as autoscaler:
         autoscaler.increase("web", 4)
@@ -206,7 +204,6 @@ def test_a_call_with_a_lost_response_is_applied_at_most_once(served: Served) -> 
     assert len(served.given()) == len(set(served.given())) == 2
 
 
-@pytest.mark.long
 def test_the_server_continues_after_a_cancelled_call(served: Served) -> None:
     served.hold()
     with served.autoscaler() as near:
@@ -243,7 +240,6 @@ def test_an_increase_continues_after_a_kill(served: Served) -> None:
     assert served.group("workers") == {name.rpartition("/")[2] for name in before}
 
 
-@pytest.mark.long
 def test_a_deletion_continues_after_a_kill(served: Served) -> None:
     with served.autoscaler() as autoscaler:
         autoscaler.increase("web", 2)
@@ -263,7 +259,6 @@ def test_a_deletion_continues_after_a_kill(served: Served) -> None:
     assert served.group("workers") == {"w1"}
 
 
-@pytest.mark.long
 def test_accepted_requests_survive_a_kill(served: Served) -> None:
     served.hold()
     agreed = threading.Semaphore(0)
@@ -293,7 +288,6 @@ def test_accepted_requests_survive_a_kill(served: Served) -> None:
     assert len(served.group("workers")) == size
 
 
-@pytest.mark.long
 def test_stops_cleanly_on_sigterm_and_continues_at_the_next_start(served: Served) -> None:
     served.hold()
     with served.autoscaler() as autoscaler:

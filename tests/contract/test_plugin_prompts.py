@@ -46,7 +46,7 @@ def read_until(terminal: int, text: str) -> str:
     return shown.decode()
 
 
-@pytest.mark.parametrize("target", ["&2", pytest.param("/dev/tty", marks=pytest.mark.long)])
+@pytest.mark.parametrize("target", ["&2", "/dev/tty"])
 def test_a_person_answers_the_prompt_of_a_login_that_expires_during_a_run(rig: Rig, target: str) -> None:
     credential = json.dumps({"status": {"token": TOKEN}})
     short_lived = json.dumps({"status": {"token": TOKEN, "expirationTimestamp": "2020-01-01T00:00:00Z"}})

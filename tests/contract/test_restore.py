@@ -31,7 +31,7 @@ pytestmark = pytest.mark.lab
 NEWEST = choose({})["etcd"]
 V3_4, V3_5, V3_6 = (choose({"etcd": minor})["etcd"] for minor in ("3.4", "3.5", "3.6"))
 # The older releases have to be built first.
-RELEASES = [NEWEST, *(pytest.param(version, marks=pytest.mark.long) for version in (V3_4, V3_5))]
+RELEASES = [NEWEST, V3_4, V3_5]
 MEGABYTE = b"x" * 10**6
 
 
@@ -65,7 +65,6 @@ def assert_restored(cluster: RealMembers, *names: str, login: tuple[str, ...] = 
     assert (revision > 10**9, len(digests)) == (True, 1)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("new", "old"), [(NEWEST, V3_6), (V3_6, V3_5), (V3_5, V3_4)])
 def test_a_snapshot_is_restored_in_the_middle_of_an_upgrade(build: Build, new: str, old: str) -> None:
     cluster = build(new, old, old).found()
@@ -73,7 +72,6 @@ def test_a_snapshot_is_restored_in_the_middle_of_an_upgrade(build: Build, new: s
     assert_restored(cluster, "m1", "m2", "m3")
 
 
-@pytest.mark.long
 def test_the_data_of_an_upgraded_survivor_stays_readable_for_the_others(build: Build) -> None:
     cluster = build(NEWEST, V3_6, V3_6).found()
     cluster.stop("m2")
@@ -113,7 +111,6 @@ def test_former_members_do_not_count_after_a_restore(build: Build, version: str)
     assert run("restore", "--plan")["plan"]["restore"]["way"] == "start"
 
 
-@pytest.mark.long
 def test_an_interrupted_restore_on_etcd_3_4_keeps_the_writes_since_its_swap(build: Build) -> None:
     """That release leaves the members of the snapshot in the restored database."""
     cluster = build(V3_4, V3_4, V3_4).found()
@@ -132,7 +129,6 @@ def test_an_interrupted_restore_on_etcd_3_4_keeps_the_writes_since_its_swap(buil
 
 @pytest.mark.parametrize("kind", ["mount", "link"])
 @pytest.mark.parametrize("directory", ["../wal", "member/wal", "member"])
-@pytest.mark.sampled(every=3)
 def test_a_directory_on_another_disk_stays_there(build: Build, stack: ExitStack, directory: str, kind: str) -> None:
     cluster = build(NEWEST)
     path, disk = (cluster.data("m1") / directory).resolve(), cluster.directory / "disk"
@@ -153,7 +149,6 @@ def test_a_directory_on_another_disk_stays_there(build: Build, stack: ExitStack,
     assert list(disk.glob("**/wal.before-*/*.wal"))
 
 
-@pytest.mark.long
 def test_data_that_ends_with_a_deletion_is_restored(build: Build) -> None:
     """The releases 3.5.10 to 3.5.15 compact like 3.4.23, and raise the revision like today's etcdutl."""
     cluster = build(V3_4).found()

@@ -180,7 +180,7 @@ def api(tmp_path: Path) -> Iterator[Api]:
             yield client
 
 
-@pytest.mark.parametrize("seeds", [30, pytest.param(80, marks=pytest.mark.long)])
+@pytest.mark.parametrize("seeds", [30, 80])
 def test_the_plan_never_refuses_what_fits_and_never_passes_what_lacks_resources(api: Api, seeds: int) -> None:
     verdicts: Counter[str] = Counter()
     for seed in range(seeds):

@@ -65,7 +65,7 @@ def compete(name: str, kubeconfig: Path, directory: Path, barrier: Barrier, roun
             (directory / f"{number}-{name}.refused").touch()
 
 
-@pytest.mark.parametrize("rounds", [3, pytest.param(100, marks=pytest.mark.long)])
+@pytest.mark.parametrize("rounds", [3, 100])
 def test_one_runs_and_the_other_is_refused(
     api_server: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rounds: int
 ) -> None:

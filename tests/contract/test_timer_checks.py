@@ -78,14 +78,12 @@ def test_credentials_that_only_the_shell_has_are_refused(rig: Rig) -> None:
     rig.run("job", "install", "--user", "--plan", "--skip-checks")
 
 
-@pytest.mark.long
 def test_a_size_above_the_maximum_is_not_installed(rig: Rig) -> None:
     write_job(rig, 13)
     assert rig.run("job", "install", "--user", exit_code=4)["error"]["message"] == naming("max 12")
     assert not list(unit_directory(rig).glob("*.timer"))
 
 
-@pytest.mark.long
 def test_a_cloud_that_does_not_answer_is_a_warning(rig: Rig) -> None:
     rig.environment["SCALER_ENDPOINT_EKS"] = "http://127.0.0.1:1"
     write_drop_in(rig, *rig.provider.environment(rig.home))
@@ -106,7 +104,6 @@ def test_a_unit_finds_the_plugin_and_one_without_a_path_is_reported(rig: Rig) ->
     assert rig.run("job", "list", "--directory", str(unit.parent))["data"]["jobs"][0]["timer"] == "installed"
 
 
-@pytest.mark.long
 def test_the_line_of_a_crontab_runs_with_the_path_of_cron(rig: Rig) -> None:
     use_plugin(rig)
     write_job(rig, 4, units.own_zone())

@@ -41,9 +41,7 @@ def programs(project: str, version: str) -> Path:
         ("kubelet", "--feature-gates=NetworkPolicyEndPort=true", "NetworkPolicyEndPort"),
         ("kube-scheduler", "--feature-gates=RecoverVolumeExpansionFailure=false", "locked"),
         # This gate is locked only from Kubernetes 1.35 on.
-        pytest.param(
-            "kube-scheduler", "--feature-gates=DynamicResourceAllocation=false", "locked", marks=pytest.mark.long
-        ),
+        pytest.param("kube-scheduler", "--feature-gates=DynamicResourceAllocation=false", "locked"),
         ("kube-controller-manager", "--no-such-flag=1", "--no-such-flag"),
         ("kubelet", "--no-such-flag=1", "--no-such-flag"),
         # The help does not list a gate that is generally available.
@@ -71,7 +69,6 @@ def test_a_unit_that_the_new_binary_refuses_is_written_again_or_refused(
         assert (ended["exit_code"], ended["error"]["message"]) == (4, naming("m1", unit, refused))
 
 
-@pytest.mark.long
 def test_a_member_goes_back_only_until_the_version_of_the_cluster_is_raised(tmp_path: Path) -> None:
     old, new = (programs("etcd", choose({"etcd": minor})["etcd"]) for minor in ("3.6", "3.7"))
     ports = _ports(6)

@@ -15,7 +15,7 @@ from tests.lab.foreign import Foreign, adopted
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 # An audit webhook on the host itself, with files that only its kubeconfig names.
 BY_HAND = r"""

@@ -13,7 +13,7 @@ from tests.lab.foreign import Foreign, adopted, changed
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 ADD = ("add-master", "n2", "--plan")
 

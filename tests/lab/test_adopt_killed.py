@@ -19,7 +19,7 @@ from tests.lab.foreign import Foreign, adopted, changed
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 ADD, RESUME = ("add-master", "m2", "--allow-even"), ("runs", "resume")
 BALANCER = "/etc/kube-lb/conf/kube-lb.conf"

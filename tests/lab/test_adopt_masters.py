@@ -19,7 +19,7 @@ from tests.lab.writing import FULL, writing
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone, pytest.mark.rotating("cluster")]
+pytestmark = [pytest.mark.lab, pytest.mark.alone, pytest.mark.rotating("cluster")]
 
 FRONTS = {
     LabLayout.kubeasz: [],

@@ -42,7 +42,6 @@ def two(fronted: Cluster) -> Iterator[Cluster]:
     assert code == 0, envelope
 
 
-@pytest.mark.long
 def test_a_master_that_a_worker_uses_directly_leaves_only_once_the_worker_is_moved(two: Cluster) -> None:
     worker, m2 = two.hosts[WORKER], two.hosts["m2"].address
 
@@ -67,7 +66,6 @@ def test_a_master_that_a_worker_uses_directly_leaves_only_once_the_worker_is_mov
     assert read(two, *LEAVES)["exit_code"] == 0
 
 
-@pytest.mark.long
 def test_without_etcdctl_etcd_is_unknown_and_without_quorum_it_is_lost(two: Cluster) -> None:
     masters = [two.hosts[name] for name in ("m1", "m2")]
     for host in masters:

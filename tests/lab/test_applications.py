@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "apps"
 

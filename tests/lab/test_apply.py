@@ -33,7 +33,7 @@ from tests.messages import naming
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
+pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "apply"
 RELEASE = "9430495"

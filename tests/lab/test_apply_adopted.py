@@ -14,7 +14,7 @@ from tests.lab.foreign import Foreign, adopted
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
+pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
 
 def node_names(cluster: Foreign) -> list[str]:

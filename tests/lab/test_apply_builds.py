@@ -17,7 +17,7 @@ from tests.lab.reboots import MASTERS
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "built"
 

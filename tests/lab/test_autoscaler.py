@@ -92,7 +92,6 @@ def test_who_has_another_cas_certificate_is_refused(driven: Driven, tmp_path: Pa
         assert Client(wrong).refused("NodeGroups")[0] == "UNAVAILABLE"
 
 
-@pytest.mark.long
 def test_increases_at_once_survive_a_server_that_is_killed_and_nothing_comes_twice(driven: Driven) -> None:
     driven.begins_with(0)
     with ThreadPoolExecutor(2) as pool:

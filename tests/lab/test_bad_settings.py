@@ -19,7 +19,7 @@ from tests.messages import naming
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "repairs"
 BALANCERS = ("lb1", "lb2")

@@ -21,7 +21,7 @@ from tests.lab.reboots import boots, count_boots
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "bastion"
 

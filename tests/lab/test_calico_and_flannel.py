@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating("networked")]
+pytestmark = [pytest.mark.lab, pytest.mark.rotating("networked")]
 
 NETWORKS = {
     # n2 is in the other subnet, so one of the nodes is reached through a tunnel, the others are not.

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone, pytest.mark.rotating("site")]
+pytestmark = [pytest.mark.lab, pytest.mark.alone, pytest.mark.rotating("site")]
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "renewal"
 RELEASE = "6564a39"

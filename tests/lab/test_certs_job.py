@@ -14,7 +14,7 @@ from scaler.gateways.kube import Kube, csrs
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 def test_the_job_approves_a_kubelets_request_and_status_shows_what_it_read(cluster: Cluster) -> None:

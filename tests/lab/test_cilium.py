@@ -13,7 +13,7 @@ from tests.lab.networks import LEFT, verified
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 # What Cilium changes on a host, besides what other networks change.
 OF_CILIUM = """

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.model.pods import Pod
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 REPLICAS = 3
 

@@ -25,7 +25,7 @@ from tests.lab.image import TAG, built
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 # The node that runs the pods.
 HOST = "n1"

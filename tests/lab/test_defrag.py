@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 LAB = f"{NAME}-defrag"
 MEMBERS = ("m1", "m2", "m3")

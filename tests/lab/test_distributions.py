@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 # systemd-resolved's stub is the name server, and the real one stands in a file of its own.
 STUB = """\

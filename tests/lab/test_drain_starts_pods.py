@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 WEBHOOK = "uninstalled.example.com"
 REPLICAS = 4

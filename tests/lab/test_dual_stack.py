@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating("dual")]
+pytestmark = [pytest.mark.lab, pytest.mark.rotating("dual")]
 
 SYSCTLS = ["sysctl", "-n", "net.ipv6.conf.all.forwarding", "net.ipv6.conf.host0.accept_ra"]
 

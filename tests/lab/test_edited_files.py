@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 HAPROXY, KEEPALIVED = "/etc/haproxy/haproxy.cfg", "/etc/keepalived/keepalived.conf"
 ENVIRONMENT, UNIT = "/etc/kubernetes/kube-apiserver.env", "/etc/systemd/system/kube-apiserver.service"

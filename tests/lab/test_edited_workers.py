@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 KUBE_LB, KUBELET, CONTAINERD = "/etc/kube-lb/haproxy.cfg", "/var/lib/kubelet/config.yaml", "/etc/containerd/config.toml"
 

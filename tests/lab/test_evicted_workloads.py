@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
 __all__ = ["two"]
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 def follow(cluster: Cluster, hint: str) -> None:

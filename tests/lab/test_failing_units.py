@@ -13,7 +13,7 @@ from tests.lab.conftest import NAME, create_hosts
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 def test_init_names_a_failing_kube_proxy_and_applies_its_corrected_setting(tmp_path: Path) -> None:

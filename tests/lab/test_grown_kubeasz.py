@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 CERTIFICATE, KEY = "/etc/calico/ssl/calico.pem", "/etc/calico/ssl/calico-key.pem"
 

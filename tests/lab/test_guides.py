@@ -14,7 +14,7 @@ from tests.lab.foreign import Foreign, adopted, changed
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating("cluster")]
+pytestmark = [pytest.mark.lab, pytest.mark.rotating("cluster")]
 
 GUIDES = {
     LabLayout.kubeasz: "--network=calico-bgp --dns-cache --proxy-mode=nftables",

@@ -22,7 +22,7 @@ from tests.lab.judge import Judge, assert_cluster_works, is_ready
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 AnyCluster = Cluster | Foreign
 UBUNTU = "n3"

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from scaler.lab.machine import LabMachine
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 # A hardened host whose kubelet has a disk of its own, and rules of its administrator's.
 PREPARE = """

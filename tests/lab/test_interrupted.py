@@ -72,7 +72,6 @@ def is_cordoned(cluster: Cluster, name: str) -> bool:
     return bool(cluster.nodes()[name]["spec"].get("unschedulable"))
 
 
-@pytest.mark.long
 def test_a_host_that_dies_fails_alone_and_a_second_run_finishes_it(cluster: Cluster) -> None:
     code, envelope = watch(cluster, ("n1", "n2"), "kubelet_joined", cluster.hosts["n2"].kill)
     assert (code, envelope["data"]["added"]) == (2, ["n1"]), envelope
@@ -89,7 +88,6 @@ def test_a_host_that_dies_fails_alone_and_a_second_run_finishes_it(cluster: Clus
     assert "n2:" in cluster.inventory.read_text().split("standby:")[0]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("step", ["worker_installed", "kubelet_joined"])
 def test_a_host_that_reboots_is_waited_for(cluster: Cluster, step: str) -> None:
     code, envelope = watch(cluster, ("n1",), step, cluster.hosts["n1"].reboot)
@@ -104,7 +102,6 @@ pkill -x sshd; systemctl restart ssh
 """
 
 
-@pytest.mark.long
 def test_a_host_that_shows_another_key_on_the_way_is_left_alone(cluster: Cluster) -> None:
     host, trees = cluster.hosts["n1"], []
 
@@ -125,7 +122,6 @@ def test_a_host_that_shows_another_key_on_the_way_is_left_alone(cluster: Cluster
     assert is_cordoned(cluster, "n1")
 
 
-@pytest.mark.long
 def test_a_node_without_its_network_is_reported_and_rolled_back(cluster: Cluster) -> None:
     before = cluster.tree("n1")
     remove = lambda: cluster.hosts["n1"].exec(["sh", "-c", "rm /etc/cni/net.d/*"])  # noqa: E731
@@ -136,7 +132,6 @@ def test_a_node_without_its_network_is_reported_and_rolled_back(cluster: Cluster
     assert sorted(cluster.nodes()) == ["m1"]
 
 
-@pytest.mark.long
 def test_a_run_that_loses_its_lease_stops_before_its_next_step(cluster: Cluster) -> None:
     cluster.variables.write_text(f"{cluster.variables.read_text()}lease_seconds: 30\n")
     delete = lambda: cluster.kubectl("-n", "kube-system", "delete", "lease", "scaler")  # noqa: E731
@@ -149,7 +144,6 @@ def test_a_run_that_loses_its_lease_stops_before_its_next_step(cluster: Cluster)
     assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
 
 
-@pytest.mark.long
 def test_a_disk_that_fills_up_fails_its_host_alone_and_leaves_nothing_there(cluster: Cluster) -> None:
     before = cluster.tree("n2")
     full = lambda: cluster.hosts["n2"].fill(leave_bytes=60 * MIB)  # noqa: E731
@@ -161,7 +155,6 @@ def test_a_disk_that_fills_up_fails_its_host_alone_and_leaves_nothing_there(clus
     assert sorted(cluster.nodes()) == ["m1", "n1"]
 
 
-@pytest.mark.long
 def test_a_node_that_fails_the_smoke_tests_is_rolled_back(cluster: Cluster) -> None:
     before = cluster.tree("n2")
     # A firewall one way: packets to n2's pods are lost, those from them are not.
@@ -182,7 +175,6 @@ def test_a_node_that_fails_the_smoke_tests_is_rolled_back(cluster: Cluster) -> N
     assert_cluster_works(cluster)
 
 
-@pytest.mark.long
 def test_a_lost_worker_is_not_contacted_and_blocks_nothing(cluster: Cluster) -> None:
     code, envelope = cluster.add("n1")
     assert code == 0, envelope
@@ -212,7 +204,6 @@ def packets_to(address: IPv4Address) -> Iterator[Callable[[], int]]:
         run(["iptables", "-D", *rule])
 
 
-@pytest.mark.long
 def test_a_second_operator_sees_who_holds_the_lock(cluster: Cluster) -> None:
     seen: list[tuple[int, dict[str, Any]]] = []
     code, _ = watch(cluster, ("n1",), "worker_installed", lambda: seen.append(cluster.add("n2")))
@@ -265,7 +256,6 @@ def test_a_killed_run_is_resumed_from_its_journal(cluster: Cluster) -> None:
     assert_cluster_works(cluster)
 
 
-@pytest.mark.long
 def test_a_controller_that_died_locks_another_one_out_until_it_is_unlocked(cluster: Cluster, tmp_path: Path) -> None:
     text = cluster.variables.read_text()
     cluster.variables.write_text(text + "lease_seconds: 30\n")
@@ -305,7 +295,6 @@ def test_a_controller_that_died_locks_another_one_out_until_it_is_unlocked(clust
     assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
 
 
-@pytest.mark.long
 def test_a_terminated_run_stops_cleanly_and_releases_its_lease(cluster: Cluster, tmp_path: Path) -> None:
     with cluster.start("add-node", "n1", "--cluster", NAME, "--yes", "--output", "jsonl") as process:
         assert process.stdout is not None
@@ -318,7 +307,6 @@ def test_a_terminated_run_stops_cleanly_and_releases_its_lease(cluster: Cluster,
     assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
 
 
-@pytest.mark.long
 def test_a_second_interruption_aborts_the_run_and_releases_its_lease(cluster: Cluster, tmp_path: Path) -> None:
     began = 0.0
     with cluster.start("add-node", "n1", "--cluster", NAME, "--yes", "--output", "jsonl") as process:
@@ -350,7 +338,6 @@ def test_a_killed_run_is_rolled_back_and_its_host_is_as_before(cluster: Cluster)
     assert newest["run"] not in {each["run"] for each in unfinished(cluster)}
 
 
-@pytest.mark.long
 def test_an_interrupted_run_ends_its_step_stops_and_is_finished_by_the_next(cluster: Cluster) -> None:
     argv = ["add-node", "n1", "--cluster", NAME, "--yes", "--output", "jsonl"]
     seen = []
@@ -369,7 +356,6 @@ def test_an_interrupted_run_ends_its_step_stops_and_is_finished_by_the_next(clus
     assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
 
 
-@pytest.mark.long
 def test_an_inventory_edited_meanwhile_is_not_overwritten(cluster: Cluster) -> None:
     def edit() -> None:
         cluster.inventory.write_text(cluster.inventory.read_text() + "# by hand\n")
@@ -385,7 +371,6 @@ def test_an_inventory_edited_meanwhile_is_not_overwritten(cluster: Cluster) -> N
     assert "# by hand" in cluster.inventory.read_text()
 
 
-@pytest.mark.long
 def test_the_operators_proxy_gets_no_request_and_reaches_no_host(cluster: Cluster) -> None:
     # Nobody listens there, so whatever went by it would fail.
     proxy = "http://proxy-of-the-operator.invalid:9"
@@ -400,7 +385,6 @@ def test_the_operators_proxy_gets_no_request_and_reaches_no_host(cluster: Cluste
         assert (found.status in {1, 2}, found.out) == (True, ""), found
 
 
-@pytest.mark.long
 def test_a_host_given_by_address_joins_and_is_written_with_its_connection(cluster: Cluster) -> None:
     text = cluster.inventory.read_text()
     cluster.inventory.write_text("".join(line for line in text.splitlines(keepends=True) if "n4:" not in line))

@@ -16,7 +16,7 @@ from tests.lab.conftest import create_cluster, create_hosts
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 def has_module(name: str) -> bool:

@@ -18,7 +18,7 @@ from tests.messages import naming
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
+pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
 CONFIGURATION = "/etc/l4lb/conf/l4lb.conf"
 UNIT = "/etc/systemd/system/kube-apiserver.service"

@@ -12,7 +12,7 @@ from tests.lab.foreign import adopted
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 def test_workers_join_and_leave_kubesprays_inventory_too(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from tests.lab.writing import writing
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.alone, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
 
 def test_it_leaves_and_every_write_is_answered_within_a_second(fronted: Cluster) -> None:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 # No registry listens there, so only a node that has the image can run it.
 IMAGE = "127.0.0.1:5000/agent:1"

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
     from tests.lab.writing import Written
 
-pytestmark = [pytest.mark.lab, pytest.mark.alone, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "lbs"
 

@@ -44,7 +44,6 @@ def units_of_ours(host: LabMachine) -> list[str]:
     return [line.split()[0] for line in output.splitlines()]
 
 
-@pytest.mark.long
 def test_a_change_survives_a_cut_link_and_is_applied_once(cluster: Cluster, held: LabMachine) -> None:
     argv = ["add-node", "n1", "--cluster", NAME, "--yes", "--output", "jsonl"]
     event: dict[str, Any] = {}

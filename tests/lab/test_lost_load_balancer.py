@@ -18,7 +18,7 @@ from tests.messages import naming
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.alone, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
 
 def problems_of_lb1(cluster: Cluster) -> list[str]:

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 NAMES = [f"w{number:03}" for number in range(1, int(os.environ.get("SCALER_TEST_HOSTS", "200")) + 1)]
 BINARY_BYTES = int(os.environ.get("SCALER_TEST_BINARY_KB", "64")) << 10

@@ -22,7 +22,7 @@ from tests.messages import naming
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 REMOVE = ("remove-master", "m1", "--allow-even")
 # It has no kubeconfig, and connects again when the API server closes the idle connection.

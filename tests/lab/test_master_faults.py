@@ -142,7 +142,6 @@ def stopped(cluster: Cluster, name: str) -> Iterator[None]:
 # With three masters.
 
 
-@pytest.mark.long
 def test_with_a_voting_member_down_an_addition_is_refused_with_the_quorum(masters: Masters) -> None:
     masters.at(3)
     cluster = masters.cluster
@@ -154,7 +153,6 @@ def test_with_a_voting_member_down_an_addition_is_refused_with_the_quorum(master
     assert "2 of 3 voting members are healthy, quorum is 2 (m3 is not)" in envelope["error"]["message"]
 
 
-@pytest.mark.long
 def test_only_the_voting_member_that_is_down_may_be_removed(masters: Masters) -> None:
     masters.at(3)
     cluster = masters.cluster
@@ -165,7 +163,6 @@ def test_only_the_voting_member_that_is_down_may_be_removed(masters: Masters) ->
     assert "1 of 2 voting members are healthy, quorum is 2: no quorum" in json.loads(healthy.out)["error"]["message"]
 
 
-@pytest.mark.long
 def test_an_etcd_that_has_no_leader_for_half_a_minute_is_refused(masters: Masters) -> None:
     masters.at(3)
     cluster = masters.cluster
@@ -185,7 +182,6 @@ def test_an_etcd_that_has_no_leader_for_half_a_minute_is_refused(masters: Master
     goes_through(cluster, "add-master", "m4", "--allow-even")
 
 
-@pytest.mark.long
 def test_a_leader_that_dies_during_the_sync_does_not_stop_it(masters: Masters) -> None:
     masters.at(3)
     cluster = masters.cluster
@@ -208,7 +204,6 @@ def test_a_leader_that_dies_during_the_sync_does_not_stop_it(masters: Masters) -
     assert len(written.figures["failures"]) <= 2, written.figures
 
 
-@pytest.mark.long
 def test_a_master_that_dies_between_its_promotion_and_its_api_server_is_finished_by_the_same_command(
     masters: Masters,
 ) -> None:
@@ -234,7 +229,6 @@ def test_a_master_that_dies_between_its_promotion_and_its_api_server_is_finished
 # With one.
 
 
-@pytest.mark.long
 def test_an_even_number_of_members_needs_allow_even(masters: Masters) -> None:
     masters.at(1)
     with masters.unchanged():
@@ -243,7 +237,6 @@ def test_an_even_number_of_members_needs_allow_even(masters: Masters) -> None:
     assert "2 voting members tolerate no more failures than 1" in envelope["error"]["message"]
 
 
-@pytest.mark.long
 def test_a_second_voting_member_that_fails_before_its_api_server_starts_is_finished_by_the_same_command(
     masters: Masters,
 ) -> None:
@@ -312,7 +305,6 @@ REFUSED = {
 }
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("fault", sorted(REFUSED))
 def test_it_is_refused_before_anything_is_touched(masters: Masters, fault: str) -> None:
     masters.at(1)
@@ -341,7 +333,6 @@ while True:
 """
 
 
-@pytest.mark.long
 def test_a_router_id_that_somebody_else_speaks_for_is_refused(masters: Masters) -> None:
     masters.at(1)
     cluster = masters.cluster
@@ -358,7 +349,6 @@ def test_a_router_id_that_somebody_else_speaks_for_is_refused(masters: Masters) 
     assert cluster.scaler("init", "--cluster", FRONTED, "--plan").status == 0
 
 
-@pytest.mark.long
 def test_an_alarm_of_etcd_refuses_the_change(masters: Masters) -> None:
     masters.at(1)
     cluster = masters.cluster
@@ -413,7 +403,6 @@ urllib.request.urlopen(urllib.request.Request(url, sys.argv[1].encode()), contex
 """
 
 
-@pytest.mark.long
 def test_data_that_a_member_calls_corrupt_refuses_the_change(masters: Masters) -> None:
     masters.at(1)
     cluster = masters.cluster
@@ -437,14 +426,12 @@ def _alarms(cluster: Cluster) -> Any:
     return etcdctl(cluster, "alarm", "list", check=False)
 
 
-@pytest.mark.long
 def test_a_learner_that_cannot_start_is_removed_again(masters: Masters) -> None:
     masters.at(1)
     mend = drop_in(masters.cluster.hosts["m2"], "etcd.service", "ExecStartPre=/bin/false")
     refused(masters, "m2", mend, code=9, says="etcd.service does not start", more=("--allow-even",))
 
 
-@pytest.mark.long
 def test_a_load_balancer_that_refuses_its_configuration_keeps_the_old_one(masters: Masters) -> None:
     masters.at(1)
     cluster = masters.cluster
@@ -460,7 +447,6 @@ def test_a_load_balancer_that_refuses_its_configuration_keeps_the_old_one(master
     )
 
 
-@pytest.mark.long
 def test_a_load_balancer_that_is_lost_during_the_run_is_updated_later(masters: Masters) -> None:
     masters.at(1)
     cluster = masters.cluster
@@ -481,7 +467,6 @@ def test_a_load_balancer_that_is_lost_during_the_run_is_updated_later(masters: M
     must_have_written(written)
 
 
-@pytest.mark.long
 def test_a_learner_that_makes_no_progress_is_removed_again(masters: Masters) -> None:
     masters.at(1)
     cluster = masters.cluster
@@ -502,7 +487,6 @@ def test_a_learner_that_makes_no_progress_is_removed_again(masters: Masters) -> 
     must_have_written(written)
 
 
-@pytest.mark.long
 def test_an_api_server_that_is_never_ready_leaves_etcd_and_the_load_balancers_alone(masters: Masters) -> None:
     masters.at(1)
     mend = drop_in(
@@ -514,7 +498,6 @@ def test_an_api_server_that_is_never_ready_leaves_etcd_and_the_load_balancers_al
 # With two.
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("way", ["to the new host", "from the new host"])
 def test_a_firewall_that_is_open_one_way_only_is_found_before_etcd_is_touched(masters: Masters, way: str) -> None:
     masters.at(2)
@@ -533,7 +516,6 @@ def test_a_firewall_that_is_open_one_way_only_is_found_before_etcd_is_touched(ma
     goes_through(cluster, "add-master", "m3")
 
 
-@pytest.mark.long
 def test_a_slow_learner_is_waited_for_beyond_the_stall_for_as_long_as_it_makes_progress(masters: Masters) -> None:
     masters.at(2)
     cluster = masters.cluster
@@ -554,7 +536,6 @@ def test_a_slow_learner_is_waited_for_beyond_the_stall_for_as_long_as_it_makes_p
     must_have_written(written)
 
 
-@pytest.mark.long
 def test_a_run_that_is_killed_while_a_learner_catches_up_is_resumed_with_that_learner(masters: Masters) -> None:
     masters.at(2)
     cluster = masters.cluster

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 ADD = ("add-master", "m2", "--allow-even")
 QUOTA = 8 << 30

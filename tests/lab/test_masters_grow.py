@@ -18,7 +18,7 @@ from tests.lab.writing import Written, writing
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.alone, pytest.mark.long, pytest.mark.rotating("grown")]
+pytestmark = [pytest.mark.lab, pytest.mark.alone, pytest.mark.rotating("grown")]
 
 NEW = ("m2", "m3")
 KINDS = {

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 FAULT = (
     "add table ip switch; add chain ip switch port { type filter hook prerouting priority -300; }; "

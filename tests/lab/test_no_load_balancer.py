@@ -12,7 +12,7 @@ from tests.lab.conftest import running_cluster
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 NAME = "direct"
 LISTS = "/etc/kubernetes/kube-apiserver.env"

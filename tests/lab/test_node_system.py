@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scaler.lab.machine import LabMachine
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 @pytest.fixture(scope="module")

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 PAGE = assets.PLAYBOOKS.parent / "docs" / "how-to" / "work-without-internet.md"
 HOSTS = {"192.0.2.10": "lb1", "192.0.2.11": "m1", "192.0.2.21": "n1"}

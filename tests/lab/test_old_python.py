@@ -15,7 +15,7 @@ from tests.lab.foreign import adopted
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating("release")]
+pytestmark = [pytest.mark.lab, pytest.mark.rotating("release")]
 
 # As on RHEL 8 without the package python3.
 ONLY_PLATFORM_PYTHON = "mv /usr/bin/python3 /usr/libexec/platform-python"

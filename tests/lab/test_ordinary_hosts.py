@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 __all__ = ["_empty"]
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 def file(path: str, *lines: str) -> str:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from scaler.pki.certificates import Pair
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 ROOT = create_ca("company root")
 
 

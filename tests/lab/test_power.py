@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from scaler.lab.machine import LabMachine
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 POOL = ("n1", "n2", "n3")
 VARIABLES = """

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from subprocess import Popen
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
+pytestmark = [pytest.mark.lab, pytest.mark.alone]
 needs_kvm = pytest.mark.skipif(not has_kvm(), reason="an emulated API server misses its own deadline for RBAC")
 
 NAME = "cuts"

@@ -22,7 +22,6 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.lab
 
 
-@pytest.mark.long
 def test_the_only_worker_reboots(cluster: Cluster) -> None:
     cluster.have_workers("n1")
     count_boots(cluster, "n1")
@@ -30,7 +29,6 @@ def test_the_only_worker_reboots(cluster: Cluster) -> None:
     assert_cluster_works(cluster)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("command", "why"), [("seq 999999; exit 100", "999999"), ("sleep 600", "2 s")])
 def test_a_command_that_fails_or_hangs_reboots_nothing(cluster: Cluster, command: str, why: str) -> None:
     cluster.have_workers("n1")
@@ -40,7 +38,6 @@ def test_a_command_that_fails_or_hangs_reboots_nothing(cluster: Cluster, command
     assert why in result["data"]["failed"]["n1"][:200]
 
 
-@pytest.mark.long
 def test_a_job_reboots_a_broken_worker_and_replaces_it_when_it_breaks_again(cluster: Cluster) -> None:
     cluster.have_workers("n1")
     cluster.kubectl("label", "node", "n1", "team=a")
@@ -93,7 +90,6 @@ def six_hosts(tmp_path: Path) -> Iterator[Cluster]:
         yield cluster
 
 
-@pytest.mark.long
 @pytest.mark.alone
 def test_three_masters_and_three_workers_reboot_once_each_though_the_run_is_killed(six_hosts: Cluster) -> None:
     cluster = six_hosts

@@ -161,7 +161,7 @@ ROUNDS: tuple[dict[str, tuple[Fault, ...]], ...] = (
 )
 
 
-@pytest.mark.parametrize("faults", [*ROUNDS[:2], pytest.param(ROUNDS[2], marks=pytest.mark.long)])
+@pytest.mark.parametrize("faults", ROUNDS)
 def test_hosts_that_fail_preflight_stop_all_and_every_fault_is_reported(
     spoiled: Cluster, faults: dict[str, tuple[Fault, ...]]
 ) -> None:
@@ -175,7 +175,6 @@ def test_hosts_that_fail_preflight_stop_all_and_every_fault_is_reported(
     assert set(errors) <= {"n1", *faults}
 
 
-@pytest.mark.long
 def test_with_keep_going_the_hosts_that_pass_preflight_join(cluster: Cluster) -> None:
     clock(3600)(cluster, "n2")
     try:
@@ -200,7 +199,6 @@ def test_a_plan_changes_nothing(cluster: Cluster) -> None:
     assert state_of(cluster) == before
 
 
-@pytest.mark.long
 def test_without_a_terminal_yes_is_needed(cluster: Cluster) -> None:
     done = cluster.scaler("add-node", "n1", "--cluster", NAME)
     assert (done.status, "use --yes" in done.err) == (3, True)
@@ -229,7 +227,6 @@ def test_a_wrong_byte_in_a_binary_stops_everything(cluster: Cluster, release: Pa
     assert state_of(cluster) == before
 
 
-@pytest.mark.long
 def test_a_version_too_old_for_the_clusters_is_refused(cluster: Cluster, release: Path) -> None:
     has = cluster.kubernetes
     major, minor = map(int, has.split(".")[:2])
@@ -249,7 +246,6 @@ def test_a_version_too_old_for_the_clusters_is_refused(cluster: Cluster, release
     assert f"{old} does not match the cluster's API server {has}" in envelope["error"]["message"]
 
 
-@pytest.mark.long
 def test_an_api_that_is_down_refuses(cluster: Cluster) -> None:
     master = cluster.hosts["m1"]
     before = digests_of(cluster, "n1")
@@ -271,7 +267,6 @@ def _answers(cluster: Cluster) -> bool:
         return False
 
 
-@pytest.mark.long
 def test_a_name_that_is_another_machines_node_is_refused(cluster: Cluster) -> None:
     ghost: dict[str, Any] = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "ghost"}}
     condition = {"type": "Ready", "status": "True", "reason": "Test", "message": "another machine"}

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 PASSWORDS = "/etc/containerd/registry-passwords.toml"
 POOL_FILE = "/etc/device/device.conf"

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 ROLE = "node-role.kubernetes.io/control-plane"
 DROP_PODS = "table ip fault { chain in { type filter hook prerouting priority -300; ip saddr 10.244.0.0/16 drop; }; }"

@@ -14,7 +14,7 @@ from tests.lab.judge import assert_cluster_works
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 @pytest.fixture(scope="module")

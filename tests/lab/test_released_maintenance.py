@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from cryptography import x509
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "resumed"
 RELEASE = "4fe46c8"

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating("release")]
+pytestmark = [pytest.mark.lab, pytest.mark.rotating("release")]
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "released"
 RELEASES = ("6564a39", "4fe46c8")

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 def copied_client(cluster: Cluster, name: str, path: Path) -> Kube:

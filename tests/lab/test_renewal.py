@@ -35,7 +35,6 @@ def test_a_master_and_a_worker_serve_new_certificates_and_keep_etcd_and_their_ru
     assert_cluster_works(cluster)
 
 
-@pytest.mark.long
 def test_a_restart_that_systemd_would_pass_on_to_a_runtime_needs_permission(cluster: Cluster) -> None:
     cluster.have_workers("n1")
     host = cluster.hosts["n1"]

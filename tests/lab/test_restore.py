@@ -89,7 +89,6 @@ def old_keys(cluster: MovingCluster, name: str) -> str:
     return keys
 
 
-@pytest.mark.long
 def test_reinstalled_hosts_join_at_their_old_addresses(cluster: MovingCluster) -> None:
     # make long leaves out the tests above.
     if len(read_cluster(cluster.where.name).masters) > 1:
@@ -107,7 +106,6 @@ def test_reinstalled_hosts_join_at_their_old_addresses(cluster: MovingCluster) -
     assert "2379" not in cluster.hosts["m3"].exec(["iptables", "-S", "INPUT"]).out
 
 
-@pytest.mark.long
 def test_workers_return_to_a_master_that_is_rebuilt_on_standby(cluster: MovingCluster) -> None:
     cluster.kubectl("create", "secret", "generic", "kept", "--from-literal=key=value")
     snapshot = cluster.does("snapshot")["snapshot"]
@@ -123,7 +121,6 @@ def test_workers_return_to_a_master_that_is_rebuilt_on_standby(cluster: MovingCl
     assert len(cluster.does("add-node", "n3", "--yes")["added"]) == 1
 
 
-@pytest.mark.long
 def test_the_only_master_is_rebuilt_after_its_reinstallation(cluster: MovingCluster) -> None:
     snapshot = cluster.does("snapshot")["snapshot"]
     cluster.hosts["n2"].reset()

@@ -16,7 +16,7 @@ from tests.lab.restores import allow_etcdutl, work_left
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 # Terminates the sandbox of the pod with the UID $0, as a reboot does.
 KILL_SANDBOX = 'for pid in $(pgrep -x pause); do ! tr _ - < /proc/$pid/cgroup | grep -q "$0" || kill -9 $pid; done'
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from tests.lab.endpoints import MovingCluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 EMPTY = "systemctl stop etcd; mv /var/lib/etcd/data/member /var/lib/etcd/lost"
 
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from tests.lab.endpoints import MovingCluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating("kind")]
+pytestmark = [pytest.mark.lab, pytest.mark.rotating("kind")]
 OLD_ETCD = "--with=etcd=3.4"
 KINDS = {"own": (), "own-3.4": (OLD_ETCD,), "kubeasz": (), "kubeasz-3.4": (OLD_ETCD,)}
 

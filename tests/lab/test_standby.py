@@ -141,7 +141,6 @@ def check(cluster: Cluster, host: str) -> str:
     return run(argv, timeout=120, check=False, env={"ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg")}).out
 
 
-@pytest.mark.long
 def test_a_host_that_nothing_was_brought_to_is_sent_everything_when_it_joins(pool: Pool) -> None:
     pool.begins_with()
     code, envelope = sized(pool.cluster, "1")
@@ -157,7 +156,6 @@ def test_a_host_that_nothing_was_brought_to_is_sent_everything_when_it_joins(poo
     assert {"key": "dedicated", "value": "web", "effect": "NoSchedule"} in node["spec"]["taints"]
 
 
-@pytest.mark.long
 def test_what_would_be_brought_ahead_of_time_is_shown_and_not_done(pool: Pool) -> None:
     pool.begins_with("n1")
     before = pool.cluster.tree("n2")
@@ -169,7 +167,6 @@ def test_what_would_be_brought_ahead_of_time_is_shown_and_not_done(pool: Pool) -
     assert pool.cluster.tree("n2") == before
 
 
-@pytest.mark.long
 def test_everything_is_brought_to_all_on_standby_and_again_changes_nothing(pool: Pool) -> None:
     pool.begins_with("n1")
     cluster = pool.cluster
@@ -184,7 +181,6 @@ def test_everything_is_brought_to_all_on_standby_and_again_changes_nothing(pool:
     assert {name: (cluster.tree(name), cluster.processes(name)) for name in ("n2", "n3", "n4")} == before
 
 
-@pytest.mark.long
 def test_a_worker_keeps_what_it_has_in_its_place_and_is_sent_nothing(pool: Pool) -> None:
     pool.begins_with("n1")
     code, envelope = pool.cluster.change("prefetch", "n1")
@@ -215,7 +211,6 @@ def rounds(pool: Pool, count: int, by: tuple[str, ...] = BY_POOL) -> Answers:
     return answers
 
 
-@pytest.mark.long
 def test_a_host_returned_to_standby_has_nothing_of_the_cluster_but_its_cache(pool: Pool) -> None:
     pool.begins_with("n1", "n3")
     pool.begins_with("n1", brought=("n3",))
@@ -225,7 +220,6 @@ def test_a_host_returned_to_standby_has_nothing_of_the_cluster_but_its_cache(poo
     assert pool.cluster.processes("n3") == {}
 
 
-@pytest.mark.long
 def test_more_than_is_there_is_refused_before_anything_is_touched_with_who_was_passed_over(pool: Pool) -> None:
     pool.begins_with("n1", brought=("n2", "n3"))
     cluster = pool.cluster
@@ -241,7 +235,6 @@ def test_more_than_is_there_is_refused_before_anything_is_touched_with_who_was_p
     assert cluster.inventory.read_bytes() == before
 
 
-@pytest.mark.long
 def test_too_few_hosts_on_standby_are_added_if_allowed_and_the_exit_code_shows_it(pool: Pool) -> None:
     pool.begins_with("n1", brought=("n2", "n3"))
     pool.cluster.hosts["n4"].kill()
@@ -256,7 +249,6 @@ def test_too_few_hosts_on_standby_are_added_if_allowed_and_the_exit_code_shows_i
     assert web["failure_domains"]["rack-b"] == {"workers": 1, "standby": 1}
 
 
-@pytest.mark.long
 def test_machines_join_again_from_their_cache_and_no_request_fails(pool: Pool) -> None:
     pool.begins_with("n1", brought=("n2", "n3"))
     answers = rounds(pool, LONG_ROUNDS, BY_WORKERS)

@@ -90,7 +90,6 @@ def test_a_healthy_cluster_exits_with_0_and_reports_every_section(status: Status
     assert seen.data["unknown"] == []
 
 
-@pytest.mark.long
 def test_a_healthy_cluster_is_healthy_with_four_busy_loops_on_each_processor(status: StatusCommand) -> None:
     argv = [SCALER, "status", "--cluster", status.cluster.where.name, "--output", "json"]
     with ExitStack() as stack:
@@ -119,7 +118,6 @@ def test_with_the_api_server_stopped_etcd_and_hosts_are_shown(status: StatusComm
     assert any(problem.startswith("master m1: its API server is not ready") for problem in seen.problems)
 
 
-@pytest.mark.long
 def test_with_etcd_stopped_its_member_is_not_healthy(status: StatusCommand) -> None:
     with status.stopped("m1", "etcd"):
         seen = status.inspect()
@@ -128,7 +126,6 @@ def test_with_etcd_stopped_its_member_is_not_healthy(status: StatusCommand) -> N
     assert "etcd: 0 of 1 voting members are known to be healthy; quorum is 1" in seen.problems
 
 
-@pytest.mark.long
 def test_a_host_that_is_cut_off_is_not_known_in_time(status: StatusCommand) -> None:
     lb = next(name for name in status.cluster.hosts if name.startswith("lb"))
     status.cluster.hosts[lb].cut()
@@ -145,7 +142,6 @@ def test_a_host_that_is_cut_off_is_not_known_in_time(status: StatusCommand) -> N
     assert seen.seconds < 25
 
 
-@pytest.mark.long
 def test_a_stopped_kubelet_is_a_node_that_is_not_ready(status: StatusCommand) -> None:
     def reported() -> bool:
         return any(problem.startswith("node n1 is not Ready") for problem in status.inspect().problems)

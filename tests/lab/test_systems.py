@@ -13,7 +13,7 @@ from tests.lab.new_hosts import _empty, plant  # noqa: F401 - a fixture
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 
 def test_noexec_is_refused_with_a_command_that_corrects_it(cluster: Cluster) -> None:

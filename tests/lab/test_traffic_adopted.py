@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from tests.lab.foreign import Foreign
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 # Each command with the workers after it. They run in this order.
 FLOWS = {

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.usefixtures("round_number")]
+pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("round_number")]
 
 ROUNDS = int(os.environ.get("SCALER_TEST_ROUNDS", "1"))
 CONTROL_SECONDS = 10

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 PORT = "10270"
 BINARIES = ("sh", "-c", "sha256sum /usr/local/bin/* /opt/cni/bin/* /var/lib/scaler/images/*")

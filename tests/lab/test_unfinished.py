@@ -14,7 +14,7 @@ from tests.lab.reboots import cordoned, is_ready
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 # With this drop-in, a reboot ends with the host switched off.
 DROP_INS = "/run/systemd/system/systemd-reboot.service.d"

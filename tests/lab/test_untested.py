@@ -37,7 +37,6 @@ def filler(cluster: Cluster, node: str) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": f"filler-{node}"}, "spec": spec}
 
 
-@pytest.mark.long
 def test_a_node_that_no_old_node_can_test_waits_for_consent(cluster: Cluster) -> None:
     cluster.have_workers()
     with existing(cluster, filler(cluster, "m1")):
@@ -51,7 +50,6 @@ def test_a_node_that_no_old_node_can_test_waits_for_consent(cluster: Cluster) ->
     assert not cluster.nodes()["n1"]["spec"].get("unschedulable")
 
 
-@pytest.mark.long
 def test_verify_runs_what_it_can_while_the_other_nodes_are_full(cluster: Cluster) -> None:
     cluster.have_workers("n1")
     with existing(cluster, filler(cluster, "m1")):
@@ -61,7 +59,6 @@ def test_verify_runs_what_it_can_while_the_other_nodes_are_full(cluster: Cluster
     assert (done.status, outcomes["probe-liveness"], outcomes["reaches-old-node"]) == (1, "passed", "not run"), done.out
 
 
-@pytest.mark.long
 def test_the_network_of_an_old_node_fails_no_new_one(cluster: Cluster) -> None:
     cluster.have_workers("n1")
     rule = ["FORWARD", "-t", "mangle", "-j", "DROP"]
@@ -76,7 +73,6 @@ def test_the_network_of_an_old_node_fails_no_new_one(cluster: Cluster) -> None:
     assert naming("n1", "network") in envelope["data"]["warnings"]
 
 
-@pytest.mark.long
 def test_a_node_joins_untested_while_a_webhook_waits_for_one(cluster: Cluster) -> None:
     cluster.have_workers()
     hook = {

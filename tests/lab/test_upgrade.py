@@ -96,7 +96,6 @@ def kill_at(cluster: Cluster, moment: tuple[str, str], *argv: str) -> None:
     pytest.fail(f"the run ended before {moment}: {event}")
 
 
-@pytest.mark.long
 @pytest.mark.alone
 def test_a_released_cluster_is_upgraded_under_load_although_the_run_is_killed(tmp_path: Path) -> None:
     (released := tmp_path / "release").mkdir()
@@ -125,7 +124,6 @@ def test_a_released_cluster_is_upgraded_under_load_although_the_run_is_killed(tm
         assert len(requests["answers"]) > 1000
 
 
-@pytest.mark.long
 def test_a_kubelet_that_does_not_start_is_rolled_back_on_a_cluster_with_calico(tmp_path: Path) -> None:
     """The cluster has one master, an older containerd, and a flag that the new kubelet refuses."""
     with old_hosts(tmp_path, "--network", "calico-vxlan", "--with", "containerd=2.2") as cluster:
@@ -212,7 +210,6 @@ def assert_dns_is_upgraded_once_its_image_exists(cluster: Cluster) -> None:
     assert f"coredns_image: {image}" in cluster.variables.read_text()
 
 
-@pytest.mark.long
 def test_a_single_master_keeps_its_way_back_for_etcd_the_api_server_and_coredns(tmp_path: Path) -> None:
     old_etcd, older = table().newest["etcd"][1], older_patch(NEWEST)
     with old_hosts(tmp_path, "--with", f"etcd={old_etcd}", "--workers", "2", kubernetes=NEWEST) as cluster:

@@ -11,7 +11,7 @@ import pytest
 from scaler.model import versions
 from tests.lab.conftest import running_cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating("release")]
+pytestmark = [pytest.mark.lab, pytest.mark.rotating("release")]
 
 NEWEST = ".".join(map(str, versions.LAST))
 RELEASES = (os.environ.get("RELEASES") or "1.20 1.30 1.34 newest").replace("newest", NEWEST).split()

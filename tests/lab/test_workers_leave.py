@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 NODES = ("n1", "n2", "n3")
 # Where every host of the lab sees one directory of this machine, as storage on the network is seen.

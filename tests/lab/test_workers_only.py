@@ -19,7 +19,7 @@ from tests.messages import naming
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 CA_KEY = "/etc/kubernetes/controller/pki/ca-k8s-apiserver-key.pem"
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 __all__ = ["two"]
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 LVM = "topology.lvm.example.test/node"
 

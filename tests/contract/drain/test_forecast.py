@@ -113,7 +113,7 @@ def compare(site, seed):
     return f"wrong: {failed}, and {lacking} lack pods, without a warning"
 
 
-@pytest.mark.parametrize("seeds", [AT_ONCE, pytest.param(200, marks=pytest.mark.long)])
+@pytest.mark.parametrize("seeds", [AT_ONCE, 200])
 def test_the_plan_says_what_the_drain_does(control_plane, seeds):
     def run(seed):
         with closing(Site(*control_plane, f"seed{seed}-of{seeds}")) as site:
