@@ -64,7 +64,7 @@ def _take(session: Session, reading: migration.NodeReading) -> None:
 def must_be_known(session: Session, plan: Plan) -> None:
     """Raise GuardError if ``plan`` installs a host, and no node has shown a variable that is not set."""
     names, errors = _unset(session.cluster.settings), session.node_reading.errors
-    installs = plan.has_step("installs-member") or any(spec.step == "worker_installed" for spec in plan.steps)
+    installs = plan.has_step("installs-member", "installs-worker")
     # Only joins are refused: a new cluster has no nodes, and a restore may have lost them all.
     if names and errors and installs and plan.kind.effect == "membership":
         raise GuardError(

@@ -66,8 +66,9 @@ class OpenRunTracker:
         """Return, by host, the names of the open runs with the same goal as the next ``run``."""
         names = {}
         for host in run.hosts:
-            if continued := with_same_goal(run.plan, host, self.open_runs_by_host.get(host, ())):
-                names[host] = tuple(earlier.name for earlier in continued)
+            # The last open run names those before it.
+            for last in with_same_goal(run.plan, host, self.open_runs_by_host.get(host, [])[-1:]):
+                names[host] = (*last.continues.get(host, ()), last.name)
         return names
 
     def _responsible_run_name(self, host: str) -> str:

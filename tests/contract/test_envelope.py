@@ -42,7 +42,7 @@ ADDED = {**DATA, "renew_before": str}
 PLAN = {"change", "cluster", "hosts", "steps", "present", "warnings", "untouched", "on_failure", "makes"}
 PLAN |= {"leaves", "joins", "dead", "drain", "seen", "pods", "allow_even", "resumes", "rolls_back"}
 PLAN |= {"without_api", "to_standby", "sizing", "follows", "marks", "from_model", "from_master", "entries"}
-PLAN |= {"balancer_files"}
+PLAN |= {"balancer_files", "rejoins", "allow_untested", "applies_inventory", "dns_nodes"}
 
 
 @pytest.fixture

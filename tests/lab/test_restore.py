@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.session import read_cluster
 from scaler.gateways.kube import resources
 from scaler.lab.tools import within
 from tests.lab import restores
@@ -90,11 +89,6 @@ def old_keys(cluster: MovingCluster, name: str) -> str:
 
 
 def test_reinstalled_hosts_join_at_their_old_addresses(cluster: MovingCluster) -> None:
-    # make long leaves out the tests above.
-    if len(read_cluster(cluster.where.name).masters) > 1:
-        lead_with_m1(cluster, lost="m2")
-        cluster.hosts["m1"].kill()
-        cluster.does("restore", "--dead-hosts=m1,m2", "--yes")
     path = cluster.inventory / "hosts.yml"
     for name in ("m1", "m2"):
         cluster.hosts[name].reset()

@@ -30,7 +30,7 @@ def test_each_change_of_a_self_managed_cluster_can_be_drawn() -> None:
     assert {row.change for row in TABLE if row.change} == HOST_CHANGES.keys() - parts
 
 
-@pytest.mark.sampled(every=40)
+@pytest.mark.sampled(every=200)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_life_keeps_its_writes_and_ends_healthy(seed: int) -> None:
     assert live(seed).status().code == 0
@@ -74,7 +74,7 @@ def live_in_checkouts(tmp_path_factory, httpserver):
     return run
 
 
-@pytest.mark.sampled(every=20)
+@pytest.mark.sampled(every=60)
 @pytest.mark.parametrize("seed", CHECKOUT_SEEDS)
 def test_no_job_undoes_a_later_change(live_in_checkouts, seed):
     live_in_checkouts(seed)

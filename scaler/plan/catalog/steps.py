@@ -13,6 +13,7 @@ Tag = Literal[
     "adds-node",
     "uncordons-new-node",
     "installs-member",
+    "installs-worker",  # From scaler's own templates.
     "prefetches",
     "stages-binaries",  # The host runs as before, so an unfinished run does not block it.
     "ends-membership",  # The host has left the cluster for good, even if a later step fails.
@@ -222,7 +223,9 @@ STEPS = {
     "entries_added": StepEntry(
         "steps.workers.entries:ADD_ENTRIES", "Join the node", "add names and routes", {"adds-entries"}
     ),
-    "worker_installed": StepEntry("steps.workers.install_worker:INSTALL_WORKER", "Join the node", "install"),
+    "worker_installed": StepEntry(
+        "steps.workers.install_worker:INSTALL_WORKER", "Join the node", "install", {"installs-worker"}
+    ),
     "model_installed": StepEntry("steps.workers.install_worker:INSTALL_MODEL", "Join the node", "install"),
     "kubelet_joined": StepEntry(
         "steps.workers.join_kubelets:JOIN_KUBELETS", "Join the node", "wait until Ready", {"adds-node"}

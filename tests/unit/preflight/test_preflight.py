@@ -62,9 +62,10 @@ NEWER = cluster(settings=settings(kubernetes_version="1.31.2"))
 SAYS_2 = cluster(settings=settings(kubernetes_version="1.31.2", containerd_version="2.0.1"))
 OLD_RUNC = cluster(settings=settings(**{**STORE, "containerd_version": "1.6.20", "runc_version": "0.1.1"}))
 STORE_TOO_NEW = cluster(settings=settings(**STORE))
+RESERVING = cluster(settings=settings(reserve_resources=True))
 TRUSTED = {"name": "trusted", "accepts": True, "sources": ["192.0.2.0/24"]}
 FAULTS: list[tuple[str, dict[str, Any], str]] = [
-    ("memory", {"memory_bytes": 900 << 20, "state": state()}, "has 900Mi of memory"),
+    ("memory", {"memory_bytes": 900 << 20, "cluster": RESERVING}, "has 900Mi of memory"),
     ("disk", space(free=70 << 30, size=500 << 30), "has 14% of its space free"),
     ("disk", space(inodes=10**6, free_inodes=40_000), "has 4% of its inodes free"),
     ("firewall", {"firewall": {"dropping": {"inet site forward": False}}}, "has the policy drop"),

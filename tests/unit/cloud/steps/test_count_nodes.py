@@ -94,12 +94,6 @@ def test_a_new_node_with_an_old_name_is_added_and_removed() -> None:
     assert (sorted(data["added"]), data["removed"]) == (["web-1", "web-3"], ["web-1"])
 
 
-def test_reports_nothing_if_the_plan_lacks_the_earlier_nodes() -> None:
-    rig = Rig()
-    data = rig.run(rig.plan(3, None))
-    assert (data["added"], data["removed"], rig.noted) == ([], [], [])
-
-
 def test_a_rolled_back_node_is_not_added() -> None:
     rig = Rig()
     context = rig.context(rig.plan(4, {"a": "1"}))

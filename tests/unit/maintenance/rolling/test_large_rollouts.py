@@ -27,7 +27,6 @@ def test_requests_and_bytes_grow_no_faster_than_the_workers(
 ) -> None:
     # Small clusters stay below these bounds.
     monkeypatch.setattr(journals, "PART_BYTES", 2048)
-    monkeypatch.setattr(journals, "MIN_SPLIT_EVENTS", 0)
     monkeypatch.setattr(peers, "_FALLBACK_PEERS", 1)
 
     def measure(workers: int) -> Meter:
@@ -54,7 +53,6 @@ def test_another_machine_resumes_near_the_end(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: str, workers: int
 ) -> None:
     if workers == 5:
-        monkeypatch.setattr(journals, "MIN_SPLIT_EVENTS", 0)
         monkeypatch.setattr(journals, "PART_BYTES", 2048)
     cluster = LargeCluster(tmp_path, workers)
     machines = Controllers(tmp_path, monkeypatch, cluster.session)
