@@ -64,6 +64,7 @@ def test_a_mistake_that_systemd_refuses_is_refused(schedule: str) -> None:
         formats.for_systemd(schedule)
 
 
+@pytest.mark.long
 @settings(max_examples=100, deadline=None, derandomize=True)
 @given(
     st.sampled_from(["*:%s", "%s:00", "*-%s-1", "Mon..Fri *-*-%s", "*-*~%s 12:00"]),

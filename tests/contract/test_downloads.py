@@ -103,6 +103,7 @@ def programs(cache: Path) -> set[str]:
     }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("variables", [(), ("kubernetes_arch=arm64", "containerd_static=true")], ids=["usual", "arm64"])
 def test_a_new_inventory_gets_its_digests_and_a_second_machine_its_binaries(
     sites: HTTPServer, tmp_path: Path, variables: tuple[str, ...]
@@ -124,6 +125,7 @@ def test_a_new_inventory_gets_its_digests_and_a_second_machine_its_binaries(
     assert len(requested) == len(set(requested))
 
 
+@pytest.mark.long
 def test_the_lab_fills_its_store_from_the_releases(sites: HTTPServer, tmp_path: Path) -> None:
     cache = tmp_path / "cache"
     # These images are made from Debian's packages, not from a release.

@@ -78,6 +78,7 @@ def envelope(result: Result) -> dict[str, Any]:
     return output
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("live")
 def test_success() -> None:
     output = envelope(add_node("n1", "n2", "--yes"))

@@ -101,6 +101,7 @@ def images(
         yield images
 
 
+@pytest.mark.long
 def test_the_archive_is_complete_has_no_secret_and_stays_the_same_when_a_tag_moves(images: Images) -> None:
     digest = scaler("offline export prod.tar")["sha256"]
     content = Path("prod.tar").read_bytes()
@@ -120,6 +121,7 @@ def test_the_archive_is_complete_has_no_secret_and_stays_the_same_when_a_tag_mov
     assert scaler("offline export prod.tar")["sha256"] == digest
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("images")
 def test_export_and_import_print_all_keys_of_their_first_release() -> None:
     assert_keeps("offline-export-plan", {"data": scaler("offline export prod.tar --plan")})
@@ -127,6 +129,7 @@ def test_export_and_import_print_all_keys_of_their_first_release() -> None:
     assert_keeps("offline-import", {"data": scaler("offline import prod.tar")})
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("images")
 def test_debians_containerd_imports_and_pins_the_images(pytestconfig: pytest.Config, tmp_path: Path) -> None:
     scaler("offline export prod.tar")

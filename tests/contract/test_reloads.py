@@ -25,6 +25,7 @@ def balancer() -> Iterator[RealBalancer]:
         yield found
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("program", "good", "bad"),
     [

@@ -75,6 +75,7 @@ def assert_serves(balancer: RealBalancer, *names: str) -> None:
     assert not wait_while(SystemClock(), lambda: balancer.served() ^ set(names), timeout=15, every=0.1)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("program", "level"), [("haproxy", "admin"), ("haproxy", "user"), ("nginx", "")])
 def test_no_request_fails_and_no_download_is_cut(balancer: RealBalancer, program: str, level: str) -> None:
     context = start(balancer, program, level)
@@ -99,6 +100,7 @@ def test_no_request_fails_and_no_download_is_cut(balancer: RealBalancer, program
     assert balancer.file.read_text() == before
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("state", ["maint", "drain", "sick"])
 def test_a_reload_sends_nothing_to_servers_that_are_disabled_or_fail_their_check(
     balancer: RealBalancer, state: str
@@ -119,6 +121,7 @@ def test_a_reload_sends_nothing_to_servers_that_are_disabled_or_fail_their_check
     assert_serves(balancer, "w1", "w3", *["w2"] * (state == "sick"))
 
 
+@pytest.mark.long
 def test_only_a_new_line_reloads_an_haproxy_with_an_admin_socket(balancer: RealBalancer) -> None:
     context = start(balancer)
     balancer.admin("set maxconn global 77")
@@ -128,6 +131,7 @@ def test_only_a_new_line_reloads_an_haproxy_with_an_admin_socket(balancer: RealB
     assert "w2" not in balancer.admin("show stat")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("program", ["haproxy", "nginx"])
 def test_a_valid_file_that_cannot_be_loaded_is_restored(balancer: RealBalancer, program: str) -> None:
     context = start(balancer, program)

@@ -211,6 +211,7 @@ def test_another_operation_waits_for_the_one_that_runs_and_looks_for_itself(
     assert count(tmp_path) == 1
 
 
+@pytest.mark.long
 def test_an_operation_that_waits_too_long_for_another_reports_it(
     tmp_path: Path, module: ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -25,6 +25,7 @@ LOSSY = """
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("route_mtu", "status"), [("1500", 1), ("1450", NOT_THERE)])
 def test_a_lost_packet_is_a_failure_unless_the_sender_fragmented_it(route_mtu: str, status: int) -> None:
     line = full_sized("127.0.0.1", "the peer")

@@ -57,6 +57,7 @@ SHOW = """
 WITH_VRFS = "ip rule add priority 32765 table local; ip rule delete priority 0"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("rules", ["", WITH_VRFS])
 def test_only_what_networks_created_is_removed(namespace: Namespace, rules: str) -> None:
     namespace.run("sh", "-ec", SITES + rules)

@@ -111,6 +111,7 @@ def test_ports_of_other_containers_stay(namespace: Namespace) -> None:
     assert "cali" not in left
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("program", ["iptables-legacy", "iptables-nft"])
 def test_no_rule_of_a_program_that_adds_some_meanwhile_is_lost(
     namespace: Namespace, program: str, tmp_path: Path

@@ -8,6 +8,7 @@ from tests.life.controller import Moment
 from tests.life.life import living
 
 
+@pytest.mark.long
 def test_an_interrupted_restore_does_not_revive_the_run_that_took_its_snapshot() -> None:
     with living("one master") as life:
         life.run("add-master m2 --allow-even")
@@ -29,6 +30,7 @@ def test_status_names_the_removal_of_a_lost_worker_after_a_rollback() -> None:
         assert "w1" not in life.words()["worker"]
 
 
+@pytest.mark.long
 def test_a_missing_node_and_an_abandoned_removal_do_not_block_each_other() -> None:
     with living() as life:
         life.kill("remove-master m3 --allow-even", Moment("nodes_deleted", 1))
@@ -38,6 +40,7 @@ def test_a_missing_node_and_an_abandoned_removal_do_not_block_each_other() -> No
         assert life.words()["master"] == ["m1", "m2"]
 
 
+@pytest.mark.long
 def test_a_resume_that_is_repeated_finishes_the_killed_resume() -> None:
     with living("one master") as life:
         life.kill("remove-node w1", Moment("nodes_drained", 0))
@@ -67,6 +70,7 @@ def test_status_names_apply_for_a_member_that_is_listed_to_join() -> None:
         assert "scaler apply" in advice[0]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("service", ["etcd", "kube-apiserver"])
 def test_a_restore_starts_a_service_that_a_killed_apply_has_broken(service: str) -> None:
     with living("one master") as life:
@@ -95,6 +99,7 @@ def test_a_worker_that_waits_for_its_removal_follows_the_endpoint() -> None:
         assert life.cluster.servers("w1") == {"10.0.0.1:6443"}
 
 
+@pytest.mark.long
 def test_a_host_that_apply_must_refuse_does_not_block_the_other_edits() -> None:
     with living("one master") as life:
         life.recover(life.run("set-endpoint --address 10.0.0.1:6443"))
@@ -104,6 +109,7 @@ def test_a_host_that_apply_must_refuse_does_not_block_the_other_edits() -> None:
         assert "w4" in life.words()["worker"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("edits", "line"), [([], "replace-master m3 m4"), (["m4=masters", "m3=standby"], "apply --prune")]
 )
@@ -116,6 +122,7 @@ def test_a_replacement_does_not_advise_a_restart_on_the_master_that_it_removed(e
         assert "m3" not in later
 
 
+@pytest.mark.long
 def test_apply_replaces_a_master_whose_node_was_deleted() -> None:
     with living() as life:
         life.delete_node("m3")
@@ -124,6 +131,7 @@ def test_apply_replaces_a_master_whose_node_was_deleted() -> None:
         assert life.status().code == 0
 
 
+@pytest.mark.long
 def test_a_resumed_apply_fails_for_the_hosts_that_it_leaves_out() -> None:
     with living("one master") as life:
         life.editor.edit("etcd=new", "kubelet=new")
@@ -140,6 +148,7 @@ def test_a_resumed_apply_fails_for_the_hosts_that_it_leaves_out() -> None:
         assert life.run("apply").code == 0
 
 
+@pytest.mark.long
 def test_apply_adds_a_master_after_an_upgrade_that_brought_a_new_flag() -> None:
     with living("one master") as life:
         assert life.run("upgrade --to 1.27.4").code == 0
@@ -147,6 +156,7 @@ def test_apply_adds_a_master_after_an_upgrade_that_brought_a_new_flag() -> None:
         assert life.run("apply --allow-even").code == 0
 
 
+@pytest.mark.long
 def test_an_upgrade_does_not_leave_out_a_master_that_is_half_added() -> None:
     with living("one master") as life:
         life.kill("add-master m2 --allow-even", Moment("etcd_lists_rolled", 0))
@@ -159,6 +169,7 @@ def test_an_upgrade_does_not_leave_out_a_master_that_is_half_added() -> None:
         assert life.cluster.running("kube-apiserver") == {"m1": {"1.27.4"}, "m2": {"1.27.4"}}
 
 
+@pytest.mark.long
 def test_apply_updates_a_load_balancer_on_standby_that_has_missed_a_change() -> None:
     with living("two masters and three etcd hosts") as life:
         life.editor.edit("lb2=standby")
@@ -167,6 +178,7 @@ def test_apply_updates_a_load_balancer_on_standby_that_has_missed_a_change() -> 
         assert life.run("apply --prune --allow-even").data["removed"] == ["e2", "lb2"]
 
 
+@pytest.mark.long
 def test_an_edit_that_looks_outdated_is_applied_after_a_review() -> None:
     with living() as life:
         life.run("remove-master m2 --allow-even")
@@ -178,6 +190,7 @@ def test_an_edit_that_looks_outdated_is_applied_after_a_review() -> None:
         assert life.words()["master"] == ["m1", "m2"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_abandoned", [False, True])
 def test_apply_repairs_the_kubelet_that_it_broke_although_a_renewal_has_failed_on_it(*, is_abandoned: bool) -> None:
     with living("one master") as life:
@@ -198,6 +211,7 @@ def test_apply_repairs_the_kubelet_that_it_broke_although_a_renewal_has_failed_o
         life.recover(applied)
 
 
+@pytest.mark.long
 def test_apply_repairs_the_kubelet_that_it_broke_although_a_reboot_has_failed_on_it() -> None:
     with living() as life:
         life.editor.edit("kubelet=broken")
@@ -219,6 +233,7 @@ def test_apply_names_the_removal_of_a_host_that_dies_before_its_round() -> None:
         assert "scaler remove-node w1 --dead" in failed.error["hint"]
 
 
+@pytest.mark.long
 def test_a_run_that_was_given_up_stays_so_after_a_later_run_on_its_host_has_ended() -> None:
     with living("one master") as life:
         life.editor.edit("kubelet=broken")

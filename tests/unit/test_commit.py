@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from scaler import __version__
 
 ROOT = Path(__file__).parents[2]
@@ -28,6 +30,7 @@ def version(directory: Path) -> str:
     return output(directory, sys.executable, "-c", "from scaler.cli.main import main; main()", "--version")
 
 
+@pytest.mark.long
 def test_a_wheel_has_the_commit_of_its_clone_and_not_that_of_a_repository_around_it(tmp_path: Path) -> None:
     clone = tmp_path / "clone"
     shutil.copytree(ROOT / "scaler", clone / "scaler", ignore=shutil.ignore_patterns("__pycache__"))

@@ -42,6 +42,7 @@ def assert_rights_suffice(own: OwnCluster, job: dict[str, Any]) -> None:
     assert denied_requests(own.kube, rbac.rules(own.hosts.context.cluster, [action])) == set()
 
 
+@pytest.mark.long
 def test_configures_adds_and_removes_within_its_limits(own: OwnCluster) -> None:
     job = apply_job({"guards": {"max_change": 5, "min_ready": 4}}, prune=True)
     own.write_jobs(apply=job)
@@ -118,6 +119,7 @@ def test_check_reports_differences_and_changes_nothing(own: OwnCluster) -> None:
     assert own.hosts.state() == state
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("step", ["settings_recorded", "kubelet_joined", "nodes_drained", "hosts_wiped"])
 def test_the_next_run_finishes_a_killed_one(own: OwnCluster, step: str) -> None:
     own.write_jobs(apply=apply_job({"guards": {"max_change": 5, "min_ready": 4}}, prune=True))
@@ -132,6 +134,7 @@ def test_the_next_run_finishes_a_killed_one(own: OwnCluster, step: str) -> None:
     own.scaler("apply", "--check")
 
 
+@pytest.mark.long
 def test_does_not_undo_a_job_that_scales(own: OwnCluster) -> None:
     own.write_jobs(apply=apply_job(prune=True), down=scale_job("20:00", to=2))
     with own.killed(before("hosts_wiped")):

@@ -69,6 +69,7 @@ def test_the_night_job_shrinks_an_ordinary_pool(cloud: CloudCluster, name: str, 
     assert cloud.size_of(pool) == 3
 
 
+@pytest.mark.long
 def test_the_night_job_of_the_example_inventory_shrinks_a_cluster_that_was_raised_by_hand(own: OwnCluster) -> None:
     document = yaml.safe_load((ROOT / "inventories/example/jobs.yaml").read_text("utf-8"))
     own.write_jobs(**document["jobs"])
@@ -90,6 +91,7 @@ def test_the_file_of_the_how_to_writes_the_metrics_that_its_alerts_need(cloud: C
     assert re.search(rf"(?m)^{metric}\{{.*{label}.*\}} ", metrics)
 
 
+@pytest.mark.long
 def test_the_backup_job_keeps_the_snapshots_of_two_weeks(own: OwnCluster) -> None:
     (document,) = printed(BACKUP)
     directory = own.directory / "backup"

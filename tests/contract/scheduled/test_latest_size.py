@@ -38,6 +38,7 @@ def test_a_shrink_gives_up_the_machines_that_never_arrived(cloud: CloudCluster) 
     assert (cloud.size(), cloud.unfinished()) == (3, [])
 
 
+@pytest.mark.long
 def test_the_nodes_of_a_killed_shrink_return_without_a_drain(cluster: Scheduled) -> None:
     day_and_night(cluster)
     cluster.timer("up", "02 06:00")
@@ -50,6 +51,7 @@ def test_the_nodes_of_a_killed_shrink_return_without_a_drain(cluster: Scheduled)
     assert [(each["job"], each["result"]) for each in failures] == [("down", "interrupted")]
 
 
+@pytest.mark.long
 def test_a_host_past_the_point_of_no_return_is_finished_and_does_not_count_for_max_change(own: OwnCluster) -> None:
     day_and_night(own, day=3, night=2, guards={"max_change": 1})
     with own.killed(before("hosts_wiped")):
@@ -58,6 +60,7 @@ def test_a_host_past_the_point_of_no_return_is_finished_and_does_not_count_for_m
     assert (len(record["removed"]), len(record["added"]), own.size(), own.unfinished()) == (1, 1, 3, [])
 
 
+@pytest.mark.long
 def test_a_half_removed_host_that_is_down_does_not_keep_the_pool_small(own: OwnCluster) -> None:
     day_and_night(own, day=4, night=2)
     with own.killed(before("hosts_wiped")):
@@ -108,6 +111,7 @@ def test_a_job_closes_its_own_run_if_the_pool_was_resized_in_the_console(cloud: 
     assert (cloud.size(), cloud.unfinished()) == (6, [])
 
 
+@pytest.mark.long
 def test_after_a_boot_the_evenings_job_is_skipped_and_runs_by_hand(own: OwnCluster) -> None:
     day_and_night(own, night=2)
     record = own.timer("down", "03 09:19", exit_code=31)
@@ -169,6 +173,7 @@ def test_a_slow_run_that_a_person_has_resumed_in_vain_blocks_no_job(cloud: Cloud
     assert (cloud.size(), cloud.unfinished()) == (6, [])
 
 
+@pytest.mark.long
 def test_a_range_that_has_nothing_to_do_leaves_a_run_to_its_job(own: OwnCluster) -> None:
     own.write_jobs(down=scale_job("20:00", to=2), floor=scale_job("*:30", at_least=1))
     with own.killed(before("nodes_drained")):
@@ -177,6 +182,7 @@ def test_a_range_that_has_nothing_to_do_leaves_a_run_to_its_job(own: OwnCluster)
     assert [run["job"] for run in own.unfinished()] == ["down"]
 
 
+@pytest.mark.long
 def test_a_job_waits_beyond_the_usual_time_for_a_shrink_that_is_still_running(
     own: OwnCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -190,6 +196,7 @@ def test_a_job_waits_beyond_the_usual_time_for_a_shrink_that_is_still_running(
     assert (record["closed"], record["ended"][11:16], own.size()) == ([run["run"]], "07:00", 3)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("schedule", "at"), [("07:00", "03 06:00"), ("06:00", "03 05:59:50")])
 def test_a_timer_that_is_outdated_or_early_is_not_taken_for_a_missed_one(
     own: OwnCluster, schedule: str, at: str

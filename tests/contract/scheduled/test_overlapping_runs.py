@@ -188,6 +188,7 @@ def test_a_removal_takes_its_turn_unless_its_node_is_uncordoned_meanwhile(
     assert (cloud.size(), cloud.undrained, cloud.unfinished()) == (size, [], [])
 
 
+@pytest.mark.long
 def test_a_job_on_hosts_is_named_by_the_lock_and_stops_after_its_step(own: OwnCluster) -> None:
     own.write_jobs(down=scale_job("20:00", to=2, job={"on_failure": {"retry": 2, "then": "roll-back"}}))
 

@@ -18,6 +18,7 @@ def numbers(cloud: CloudCluster) -> tuple[int, int, int]:
     return cloud.pool.min, cloud.size(), cloud.pool.max
 
 
+@pytest.mark.long
 def test_at_least_never_removes_and_at_most_never_adds(cluster: Scheduled) -> None:
     for key, number, size in (("at_least", 2, 3), ("at_most", 5, 3), ("at_least", 6, 6), ("at_most", 4, 4)):
         cluster.write_jobs(size=scale_job("daily", job=None, **{key: number}))

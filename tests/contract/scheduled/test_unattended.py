@@ -100,6 +100,7 @@ def test_a_timer_skips_a_disabled_job_and_a_holiday(own: OwnCluster, job: dict[s
     assert (own.timer("down", at, exit_code=31)["result"], own.size()) == ("skipped", 3)
 
 
+@pytest.mark.long
 def test_a_job_prints_its_command_and_its_run(own: OwnCluster) -> None:
     own.write_jobs(down=DOWN)
     command = own.scaler("job", "show", "down")["data"]["command"]

@@ -118,6 +118,7 @@ def test_a_key_that_no_master_has_is_not_done(start: Any, tmp_path: Path) -> Non
     assert (tmp_path / "prod/hosts.yml").exists()
 
 
+@pytest.mark.long
 def test_check_fails_while_git_tracks_a_secret_and_its_advice_ends_that(prod: Path) -> None:
     adopt_like_an_old_release(prod, *ALL)
     give_token(prod, prod / "admin.kubeconfig")
@@ -132,6 +133,7 @@ def test_check_fails_while_git_tracks_a_secret_and_its_advice_ends_that(prod: Pa
     assert naming("git add") not in check()["warnings"]
 
 
+@pytest.mark.long
 def test_check_accepts_encrypted_secrets_in_git(prod: Path) -> None:
     adopt_like_an_old_release(prod, *ALL)
     for path in (*prod.glob("pki/*.key"), prod / OF_MODEL):

@@ -77,6 +77,7 @@ def adopt(*argv: str, typed: str = TYPED, exit_code: int = 0) -> Any:
     return json.loads(done.stdout)
 
 
+@pytest.mark.long
 def test_the_inventory_gets_the_jump_host_and_its_key_but_no_password(site: Site) -> None:
     result = adopt(*site.argv, *ASK, "--trust-host-keys", "--with-keys")
     assert set(site.jump.users) == {"guard"}
@@ -89,6 +90,7 @@ def test_the_inventory_gets_the_jump_host_and_its_key_but_no_password(site: Site
     assert naming("ansible_password", "ansible_become_password", "ansible-vault") in result["data"]["warnings"]
 
 
+@pytest.mark.long
 def test_refresh_logs_in_to_each_host_as_the_inventory_says(site: Site) -> None:
     adopt(*site.argv, *ASK, "--trust-host-keys")
     assert adopt("--refresh", *ASK, "--with-keys")["data"]["differences"] == []
@@ -99,6 +101,7 @@ def test_refresh_logs_in_to_each_host_as_the_inventory_says(site: Site) -> None:
     assert set(site.jump.users) == {"guard", "other"}
 
 
+@pytest.mark.long
 def test_refresh_logs_in_as_its_options_say(site: Site) -> None:
     adopt(*site.argv, *ASK, "--trust-host-keys")
     site.jump.users.clear()
@@ -138,6 +141,7 @@ def answering(directory: Path) -> list[str]:
         ]
 
 
+@pytest.mark.long
 def test_jump_hosts_with_their_own_key_work_for_scaler_and_for_plain_ssh(
     site: Site, servers: list[OpenSshd], tmp_path: Path
 ) -> None:
@@ -155,6 +159,7 @@ def test_jump_hosts_with_their_own_key_work_for_scaler_and_for_plain_ssh(
     assert run(plain, env=with_home(tmp_path)).out == "m1\n"
 
 
+@pytest.mark.long
 def test_an_alias_is_enough(
     site: Site, servers: list[OpenSshd], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

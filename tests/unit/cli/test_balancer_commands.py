@@ -205,6 +205,7 @@ def test_a_master_stays_a_master(build: Build) -> None:
     assert APISERVER in plane.machines["m1"].units
 
 
+@pytest.mark.long
 def test_new_masters_become_load_balancers_and_outlive_the_first(build: Build) -> None:
     plane = build("m2", "m3", **ON_MASTERS)
     plane.lb_hosts.missing["m3"] = {"keepalived"}
@@ -280,6 +281,7 @@ def is_killed(plane: FakeControlPlane, command: str, number: int) -> bool:
     return False
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", [pytest.param("resume", marks=pytest.mark.long), "rollback"])
 @pytest.mark.parametrize(
     ("command", "after"), [("add-loadbalancer lb3", ["lb1", "lb2", "lb3"]), ("remove-loadbalancer lb1", ["lb2"])]

@@ -62,6 +62,7 @@ def test_a_join_leaves_a_spread_dns_alone(build: Build) -> None:
     assert kube.evicted == []
 
 
+@pytest.mark.long
 def test_the_last_ready_pod_stays_if_the_replacement_does_not_start(build: Build) -> None:
     dns = FakeCoreDns(build("w1", "w2", workers=0).fakes.kube, "m1", "m1")
     dns.broken = {"w1", "w2"}
@@ -86,6 +87,7 @@ def test_a_refused_eviction_is_a_warning(build: Build) -> None:
     assert naming("DNS", "no evictions") in change("add-node", "w1")["warnings"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("image", "pods", "command"),
     [

@@ -94,6 +94,7 @@ def print_digests(directory: str) -> None:
         sys.stdout.write(" ".join(map(digest, LINES)))
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("fleet")
 def test_another_process_with_another_checkout_gets_the_same_digests(tmp_path_factory: pytest.TempPathFactory) -> None:
     program = f"import {__name__} as test; test.print_digests({str(tmp_path_factory.mktemp('other'))!r})"

@@ -117,6 +117,7 @@ def all_commands(command: Command = ROOT) -> Iterator[Command]:
         yield from all_commands(child)
 
 
+@pytest.mark.long
 def test_every_command_in_the_source_runs_as_printed() -> None:
     examples = [command.epilog for command in all_commands() if command.epilog]
     wrong = [why for text in examples for why in mistakes(text, example=True)]

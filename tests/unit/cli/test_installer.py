@@ -83,11 +83,13 @@ def test_a_cluster_without_an_installer_gets_no_lines(live: FakeSession, install
     assert ("installer" in found, found["later"]) == (False, {})
 
 
+@pytest.mark.long
 def test_a_partial_success_names_only_the_host_that_joined(live: FakeSession) -> None:
     live.kubelets.ready = lambda name, _: name != "n2"
     assert lines(data("add-node", "n1", "n2", "--yes", exit_code=2)) == [("add", "kube_node", N1)]
 
 
+@pytest.mark.long
 def test_a_failure_that_was_rolled_back_leaves_the_file(live: FakeSession, file: Path) -> None:
     use(live, "kubeasz", file)
     live.kubelets.ready = lambda name, _: name != "n1"
@@ -209,6 +211,7 @@ def test_a_job_records_and_sends_the_lines(tmp_path: Path) -> None:
     assert N1 in "".join(job_history.records("prod", "up")[-1].later)
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("live")
 def test_the_autoscaler_logs_the_lines() -> None:
     result = CommandResult(0, envelope(invoke_cli("add-node", "n1", "--yes", "--output", "json").stdout))
@@ -333,6 +336,7 @@ def test_a_master_that_stays_after_an_error_is_reported(
     assert sorted(lines(json.loads(result.stdout)["data"])) == sorted([*master("add", 2), *master("add", 3)])
 
 
+@pytest.mark.long
 def test_hooks_see_the_edited_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: Path) -> None:
     seen = tmp_path / "seen"
     hook = Hook(name="copy", at=("after-add", "after-remove"), command=("cp", str(file), str(seen)))

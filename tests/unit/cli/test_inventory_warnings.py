@@ -169,6 +169,7 @@ def test_many_ignored_files_are_counted(tmp_path: Path) -> None:
     assert run("check", tmp_path)["data"]["warnings"][10:] == [naming(90)]
 
 
+@pytest.mark.long
 def test_a_program_decides_which_files_belong_to_a_host(tmp_path: Path) -> None:
     output = json.dumps({"masters": ["m1"], "_meta": {"hostvars": {"m1": {"ansible_host": "192.0.2.11"}}}})
     write(tmp_path, {"list": f"#!/bin/sh\necho '{output}'", "host_vars/README": "Text.", "host_vars/m1": "x_a: 1"})

@@ -46,6 +46,7 @@ def refusal(plane: FakeControlPlane, command: str) -> str:
     return str(message)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", [ADD, REMOVE, REPLACE])
 def test_each_load_balancer_is_probed_at_its_own_port(build: Build, command: str) -> None:
     plane = build(**KUBEASZ)

@@ -165,6 +165,7 @@ def test_an_interrupted_run_ends_without_it(build: Build, command: str, event: s
     assert served(plane, "lb2") == set(plane.groups()["masters"])
 
 
+@pytest.mark.long
 def test_stale_backends_are_shown_and_refuse_a_reboot(build: Build) -> None:
     plane = build(REPLACE)
     lose(plane, "lb1")
@@ -185,6 +186,7 @@ def test_stale_backends_do_not_block_a_renewal(build: Build) -> None:
     assert served(plane, "lb1") == {"m1", "m2", "m3"}
 
 
+@pytest.mark.long
 def test_certificates_are_renewed_without_the_load_balancer_of_a_lost_master(build: Build) -> None:
     plane = build("certs", on_masters=True)
     lose(plane, "m1")

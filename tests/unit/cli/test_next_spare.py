@@ -68,6 +68,7 @@ def job(fleet: FakeReboots, action: dict[str, Any], **guards: int) -> JobRecord:
     return service.run(known, "night", fleet.clock, cast("Any", InProcess()), lambda _: None)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["installation", "kubelet", "smoke tests"])
 def test_scale_takes_the_next_host_and_reports_the_faulty_one(fleet: FakeReboots, fault: str) -> None:
     if fault == "installation":
@@ -100,6 +101,7 @@ def test_a_host_that_the_plan_did_not_name_is_not_taken(fleet: FakeReboots) -> N
     assert change(*GROW)[1]["added"] == ["w6"]
 
 
+@pytest.mark.long
 def test_a_failed_host_is_last_on_any_machine_until_it_has_joined(
     fleet: FakeReboots, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -150,6 +152,7 @@ def test_a_fault_of_the_cluster_takes_no_other_host_and_blames_none(fleet: FakeR
     assert RECORDS not in fleet.kube.objects
 
 
+@pytest.mark.long
 def test_a_host_that_is_not_rolled_back_keeps_its_place_for_the_next_run(fleet: FakeReboots) -> None:
     fail_on(fleet, "w4")
     fleet.plane.fakes.playbooks.fails["worker_remove.yml", "w4"] = "read-only file system"
@@ -169,6 +172,7 @@ def test_a_job_succeeds_within_its_guard_and_notifies_of_the_faulty_host(fleet: 
     assert messages.text(record) == naming("later: w4", "no such image", "scaler runs show")
 
 
+@pytest.mark.long
 def test_a_job_takes_the_next_host_if_the_host_of_its_killed_run_fails(fleet: FakeReboots) -> None:
     killed_before("join_verified", "scale", "--workers", "4", job="night")
     fail_on(fleet, "w4")
@@ -186,6 +190,7 @@ def needs_replacement(fleet: FakeReboots, command: str) -> None:
         break_nodes(fleet, "w1")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", REPLACEMENTS)
 def test_a_replacement_takes_the_next_like_host(fleet: FakeReboots, command: str) -> None:
     needs_replacement(fleet, command)
@@ -206,6 +211,7 @@ def test_the_old_worker_stays_if_all_like_hosts_fail(fleet: FakeReboots, command
     assert (code, data["message"], tried(fleet), workers(fleet)) == (9, naming("w7"), {"w6", "w7"}, OLD)
 
 
+@pytest.mark.long
 def test_a_rolled_back_host_does_not_count_for_the_guard_of_a_repair(fleet: FakeReboots) -> None:
     needs_replacement(fleet, "repair")
     fail_on(fleet, "w6")

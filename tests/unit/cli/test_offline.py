@@ -164,6 +164,7 @@ def test_a_read_only_manifest_and_a_full_disk_change_nothing(monkeypatch: pytest
     assert "MiB free" in refusal(archive(FILES), code=3)
 
 
+@pytest.mark.long
 def test_a_killed_import_leaves_nothing() -> None:
     before = all_files()
     command = [str(Path(sys.executable).with_name("scaler")), "offline", "import", "/dev/stdin", "--cluster=./prod"]
@@ -280,6 +281,7 @@ def test_an_adopted_cluster_needs_programs_only_without_a_worker_model() -> None
     assert {Path(path).name for path in scaler("offline export prod.tar --plan")["binaries"]} == {"kubectl", "etcdutl"}
 
 
+@pytest.mark.long
 def test_the_export_needs_no_password_of_the_vault() -> None:
     add_variables("ansible_become_password: !vault |\n  $ANSIBLE_VAULT;1.1;AES256\n  3132\n  33\netcd_snapshots: 4")
     Path("prod/group_vars/masters.yml").write_text("$ANSIBLE_VAULT;1.1;AES256\n3132\n")
@@ -331,6 +333,7 @@ def test_a_manifest_from_windows_keeps_its_form_and_its_images() -> None:
     assert read_cluster("./prod").settings.images == (PAUSE.path(),)
 
 
+@pytest.mark.long
 def test_two_imports_at_once_with_few_open_files_add_each_digest_once() -> None:
     files = {f"own/v1/linux-amd64/{number}": b"x" for number in range(70)}
     Path("prod.tar").write_bytes(archive(files))

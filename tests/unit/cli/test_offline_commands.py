@@ -67,6 +67,7 @@ def transfer(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, httpserver: HTTPSe
     return export_and_import
 
 
+@pytest.mark.long
 def test_the_archive_has_every_upgrade_on_the_way(tmp_path: Path, transfer: Transfer) -> None:
     cluster = UpgradingCluster(tmp_path, masters=1, versions={"etcd": "3.5.21"})
     for command in transfer(cluster, "--to 1.28.2 --with etcd=3.7.1"):
@@ -74,6 +75,7 @@ def test_the_archive_has_every_upgrade_on_the_way(tmp_path: Path, transfer: Tran
     assert cluster.running("etcd", "kube-apiserver") == {"m1": {"3.7.1", "1.28.2"}}
 
 
+@pytest.mark.long
 def test_a_minor_version_means_the_imported_patch(tmp_path: Path, transfer: Transfer) -> None:
     cluster = UpgradingCluster(tmp_path, masters=1)
     transfer(cluster, "--to 1.27.4")
@@ -91,6 +93,7 @@ def test_new_hosts_get_their_files(tmp_path: Path, transfer: Transfer, etcd: int
     assert scaler(f"{command} --yes")["changed"]
 
 
+@pytest.mark.long
 def test_a_restore_brings_etcdutl(tmp_path: Path, transfer: Transfer, monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = RestorableCluster(tmp_path, monkeypatch, masters=3, balancers=1, vip=True, etcd_version="3.6.4")
     cluster.version = "3.6.4"
@@ -108,6 +111,7 @@ def test_a_restore_brings_etcdutl(tmp_path: Path, transfer: Transfer, monkeypatc
     assert "etcdutl" in cluster.programs
 
 
+@pytest.mark.long
 def test_imported_images_fail_no_command_and_disturb_no_pod(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = WholeCluster(tmp_path)
     opened(cluster, monkeypatch, tmp_path)

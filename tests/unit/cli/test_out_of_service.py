@@ -231,6 +231,7 @@ def test_a_rebooted_node_that_fails_its_tests_says_why_its_ingress_is_down(site)
     assert "placeholder" not in later["w1"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("line", ["reboot --pool web", "upgrade --to 1.27.4", "apply"])
 def test_each_drain_has_ended_for_hooks_and_load_balancers_before_the_next(site, line):
     site.daemons.add_ingress()
@@ -275,6 +276,7 @@ def test_the_only_ingress_node_leaves_after_its_successor_serves(site):
     assert site.seen["nodes_cordoned", "w1"]["ingress"] == {"w1", "w4"}
 
 
+@pytest.mark.long
 def test_a_replacement_stops_if_the_successor_does_not_serve(site):
     only_edge_node(site, math.inf)
     assert site.run("replace-node w1 w4", exit_code=9)["data"]["failed"] == {"w4": naming("site/ingress")}
@@ -285,6 +287,7 @@ def test_a_replacement_stops_if_the_successor_does_not_serve(site):
     site.assert_all_in_service()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("start_seconds", "exit_code", "serving"), [(100, 0, "w2"), (math.inf, 9, "w1")])
 def test_a_removal_waits_for_an_ingress_that_is_starting_elsewhere(site, start_seconds, exit_code, serving):
     only_edge_node(site, start_seconds)

@@ -76,6 +76,7 @@ def test_a_replacement_does_not_inherit_the_record(plane: WholeCluster) -> None:
     assert compared() == {"outdated": [], "not_compared": ["m1", "w1", "w2", "w3"], "other_labels_or_taints": []}
 
 
+@pytest.mark.long
 def test_a_new_master_is_recorded_but_not_the_repair_of_its_node(plane: WholeCluster) -> None:
     succeed("add-master", "m6", "--allow-even", "--yes")
     assert "m6" not in str(compared())

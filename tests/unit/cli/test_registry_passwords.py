@@ -61,6 +61,7 @@ def output_of(command: str, exit_code: int) -> str:
     return output
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("form", ["plain", pytest.param("vault", marks=ANSIBLE)])
 def test_a_password_reaches_only_the_nodes(
     variables: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, form: str

@@ -127,6 +127,7 @@ def test_an_address_is_compared_with_the_pod_cidr_of_its_family(address: str, *,
     assert not is_stray(address, [], networks)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("killed", [False, True])
 def test_a_worker_becomes_a_master_and_leaves_its_pool(plane: WholeCluster, *, killed: bool) -> None:
     plane.kube.add_pod("bare", "w4", namespace="site")
@@ -155,6 +156,7 @@ def test_a_promotion_that_is_rolled_back_leaves_the_worker(plane: WholeCluster) 
     assert run_json("status")["data"]["runs"] == []
 
 
+@pytest.mark.long
 def test_a_worker_replaces_a_master(plane: WholeCluster) -> None:
     succeed("replace-master", "m1", "w4")
     assert (plane.groups()["masters"], plane.groups()["workers"]) == (["w4"], ["w1", "w2", "w3"])

@@ -383,6 +383,7 @@ def test_after_a_lost_response_the_member_list_decides(plane: FakeControlPlane) 
     assert plane.etcd.voters == ["m2", "m3"]
 
 
+@pytest.mark.long
 def test_a_removed_member_is_not_rolled_back_although_the_response_was_lost(plane: FakeControlPlane) -> None:
     def out() -> None:
         if plane.etcd.voters == ["m2", "m3", "m4"]:
@@ -430,6 +431,7 @@ def test_a_master_whose_member_was_removed_by_hand_is_never_rolled_back(plane: F
     assert [set(b.servers) for b in plane.balancers.values()] == [{"m2", "m3"}] * 2
 
 
+@pytest.mark.long
 def test_a_replacement_whose_old_master_did_not_leave_is_finished_by_the_same_command(plane: FakeControlPlane) -> None:
     plane.fakes.kube.add_pod("db-0", "m1", "StatefulSet/db", labels={"app": "db"})
     budget = {"selector": {"matchLabels": {"app": "db"}}, "minAvailable": 1}

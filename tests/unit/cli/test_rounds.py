@@ -113,6 +113,7 @@ def test_outdated_names_the_hosts_that_join_later(fleet: FakeReboots) -> None:
     assert naming("w6", "w7", "join") in lines, "\n".join(lines)
 
 
+@pytest.mark.long
 def test_scale_takes_only_the_substitutes_that_it_named(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     site.servers["s1"].boots = False
     site.change("s2", power_password="wrong")

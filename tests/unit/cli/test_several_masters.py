@@ -172,6 +172,7 @@ def test_a_voting_member_becomes_a_master_although_the_next_learner_fails(plane_
     assert unfinished() == []
 
 
+@pytest.mark.long
 def test_a_master_whose_control_plane_fails_does_not_hold_back_the_other(plane_of: Plane) -> None:
     plane = plane_of("m2", "m3")
     plane.sick.add(("m2", "kube-scheduler.service"))
@@ -240,6 +241,7 @@ def test_a_removal_that_is_killed_is_resumed(plane_of: Plane, event: str) -> Non
     assert (plane.outages, plane.etcd.quorate_ever_since, unfinished()) == ([], True, [])
 
 
+@pytest.mark.long
 def test_a_master_is_restored_if_its_member_cannot_leave_after_the_first_one(plane_of: Plane) -> None:
     plane = plane_of(masters=3)
 

@@ -162,6 +162,7 @@ def test_a_resume_needs_no_force_for_the_pod_whose_operator_has_deleted_its_budg
     assert "manager" not in site.kube.of("Pod")
 
 
+@pytest.mark.long
 def test_a_resumed_reboot_removes_the_taints_of_a_killed_one(site):
     site.apps.add("web", "w1", "w2", "w3")
     run = site.machines.kill(before("reboot_requested"), "reboot", "w1", "w2", "w3")

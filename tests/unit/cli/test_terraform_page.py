@@ -78,6 +78,7 @@ class ClusterFromFiles(WholeCluster):
         return super()._read().with_hosts(host for host in listed if host.name in {"w4", "w5"})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_reviewed", [False, True])
 def test_machines_join_and_leave(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, is_reviewed: bool) -> None:
     directory = tmp_path / "inventories" / "prod"

@@ -49,6 +49,7 @@ def test_a_refusal_because_of_masters_on_standby_names_prune(line: str) -> None:
         assert "scaler apply --prune" in life.controller.run(line).error["hint"]
 
 
+@pytest.mark.long
 def test_apply_neither_removes_nor_adds_a_fenced_master_until_it_is_reinstalled() -> None:
     with living("three masters") as life:
         life.power_off("m2")

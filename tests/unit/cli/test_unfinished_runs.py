@@ -55,6 +55,7 @@ def stays_off(fleet: FakeReboots, name: str) -> dict[str, Any]:
     return data
 
 
+@pytest.mark.long
 def test_a_host_that_does_not_boot_stops_neither_snapshots_nor_changes_of_other_hosts(fleet: FakeReboots) -> None:
     stays_off(fleet, "w1")
     assert job(fleet.plane, "snapshot").exit_code == 0
@@ -138,6 +139,7 @@ def test_a_repair_goes_on_if_its_own_earlier_run_cannot_be_finished(fleet: FakeR
     assert job(fleet.plane, "repair").result == "done"
 
 
+@pytest.mark.long
 def test_a_run_on_a_master_blocks_the_control_plane_but_no_renewal_of_other_hosts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -222,6 +224,7 @@ def test_the_list_names_the_run_that_finished_a_run_and_no_later_one(fleet: Fake
     assert run_json("runs", "show", first)["data"]["taken_over"] == {"w4": second}
 
 
+@pytest.mark.long
 def test_a_resume_that_has_failed_can_be_repeated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plane = opened(FakeControlPlane(tmp_path, "m4", masters=3), monkeypatch, tmp_path)
     first = killed_before("control_plane_started", "add-master", "m4", "--allow-even")

@@ -140,6 +140,7 @@ def test_json_has_the_warnings(cluster: str, line: str, unused: set[str]) -> Non
     assert (result["exit_code"], warned_of(result["data"]["warnings"])) == (0, unused)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["cloud"])
 def test_a_result_without_warnings_of_its_own_gets_them_too(cluster: str, tmp_path: Path) -> None:
     job = {"schedule": "daily", "enabled": False, "action": {"do": "status"}}

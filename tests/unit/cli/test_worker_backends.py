@@ -124,6 +124,7 @@ def test_the_line_of_a_lost_last_worker_gives_its_options_to_the_next(build: Bui
     assert site.texts == FakeIngress(site.plane, "w1", "w2").texts
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("listed", "command", "expected"),
     [
@@ -192,6 +193,7 @@ def test_a_killed_run_leaves_no_line_disabled(
     assert site.texts == FakeIngress(site.plane, *expected).texts
 
 
+@pytest.mark.long
 def test_a_load_balancer_that_was_down_catches_up(build: Build) -> None:
     site = build(*ALL)
     site.plane.power_off("lb2")

@@ -146,6 +146,7 @@ def test_a_node_is_drained_in_the_first_cluster(managed: Managed, two: Two, chan
     assert (managed.api.evicted, lease.inspect(managed.api), two.test.api.requests) == (["shop"], None, [])
 
 
+@pytest.mark.long
 def test_a_replacement_that_plans_again_keeps_its_cluster(managed: Managed, two: Two) -> None:
     def run_another_change() -> None:
         managed.api.add("Lease", "scaler", "kube-system", spec={})
@@ -210,6 +211,7 @@ def test_a_command_that_begins_in_another_context_terminates_nothing(
     assert managed.cloud.writes == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", ["pool replace web web2", "replace-node i-web-1"])
 def test_a_replacement_that_begins_in_another_context_keeps_the_old_machines(
     managed: Managed, two: Two, command: str
@@ -235,6 +237,7 @@ def test_the_hint_lets_a_cluster_without_any_node_shrink(managed: Managed) -> No
     assert managed.scaler(*argv, option)["data"]["plan"]["wants"]["size"] == 0
 
 
+@pytest.mark.long
 def test_the_hint_lets_a_run_continue_at_a_new_address(managed: Managed, two: Two) -> None:
     interrupt(managed)
     two.test.api = managed.api
@@ -244,6 +247,7 @@ def test_the_hint_lets_a_run_continue_at_a_new_address(managed: Managed, two: Tw
     managed.scaler(*REMOVE)
 
 
+@pytest.mark.long
 def test_the_commands_of_a_job_or_server_get_its_cluster(managed: Managed, two: Two, tmp_path: Path) -> None:
     argv = ["kubeconfig", "--cluster", str(tmp_path), "--output", "json"]
     with reporting("job run", Output.text):
@@ -284,6 +288,7 @@ def test_later_sessions_and_a_moved_endpoint_keep_the_context(two: Two) -> None:
     assert kubeconfig.read(two.path).server == f"https://{two.test.address}"
 
 
+@pytest.mark.long
 def test_kubectl_gets_the_first_context(managed: Managed, two: Two, monkeypatch: pytest.MonkeyPatch) -> None:
     kubectl = two.path.with_name("kubectl")
     kubectl.write_text('#!/bin/sh\necho "$@" >> "$0.calls"\n')

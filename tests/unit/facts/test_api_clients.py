@@ -142,6 +142,7 @@ def test_every_server_is_found_in_any_style_of_yaml_and_json(machine: Machine, t
     assert machine.files() == wanted
 
 
+@pytest.mark.long
 def test_names_are_resolved_on_thehost_and_one_that_hangs_loses_no_other_result(
     machine: Machine, tmp_path: Path
 ) -> None:

@@ -126,6 +126,7 @@ def test_data_of_etcd_is_found(root: Path, path: str) -> None:
     assert conflicts(root, E1) == [naming(f"{root}/var/lib/etcd")]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("path", ["etc/kubernetes/admin.conf", "etc/kubernetes/admin.kubeconfig", "root/.kube/config"])
 def test_a_kubeconfig_counts_if_its_cluster_answers(root: Path, theirs: int, path: str) -> None:
     text = (
@@ -149,6 +150,7 @@ def test_an_api_endpoint_that_answers_already_is_found_even_if_its_ca_was_copied
     assert naming(f"127.0.0.1:{ours}", "api_endpoint") in conflicts(root, endpoint=ours)
 
 
+@pytest.mark.long
 def test_what_scaler_installed_for_this_cluster_is_no_conflict(root: Path, ours: int) -> None:
     write(root / "var/lib/etcd/data/member/snap/db", "data")
     record(root, "master")

@@ -70,6 +70,7 @@ def test_the_controller_has_kubectls_verdict(tmp_path: Path, case: Case) -> None
     assert len(server.requests) == (0 if case.fault else 1)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("python", [HOST_PYTHON, sys.executable], ids=["oldest", "own"])
 def test_a_host_has_kubectls_verdicts(tmp_path: Path, python: str) -> None:
     host = HERE.model_copy(update={"connection": HERE.connection.model_copy(update={"python": python})})
@@ -81,6 +82,7 @@ def test_a_host_has_kubectls_verdicts(tmp_path: Path, python: str) -> None:
         assert case.fault in response.error, name
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("python", [HOST_PYTHON, sys.executable], ids=["oldest", "own"])
 def test_a_host_has_the_controllers_verdict_where_openssl_is_more_lenient(tmp_path: Path, python: str) -> None:
     host = HERE.model_copy(update={"connection": HERE.connection.model_copy(update={"python": python})})
@@ -143,6 +145,7 @@ def test_a_kubeconfig_without_a_ca_uses_the_systems(
         assert client(server, case).version()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("second", "status"), [("wildcard", 200), ("self-signed", 0)])
 def test_a_host_has_a_certificate_verified_that_changes_between_runs(tmp_path: Path, second: str, status: int) -> None:
     case, other = CASES["nsCertType, valid"], CASES[f"nsCertType, {second}"]
@@ -151,6 +154,7 @@ def test_a_host_has_a_certificate_verified_that_changes_between_runs(tmp_path: P
     assert bool(server.requests) == bool(status)
 
 
+@pytest.mark.long
 @each_quirk
 def test_preflight_reaches_the_api_and_the_quota_of_etcd_is_read(tmp_path: Path, style: str) -> None:
     case = CASES[f"{style}, valid"]
@@ -163,6 +167,7 @@ def test_preflight_reaches_the_api_and_the_quota_of_etcd_is_read(tmp_path: Path,
         assert Etcdctl(cast("Any", Here()), [HERE], "/bin", "3.4.23", client=own).quota(member) == 9
 
 
+@pytest.mark.long
 @each_quirk
 def test_members_of_etcd_reach_a_new_host_and_other_clients_do_not(tmp_path: Path, style: str) -> None:
     pairs = {name: CASES[f"{style}, {name}"].served for name in ("valid", "both usages", "self-signed", "expired")}
@@ -183,6 +188,7 @@ def test_members_of_etcd_reach_a_new_host_and_other_clients_do_not(tmp_path: Pat
         assert len(heard.result()) == 2
 
 
+@pytest.mark.long
 @each_quirk
 def test_such_a_certificate_is_renewed_and_copied_as_a_leaf_of_its_ca(tmp_path: Path, style: str) -> None:
     case = CASES[f"{style}, valid"]

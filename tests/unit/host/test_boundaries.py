@@ -7,6 +7,8 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from scaler.gateways import host_sources
 from tests.pythons import HOST_PYTHON
 
@@ -68,6 +70,7 @@ def test_each_operation_is_in_the_package_that_its_call_uses() -> None:
         assert hasattr(importlib.import_module(f"scaler.host.{package}.{call[2]}"), call[3]), path
 
 
+@pytest.mark.long
 def test_each_module_loads_with_only_the_sources_that_are_sent() -> None:
     forget = 'for name in [name for name in sys.modules if name.startswith("scaler")]: del sys.modules[name]\n'
     program = ""

@@ -79,6 +79,7 @@ def test_the_webhooks_of_an_api_server_stay(tmp_path: Path) -> None:
     assert move(tmp_path, text, service="kube-apiserver", master=True) == text
 
 
+@pytest.mark.long
 def test_only_the_server_of_this_cluster_changes_however_the_file_is_written(tmp_path: Path) -> None:
     choose, old = random.Random(7), "https://10.0.0.1:6443"  # noqa: S311 - test data
     for _ in range(60):

@@ -54,6 +54,7 @@ def test_a_database_shows_its_cluster_without_deleted_objects(tmp_path: Path) ->
     assert DataSummary.model_validate(summarize(str(path))) == found.model_copy(update={"revision": 10**14})
 
 
+@pytest.mark.long
 def test_a_damaged_database_is_read_or_refused(tmp_path: Path) -> None:
     path = tmp_path / "db"
     used = [at for at in range(len(DATABASE)) if any(DATABASE[max(0, at - 7) : at + 1])]

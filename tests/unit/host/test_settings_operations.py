@@ -57,6 +57,7 @@ def worker(tmp_path: Path) -> Worker:
     return Worker(tmp_path)
 
 
+@pytest.mark.long
 def test_changed_created_and_deleted_files_are_restored_with_their_records(worker: Worker) -> None:
     receipt = records.load(str(worker.receipt))
     created = worker.root / "etc/new.conf"
@@ -85,6 +86,7 @@ def test_a_deletion_does_not_hide_an_edit_on_a_host_of_an_earlier_release(worker
     assert records.unedited_names(str(worker.config), worker.records) == []
 
 
+@pytest.mark.long
 def test_a_second_run_keeps_the_first_files_and_finishes_the_first_restarts(worker: Worker) -> None:
     state = worker.write("cpu_manager_state")
     worker.keep({worker.config: "bad"}, state=(str(state),))

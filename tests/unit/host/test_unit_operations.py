@@ -79,6 +79,7 @@ def test_kills_an_api_server_that_has_closed_its_port(
     assert f"reset-failed {APISERVER}" in sandbox.calls()
 
 
+@pytest.mark.long
 def test_spares_an_api_server_that_still_listens(tmp_path: Path) -> None:
     with (
         socket.create_server(("127.0.0.1", 0)) as server,
@@ -88,6 +89,7 @@ def test_spares_an_api_server_that_still_listens(tmp_path: Path) -> None:
         assert listener.poll() is None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("name", "factor"), [("etcd", 1), ("kube-apiserver", 100)])
 def test_spares_etcd_and_a_process_within_the_scaled_grace_period(
     tmp_path: Path, process: subprocess.Popen[bytes], name: str, factor: int

@@ -88,6 +88,7 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Site:
     return Site(tmp_path)
 
 
+@pytest.mark.long
 def test_files_leave_this_machine_once_for_many_hosts(site: Site) -> None:
     count = 2 * FAN_OUT
     assert site.transfer(count) == []
@@ -95,6 +96,7 @@ def test_files_leave_this_machine_once_for_many_hosts(site: Site) -> None:
     assert (site.copies_sent, site.last.downloaded.done) == (1, (count - 1) * site.last.sent.done)
 
 
+@pytest.mark.long
 def test_a_running_worker_serves_one_host_and_this_machine_sends_nothing(site: Site) -> None:
     site.install("w1", **CONTENTS)
     assert site.transfer(3, worker=True) == []
@@ -137,6 +139,7 @@ def test_the_right_files_arrive_although_the_worker_fails(site: Site, fault: str
     assert site.copies_sent == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["dies half-way", "serves a wrong file"])
 def test_the_right_files_arrive_although_each_new_host_fails_as_a_source(site: Site, fault: str) -> None:
     site.ssh.replaced = {f"n{number}": {SEND: FAULTS[fault]} for number in range(1, 7)}

@@ -97,6 +97,7 @@ def test_each_run_applies_the_number(machines: Controllers, job: Job, size: str,
         assert (job(f"workers: {size}", "guards: {max_change: 2}").message, workers(machines)) == ("", expected)
 
 
+@pytest.mark.long
 def test_a_retry_adds_only_the_missing_worker(machines: Controllers, job: Job) -> None:
     let_only_w6_join(machines)
     job.after_first = machines.fakes.playbooks.fails.clear
@@ -112,6 +113,7 @@ def test_a_retry_removes_only_the_remaining_worker(machines: Controllers, job: J
     assert (record.ran[0].exit_code, record.message, workers(machines)) == (2, "", 3)
 
 
+@pytest.mark.long
 def test_a_retry_keeps_the_workers_that_a_person_added(machines: Controllers, job: Job) -> None:
     let_only_w6_join(machines)
 
@@ -123,6 +125,7 @@ def test_a_retry_keeps_the_workers_that_a_person_added(machines: Controllers, jo
     assert (job("workers: +2", RETRY).message, workers(machines)) == ("", 8)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("machine", ["first", "second"])
 @pytest.mark.parametrize(("size", "step", "expected"), [("+2", "worker_installed", 7), ("-2", "nodes_drained", 3)])
 def test_a_resumed_run_is_the_whole_change(
@@ -144,6 +147,7 @@ def test_a_job_is_refused_while_the_runs_of_other_machines_are_unknown(machines:
     assert (record.result, record.ran) == ("refused", ())
 
 
+@pytest.mark.long
 def test_runs_resume_adds_only_the_planned_workers(machines: Controllers) -> None:
     let_only_w6_join(machines)
     run = machines.scaler("scale", "--workers", "+2", "--yes", exit_code=2)["data"]["run"]
@@ -151,6 +155,7 @@ def test_runs_resume_adds_only_the_planned_workers(machines: Controllers) -> Non
     assert (machines.scaler("runs", "resume", run, "--yes")["data"]["added"], workers(machines)) == (["w9"], 7)
 
 
+@pytest.mark.long
 def test_a_job_that_was_killed_after_its_command_does_not_repeat_it(machines: Controllers, job: Job) -> None:
     job.after_first = kill
     with pytest.raises(PowerCutError):
@@ -159,6 +164,7 @@ def test_a_job_that_was_killed_after_its_command_does_not_repeat_it(machines: Co
     assert (job("workers: +2").message, workers(machines)) == ("", 9)
 
 
+@pytest.mark.long
 def test_the_hint_after_a_partial_success_has_the_absolute_size(machines: Controllers) -> None:
     let_only_w6_join(machines)
     error = machines.scaler("scale", "--workers", "+2", "--yes", exit_code=2)["error"]

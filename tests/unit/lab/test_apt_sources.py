@@ -102,6 +102,7 @@ def test_ubuntu_takes_a_debian_mirror_of_its_sources(ubuntu: Path, release: str)
     assert sources(ubuntu, release) == [Source("http://mirror.test/debian", (release,), ("main",))]
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not (shutil.which("mmdebstrap") and apt.KEYRING.exists()), reason="mmdebstrap is not installed")
 def test_without_one_it_takes_the_default_mirror_with_debians_keys(ubuntu: Path) -> None:
     first, *_ = sources(ubuntu)

@@ -36,6 +36,7 @@ def pki(tmp_path: Path) -> Pki:
     return Pki(tmp_path)
 
 
+@pytest.mark.long
 def test_a_host_reaches_the_api_through_a_certificate_of_such_a_ca(pki: Pki) -> None:
     with serving(pki) as port:
         result = host_script.run(STRICT_HOST, HERE, "probe.reach", {"endpoint": f"127.0.0.1:{port}", "ca": pki.ca})

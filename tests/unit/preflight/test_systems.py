@@ -217,6 +217,7 @@ def test_the_probe_requests_images_from_the_mirrors(httpserver: HTTPServer) -> N
     assert [pull.status for pull in pulls(ThisMachine(), registry_mirrors=mirrors)] == [200, 200]
 
 
+@pytest.mark.long
 def test_the_probe_logs_in_at_the_proxy_and_shows_no_password(httpserver: HTTPServer) -> None:
     login = {"Proxy-Authorization": f"Basic {base64.b64encode(b'ops:s3cret@%x').decode()}"}
     httpserver.expect_request("/v2/pause/manifests/1", headers=login).respond_with_json({})

@@ -104,6 +104,7 @@ def test_every_long_test_is_in_exactly_one_part() -> None:
     assert names.isdisjoint(part.name for part in found if len(part.files) > 1)
 
 
+@pytest.mark.long
 def test_two_parts_run_at_once_in_two_labs_and_none_beside_one_that_is_alone(checkout: Checkout) -> None:
     checkout.add("a", marks=f"{LONG}, {ALONE}")
     checkout.add("b", "wait_for('start c')")
@@ -115,6 +116,7 @@ def test_two_parts_run_at_once_in_two_labs_and_none_beside_one_that_is_alone(che
     assert len({lab for _, name, _, lab in checkout.noted() if name != "a"}) == 2
 
 
+@pytest.mark.long
 def test_merged_files_share_a_process_and_only_those_that_failed_run_again(checkout: Checkout) -> None:
     checkout.add("status", "pytest.skip()")
     checkout.add("verify", "assert False")
@@ -126,6 +128,7 @@ def test_merged_files_share_a_process_and_only_those_that_failed_run_again(check
     assert (checkout.long("status", "--again").status, checkout.started()) == (0, ["status"])
 
 
+@pytest.mark.long
 def test_the_store_is_filled_only_for_a_waiting_test_that_needs_it(checkout: Checkout, tmp_path: Path) -> None:
     checkout.add("a")
     (checkout.root / "tests/lab").rename(checkout.root / "tests/life")
@@ -138,6 +141,7 @@ def test_the_store_is_filled_only_for_a_waiting_test_that_needs_it(checkout: Che
     assert (checkout.long(f"--fill-store=touch {filled}").status, filled.exists()) == (0, True)
 
 
+@pytest.mark.long
 def test_results_of_earlier_commits_count_only_with_since(checkout: Checkout) -> None:
     checkout.add("a")
     checkout.add("b", "assert False")
@@ -151,6 +155,7 @@ def test_results_of_earlier_commits_count_only_with_since(checkout: Checkout) ->
     assert [row[2] for row in rows(done).values()] == [first[:8], second[:8]]
 
 
+@pytest.mark.long
 def test_results_with_uncommitted_changes_are_not_remembered(checkout: Checkout) -> None:
     checkout.add("a", "assert False")
     checkout.commit()
@@ -160,6 +165,7 @@ def test_results_with_uncommitted_changes_are_not_remembered(checkout: Checkout)
     assert rows(checkout.long("--jobs=0"))["a"][-1] == "not run"
 
 
+@pytest.mark.long
 def test_a_file_whose_process_dies_has_not_passed_and_earlier_files_are_kept(checkout: Checkout) -> None:
     checkout.add("benchmark")
     checkout.add("status", "assert 1 + 1 == 3")
@@ -182,6 +188,7 @@ def test_unknown_parts_and_commits_are_refused_before_anything_runs(
     assert named in done.err
 
 
+@pytest.mark.long
 def test_only_the_marked_test_of_a_file_runs_alone(checkout: Checkout) -> None:
     checkout.add("a", "wait_for('start b')", more=f"@{ALONE}\ndef test_alone(): note('alone')")
     checkout.add("b", "wait_for('start a')")
@@ -198,6 +205,7 @@ def test_third(layout): note(layout + "3")
 """
 
 
+@pytest.mark.long
 def test_a_failed_test_runs_again_with_only_those_before_it_on_its_cluster(checkout: Checkout) -> None:
     checkout.add("a", more=SEQUENCES)
     checkout.commit()
@@ -206,6 +214,7 @@ def test_a_failed_test_runs_again_with_only_those_before_it_on_its_cluster(check
     assert (done.status, checkout.started(), checkout.words(), rows(done)["a"][0]) == (1, [], ["z1", "z2"], "9")
 
 
+@pytest.mark.long
 def test_layouts_take_turns_and_one_that_failed_stays(checkout: Checkout) -> None:
     checkout.add("a", marks=f"{LONG}, pytest.mark.rotating('layout')", more=SEQUENCES)
     checkout.commit()
@@ -216,6 +225,7 @@ def test_layouts_take_turns_and_one_that_failed_stays(checkout: Checkout) -> Non
     assert (checkout.long("--turn=4").status, checkout.words()) == (1, ["z1", "z2"])
 
 
+@pytest.mark.long
 def test_virtual_machines_run_only_on_request(checkout: Checkout) -> None:
     checkout.add("a")
     checkout.add("machines")

@@ -142,6 +142,7 @@ def test_explicit_commands_work_without_evidence(machines: Controllers) -> None:
     assert (review(machines).lines, "n1" in machines.kube.of("Node")) == ([], True)
 
 
+@pytest.mark.long
 def test_explicit_commands_work_for_a_master(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plane = FakeControlPlane(tmp_path, "m4", masters=3)
     machines = Controllers(tmp_path, monkeypatch, plane.session)

@@ -214,6 +214,7 @@ def test_a_failed_restart_is_reported_and_continued(tmp_path: Path) -> None:
     assert ({len(each) for each in cluster.started.values()}, cluster.problems()) == ({2}, [])
 
 
+@pytest.mark.long
 def test_if_no_pod_can_start_only_one_node_is_affected(tmp_path: Path) -> None:
     cluster = WithCalico(tmp_path, urls("m1 m2 m3"), masters=3)
     cluster.broken = set(cluster.machines)
@@ -270,6 +271,7 @@ def test_the_plan_counts_each_restart(tmp_path: Path, command: str, size: int, l
     assert sum(map(int, re.findall(r"\d+", announced))) == restarts
 
 
+@pytest.mark.long
 def test_the_result_has_the_command_that_updates_calicoctl(tmp_path: Path) -> None:
     cluster, config = WithCalico(tmp_path, urls("m1"), "m2", "m3", masters=1), tmp_path / "calicoctl.cfg"
     text = "spec:\n  etcdEndpoints: {}\n  etcdKeyFile: /key.pem\n"

@@ -199,6 +199,7 @@ def test_add_master_resumes_while_an_api_server_is_disabled(number: int, place: 
     assert_resumes(third, [("on-hosts", number)], place)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("loadbalancer", ["haproxy", pytest.param("nginx", marks=pytest.mark.long)])
 def test_a_master_that_a_killed_run_disabled_is_enabled_before_the_next_is_disabled(
     loadbalancer: str, place: Callable[[], Path]
@@ -221,6 +222,7 @@ KILLS = st.one_of(
 )
 
 
+@pytest.mark.long
 @given(kills=st.lists(KILLS, min_size=1, max_size=3))
 @settings(max_examples=6)
 def test_add_master_resumes_however_often_it_is_killed(kills: list[tuple[str, int]]) -> None:

@@ -181,6 +181,7 @@ def test_a_node_that_the_earlier_run_may_have_uncordoned_is_not_removed(
     assert unfinished() == [outcome.run]
 
 
+@pytest.mark.long
 def test_a_resumed_replacement_that_fails_lets_the_old_master_serve_again(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -201,6 +202,7 @@ def test_a_resumed_replacement_that_fails_lets_the_old_master_serve_again(
     assert there.outages == []
 
 
+@pytest.mark.long
 def test_a_resume_that_could_undo_nothing_is_unfinished_like_the_earlier_run(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -282,6 +284,7 @@ def test_tokens_and_namespaces_of_all_runs_are_deleted(live: FakeSession) -> Non
     assert verification_namespace(first.name) not in live.fakes.kube.of("Namespace")
 
 
+@pytest.mark.long
 @given(steps=st.lists(st.sampled_from((*REHEARSAL, *MEMBER, *SERVICE)), min_size=2, max_size=4))
 @settings(max_examples=6)
 def test_after_any_number_of_kills_a_rollback_leaves_nothing_or_a_voting_member(steps: list[str]) -> None:

@@ -70,6 +70,7 @@ def test_three_unreachable_hosts_refuse_the_change_and_are_named(fifty: FakeSess
     assert opened(fifty) == {"m1", "w1"}
 
 
+@pytest.mark.long
 def test_keep_going_adds_forty_seven_hosts_if_three_are_unreachable(fifty: FakeSession) -> None:
     for name in AWAY:
         fifty.fakes.ssh.machines[name].unreachable = True
@@ -86,6 +87,7 @@ def test_keep_going_adds_forty_seven_hosts_if_three_are_unreachable(fifty: FakeS
     assert "run the same command again" in error.hint
 
 
+@pytest.mark.long
 def test_three_hosts_that_fail_during_the_join_do_not_stop_the_others(live: FakeSession) -> None:
     def dies(playbook: str, name: str) -> str:
         if playbook != "worker_install.yml" or name not in AWAY:
@@ -101,6 +103,7 @@ def test_three_hosts_that_fail_during_the_join_do_not_stop_the_others(live: Fake
     assert not opened(live) & AWAY
 
 
+@pytest.mark.long
 def test_a_host_that_is_ready_too_late_is_reported_and_the_others_join(live: FakeSession) -> None:
     live.kubelets.ready = lambda name, _: name != "n9"
     run = ran(live)
@@ -111,12 +114,14 @@ def test_a_host_that_is_ready_too_late_is_reported_and_the_others_join(live: Fak
     assert run.seconds["kubelet_joined"] < JOIN_SECONDS + 5
 
 
+@pytest.mark.long
 def test_a_slow_host_that_is_ready_in_time_joins(live: FakeSession) -> None:
     live.kubelets.ready = lambda name, seconds: name != "n9" or seconds > 60
     run = ran(live)
     assert (len(run.succeeded), run.failed) == (12, {})
 
 
+@pytest.mark.long
 def test_results_that_were_lost_for_some_are_read_from_those_hosts(live: FakeSession) -> None:
     tries: list[str] = []
 

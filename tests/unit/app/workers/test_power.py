@@ -35,6 +35,7 @@ def test_a_running_host_is_taken_first_and_a_silent_one_last(site: Site) -> None
     assert [host["name"] for host in scaler("scale --workers +3 --plan")[1]["plan"]["hosts"]] == ["s3", "s2", "s1"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fault", "cause"), [({"boots": False}, "120 s"), ({"ignores": True}, "60 s"), ({"refuses": True}, "409")]
 )
@@ -46,6 +47,7 @@ def test_a_host_that_does_not_boot_is_replaced_and_named(site: Site, fault: dict
     assert history.unfinished(history.runs("prod")) == []
 
 
+@pytest.mark.long
 def test_without_a_replacement_the_result_is_partial(site: Site) -> None:
     site.servers["s1"].boots = site.servers["s3"].boots = False
     code, data = scaler("scale --workers +2 --yes")

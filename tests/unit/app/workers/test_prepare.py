@@ -69,6 +69,7 @@ def test_a_replacement_is_prepared_first() -> None:
     assert steps(scaler("replace-node n1 s1 --prepare --plan")[1])[0] == "hosts_prepared"
 
 
+@pytest.mark.long
 def test_the_variable_prepares_a_host_that_was_off(site: Site) -> None:  # noqa: F811
     facts, known = make_fresh(site.live.fakes.ssh, "s2"), site.live.cluster
     site.live.cluster = known.model_copy(update={"settings": known.settings.model_copy(update={"prepare_hosts": True})})
@@ -99,6 +100,7 @@ def test_a_host_whose_preparation_fails_or_has_no_effect_gets_no_node(
     assert (code, data["failed"], "s1" in site.live.fakes.kube.of("Node")) == (9, {"s1": naming(*words)}, False)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", ["add-master m4 --allow-even", "replace-master m3 m4"])
 def test_a_master_is_prepared_before_all_else(there: FakeControlPlane, command: str) -> None:  # noqa: F811
     facts = make_fresh(there.fakes.ssh, "m4")

@@ -94,9 +94,9 @@ def assert_settled(managed: Managed, pool: str) -> None:
     assert unfinished() == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("then", ["resume", "rollback"])
 @pytest.mark.parametrize("what", PLANS)
-@pytest.mark.sampled(every=2)
 def test_a_killed_replacement_ends_well(what: str, then: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     last_write = {"pool": ("delete", "web"), "node": ("remove-instances", "web")}[what]
     for number in count(1):
@@ -120,6 +120,7 @@ def test_a_killed_replacement_ends_well(what: str, then: str, tmp_path: Path, mo
     assert number > 30
 
 
+@pytest.mark.long
 def test_a_killed_rollback_is_continued(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in count(1):
         managed = cluster(tmp_path / str(number), monkeypatch)

@@ -73,6 +73,7 @@ def test_the_kills_cover_all_events(uninterrupted: tuple[dict[str, Any], int]) -
     assert uninterrupted[1] == EVENTS
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("number", NUMBERS)
 def test_another_machine_finishes_add_master(
     plane: FakeControlPlane, machines: Controllers, uninterrupted: tuple[dict[str, Any], int], number: int
@@ -87,6 +88,7 @@ def test_another_machine_finishes_add_master(
         assert machines.runs("--unfinished") == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("number", NUMBERS)
 def test_another_machine_rolls_add_master_back_unless_a_host_votes(
     plane: FakeControlPlane, machines: Controllers, uninterrupted: tuple[dict[str, Any], int], number: int
@@ -117,6 +119,7 @@ def test_a_third_machine_rolls_back_what_two_others_began(plane: FakeControlPlan
     assert (plane.etcd.learners, plane.machines["m2"].files, machines.runs("--unfinished")) == ([], {}, [])
 
 
+@pytest.mark.long
 def test_the_original_command_accepts_the_learner_of_another_machine(
     plane: FakeControlPlane, machines: Controllers
 ) -> None:

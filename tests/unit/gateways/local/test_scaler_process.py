@@ -69,6 +69,7 @@ def test_a_killed_command_is_reported_with_the_signal(commands: Commands) -> Non
     assert (result.exit_code, result.message) == (-signal.SIGKILL, naming("signal 9"))
 
 
+@pytest.mark.long
 def test_a_command_stops_gracefully_after_its_timeout(commands: Commands, tmp_path: Path) -> None:
     result = commands.run(["slow", str(tmp_path / "began")], seconds=3)
     assert (result.exit_code, result.late, result.message) == (10, True, "stopped in order")
@@ -94,6 +95,7 @@ def test_other_output_is_no_envelope(out: str) -> None:
     assert scaler_process.envelope(out) is None
 
 
+@pytest.mark.long
 def test_a_process_runs_this_scaler_and_returns_its_envelope() -> None:
     result = ScalerProcess(["runs", "list", "--cluster", "/nowhere", "--output", "json"]).wait()
     assert result.envelope is not None

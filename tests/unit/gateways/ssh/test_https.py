@@ -105,6 +105,7 @@ def test_an_error_response_is_reported_with_its_status(port: int) -> None:
     assert send(to(port, "/healthz")) == [https.HttpResponse(status=404, error="HTTP 404")]
 
 
+@pytest.mark.long
 def test_a_refused_connection_differs_from_a_timeout(port: int) -> None:
     (closed,) = free(1)
     responses = send(to(closed), to(port, "/slow"), seconds=0.5)
@@ -169,6 +170,7 @@ def test_a_member_of_etcd_that_asks_meanwhile_is_answered_and_does_not_count(pki
         assert heard.result() == [("127.0.0.1", port)]
 
 
+@pytest.mark.long
 def test_a_port_that_another_listener_still_has_is_waited_for(pki: Path) -> None:
     (port,) = free(1)
     with ThreadPoolExecutor(2) as pool:
@@ -180,6 +182,7 @@ def test_a_port_that_another_listener_still_has_is_waited_for(pki: Path) -> None
         assert second.result() == [("127.0.0.1", port)]
 
 
+@pytest.mark.long
 def test_a_client_of_another_ca_does_not_count(pki: Path) -> None:
     (port,) = free(1)
     with ThreadPoolExecutor(1) as pool:

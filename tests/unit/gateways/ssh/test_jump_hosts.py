@@ -106,6 +106,7 @@ def test_a_connection_that_is_lost_as_a_channel_opens_is_opened_again(
     assert len(jump.connections) == 2
 
 
+@pytest.mark.long
 def test_a_connection_that_hangs_is_not_used_again(
     ssh: ParamikoSsh, jump: JumpHost, target: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -75,6 +75,7 @@ def test_a_file_arrives_for_root_only_with_progress(ssh: ParamikoSsh, host: Host
     assert naming("w1", "2 of 3 MB") in messages
 
 
+@pytest.mark.long
 def test_a_copy_between_hosts_is_not_held_in_memory(ssh: ParamikoSsh, host: Host, source: Path, target: Path) -> None:
     content = CONTENT * 7
     source.write_bytes(content)

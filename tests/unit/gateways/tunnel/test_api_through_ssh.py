@@ -192,6 +192,7 @@ def test_a_refused_key_is_not_tried_again_and_again(site: PrivateSite) -> None:
     assert bastion.log.read_text().count("Connection from") == 1
 
 
+@pytest.mark.long
 def test_parallel_requests_share_one_login_and_leave_nothing_open(site: PrivateSite) -> None:
     master = site.sshd("m1")
     session = site.session(master)
@@ -231,6 +232,7 @@ def test_the_endpoint_may_have_a_name_that_only_the_site_resolves(site: PrivateS
     assert master.logins == 1
 
 
+@pytest.mark.long
 def test_further_servers_do_not_wait_for_a_firewall_that_drops(
     site: PrivateSite, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -41,6 +41,7 @@ def behind_bastion(site: PrivateSite, fault: str) -> Session:
     return session
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ADVICE)
 def test_only_the_first_request_waits_and_the_cause_comes_first(
     site: PrivateSite, monkeypatch: pytest.MonkeyPatch, fault: str

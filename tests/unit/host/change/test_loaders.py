@@ -84,6 +84,7 @@ def test_a_join_sets_its_sysctls_beside_a_bad_file(node: Node) -> None:
     assert node.values() == ["1", "1000"]
 
 
+@pytest.mark.long
 def test_a_later_file_wins_as_at_boot_but_does_not_stop_forwarding(node: Node) -> None:
     node.write("etc/sysctl.d/99-site.conf", f"{BAD}net/core/somaxconn=2000\nnet.ipv4.ip_forward=0\n")
     assert (node.restart("systemd-sysctl"), node.values()) == ("", ["1", "2000"])

@@ -62,6 +62,7 @@ def test_a_path_that_is_not_there_is_measured_where_it_would_be() -> None:
     assert spaces["/var/lib/kubelet/not/there"].free > 0
 
 
+@pytest.mark.long
 def test_leftovers_are_files_and_directories_with_something_in_them(tmp_path: Any) -> None:
     (tmp_path / "empty").mkdir()
     (tmp_path / "full").mkdir()
@@ -70,6 +71,7 @@ def test_leftovers_are_files_and_directories_with_something_in_them(tmp_path: An
     assert probe(leftovers=request).leftovers == tuple(request[1:3])
 
 
+@pytest.mark.long
 def test_a_ca_is_identified_by_the_digest_of_its_file(tmp_path: Any) -> None:
     placed = tmp_path / "ca.crt"
     placed.write_bytes(b"-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE-----\n")
@@ -107,6 +109,7 @@ class Api(BaseHTTPRequestHandler):
         """Say nothing."""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("status", "body", "version"),
     [

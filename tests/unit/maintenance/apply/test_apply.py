@@ -108,6 +108,7 @@ def after_each_round(monkeypatch: pytest.MonkeyPatch, act: Callable[[], object])
     monkeypatch.setattr(Change, "run_round", run_and_act)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("shape", ["one master"])
 def test_all_rounds_are_shown_and_confirmed_once(life: Life, monkeypatch: pytest.MonkeyPatch) -> None:
     written = move(life.cluster, w4="workers", m2=MASTER, m3=MASTER, lb3="loadbalancers")
@@ -125,6 +126,7 @@ def test_all_rounds_are_shown_and_confirmed_once(life: Life, monkeypatch: pytest
     assert life.run("apply --check").code == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("shape", "edit", "rounds"),
     [
@@ -151,6 +153,7 @@ def test_hosts_are_added_before_others_are_removed(life: Life, edit: dict[str, s
     assert_applied(life, written)
 
 
+@pytest.mark.long
 def test_a_new_flag_reaches_the_masters_that_stay_before_one_is_swapped(life: Life) -> None:
     cluster = life.cluster
     cluster.role_variables["all"] = {"kube_apiserver_extra_args": {"max-requests-inflight": "4321"}}
@@ -164,6 +167,7 @@ def test_a_new_flag_reaches_the_masters_that_stay_before_one_is_swapped(life: Li
     assert_applied(life, written)
 
 
+@pytest.mark.long
 def test_only_hosts_on_standby_are_removed_and_only_with_prune(life: Life) -> None:
     move(life.cluster, w1="standby", w2="")
     error = life.run("apply --check").error
@@ -201,6 +205,7 @@ def test_a_master_that_is_listed_as_a_worker_is_not_removed(life: Life) -> None:
     assert (result.code, result.data["skipped"]) == (2, {"m3": naming("standby")})
 
 
+@pytest.mark.long
 def test_the_limits_of_a_pool_hold_for_the_result(life: Life) -> None:
     set_variables(life, pools={"web": MachinePool(min=3, max=3)})
     move(life.cluster, w1="standby")
@@ -210,6 +215,7 @@ def test_the_limits_of_a_pool_hold_for_the_result(life: Life) -> None:
     assert life.run("apply --prune --plan").code == 0
 
 
+@pytest.mark.long
 def test_later_rounds_are_checked_before_the_first_change(life: Life, monkeypatch: pytest.MonkeyPatch) -> None:
     life.cluster.scheduler.scale(3 * CPUS)
     move(life.cluster, lb3="loadbalancers", w1="standby")
@@ -221,6 +227,7 @@ def test_later_rounds_are_checked_before_the_first_change(life: Life, monkeypatc
     assert (result.code, result.error["message"]) == (4, naming("w4", "systemd"))
 
 
+@pytest.mark.long
 def test_a_new_worker_that_is_off_holds_back_only_the_removals(life: Life) -> None:
     written = move(life.cluster, w4="workers", lb3="loadbalancers", w1="standby")
     life.power_off("w4")
@@ -232,6 +239,7 @@ def test_a_new_worker_that_is_off_holds_back_only_the_removals(life: Life) -> No
     assert_applied(life, written)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["w1", "m1", "lb1"])
 def test_a_host_that_is_off_is_not_missing(life: Life, name: str) -> None:
     life.power_off(name)
@@ -241,6 +249,7 @@ def test_a_host_that_is_off_is_not_missing(life: Life, name: str) -> None:
     assert (result.code, rounds_of(result), list(result.data["skipped"])) == (2, ["add-node w4"], [name])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("lost", "new"), [("w1", {"w4": "workers"}), ("m1", {"m4": MASTER}), ("lb1", {})])
 def test_a_lost_host_is_removed_only_by_the_printed_command(life: Life, lost: str, new: dict[str, str]) -> None:
     life.power_off(lost)
@@ -254,6 +263,7 @@ def test_a_lost_host_is_removed_only_by_the_printed_command(life: Life, lost: st
     assert list(truth.faults(life.cluster)) == []
 
 
+@pytest.mark.long
 def test_nothing_is_removed_after_a_failed_join(life: Life) -> None:
     written = move(life.cluster, w4="workers", w1="standby")
     life.cluster.fakes.playbooks.fail = lambda playbook, _: "disk full" if playbook == "worker_install.yml" else ""
@@ -263,6 +273,7 @@ def test_nothing_is_removed_after_a_failed_join(life: Life) -> None:
     assert (life.cluster.directory / "hosts.yml").read_text() == written
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("shape", ["one master"])
 def test_a_load_balancer_that_was_off_gets_the_new_masters_in_the_next_run(life: Life) -> None:
     life.power_off("lb2")
@@ -296,6 +307,7 @@ def test_a_removed_load_balancer_may_be_off_and_stay_a_peer(life: Life) -> None:
     assert life.run("apply --check").code == 0
 
 
+@pytest.mark.long
 def test_deleted_nodes_are_registered_again(life: Life) -> None:
     life.delete_node("m2")
     life.delete_node("w2")
@@ -303,7 +315,7 @@ def test_deleted_nodes_are_registered_again(life: Life) -> None:
     assert list(truth.faults(life.cluster)) == []
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["apply", "resume"])
 @pytest.mark.parametrize(
     ("shape", "edit", "step"),
@@ -334,6 +346,7 @@ def test_a_killed_round_is_finished(life: Life, edit: dict[str, str], step: str,
     assert_applied(life, written)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("edit", "before", "step"),
     [
@@ -357,6 +370,7 @@ def test_another_machine_rolls_a_killed_round_back(life: Life, edit: dict[str, s
     assert_applied(life, reverted)
 
 
+@pytest.mark.long
 def test_the_unfinished_run_of_another_command_is_not_reversed(life: Life) -> None:
     life.kill("remove-node w1", Moment("nodes_deleted", 99))
     (run,) = life.controller.plans
@@ -365,6 +379,7 @@ def test_the_unfinished_run_of_another_command_is_not_reversed(life: Life) -> No
     assert (result.code, result.data["runs"], result.data["skipped"]) == (2, [], {"w1": naming(run)})
 
 
+@pytest.mark.long
 def test_the_digest_covers_the_machines_of_later_rounds(life: Life) -> None:
     move(life.cluster, lb3="loadbalancers", w4="workers", w1="standby")
     expect = "--expect " + life.run("apply --plan").data["digest"]
@@ -375,6 +390,7 @@ def test_the_digest_covers_the_machines_of_later_rounds(life: Life) -> None:
     assert life.run(f"apply {expect}").data["added"] == ["lb3", "w4"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("what", ["inventory", "machine"])
 def test_a_change_after_the_confirmation_stops_later_rounds(
     life: Life, monkeypatch: pytest.MonkeyPatch, what: str
@@ -390,6 +406,7 @@ def test_a_change_after_the_confirmation_stops_later_rounds(
     assert cluster.kube.of("Node").keys() & {"w1", "w4"} == {"w1"}
 
 
+@pytest.mark.long
 def test_one_commit_has_the_edited_hosts_and_variables(life: Life) -> None:
     def git(*words: str) -> str:
         command = ["git", "-c", "user.name=ops", "-c", "user.email=ops@localhost", *words]
@@ -416,6 +433,7 @@ def test_a_managed_cluster_is_refused(tmp_path: Path, monkeypatch: pytest.Monkey
     assert CliRunner().invoke(app, ["apply", "--cluster", str(tmp_path)]).exit_code == 20
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("shape", ["one master"])
 def test_init_takes_the_first_master_and_refuses_a_cluster_that_has_grown(life: Life) -> None:
     move(life.cluster, m2=MASTER, m3=MASTER)
@@ -427,6 +445,7 @@ def test_init_takes_the_first_master_and_refuses_a_cluster_that_has_grown(life: 
     assert (refused.code, refused.error["message"]) == (3, naming("m2", "m3"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("shape", ["one master"])
 def test_allow_pending_lets_a_new_taint_evict_pods(life: Life) -> None:
     set_variables(life, pools={"web": MachinePool.model_validate({"taints": ["only=batch:NoExecute"]})})
@@ -440,6 +459,7 @@ def test_allow_pending_lets_a_new_taint_evict_pods(life: Life) -> None:
     assert [pod["spec"].get("nodeName") or "" for pod in web_pods] == ["", "", ""]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("shape", [EXTERNAL])
 def test_a_postponed_restart_for_a_new_member_is_a_difference(life: Life) -> None:
     assert life.run("remove-master m2").code == 0

@@ -78,6 +78,7 @@ def check() -> int:
     return int(run_json("apply", "--check")["exit_code"])
 
 
+@pytest.mark.long
 def test_archives_and_plugins_are_rolled_back_after_a_failed_import_and_follow_later(cluster: WholeCluster) -> None:
     files = cluster.files_on_hosts
     change_settings(cluster, images=[ARCHIVE], pause_image="pause:3.10", cni_plugins_version="1.5.0")
@@ -92,6 +93,7 @@ def test_archives_and_plugins_are_rolled_back_after_a_failed_import_and_follow_l
     assert (files.log[-2:], check()) == (["w3 containerd", "w3 scaler-images"], 0)
 
 
+@pytest.mark.long
 def test_name_servers_follow_once_the_inventory_sets_them(cluster: WholeCluster) -> None:
     dns = CoreDns(cluster)
     assert (check(), printed_plan("--verbose")) == (0, naming(OLD, "coredns_forward"))
@@ -145,6 +147,7 @@ def test_another_image_of_coredns_differs(cluster: WholeCluster, image: str, com
     assert (printed_plan(), check()) == (naming(command), DIFFERS)
 
 
+@pytest.mark.long
 def test_the_masters_taint_follows_the_inventory_but_an_edit_by_hand_is_kept(cluster: WholeCluster) -> None:
     def spec() -> Any:
         return cluster.kube.of("Node")["m1"]["spec"]

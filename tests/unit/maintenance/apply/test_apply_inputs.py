@@ -98,6 +98,7 @@ def test_the_digest_covers_what_a_new_host_gets(tmp_path: Path, name: str, text:
     assert run_json("apply", "--yes", "--expect", digest)["error"]["kind"] == "plan-changed"
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("live")
 def test_commit_names_the_files_that_it_leaves_out(tmp_path: Path) -> None:
     git(tmp_path, "init")
@@ -167,6 +168,7 @@ def test_a_fresh_host_needs_prepare(live: FakeSession) -> None:
     assert host_facts["swaps"] == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("shape", "groups"),
     [
@@ -186,6 +188,7 @@ def test_the_load_balancers_follow_a_swapped_master(
     assert run_json("apply", "--prune", "--yes")["data"]["runs"] == []
 
 
+@pytest.mark.long
 def test_the_first_master_gets_all_members_before_a_worker_has_a_load_balancer(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -72,6 +72,7 @@ def test_nothing_is_changed_if_nothing_is_due(build: Build) -> None:
     assert (renew()["run"], renew("--ca")["run"], cluster.files(), cluster.restarts) == (None, None, before, [])
 
 
+@pytest.mark.long
 def test_what_ends_in_a_week_is_renewed_with_the_same_key_and_names_and_without_an_outage(build: Build) -> None:
     cluster = build()
     cluster.end_in(7)
@@ -115,6 +116,7 @@ def test_only_the_named_host_is_changed(build: Build) -> None:
     assert (cluster.restarts, cluster.events[:1]) == ([("w1", "kubelet"), ("w1", "kube-proxy")], ["replace w1"])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("shape", [{}, {"masters": 1}, {"masters": 2, "etcd": 3}])
 def test_one_command_recovers_a_cluster_whose_certificates_have_all_expired(build: Build, shape: Any) -> None:
     cluster = build(**shape)
@@ -127,6 +129,7 @@ def test_one_command_recovers_a_cluster_whose_certificates_have_all_expired(buil
     assert leases[0] is False
 
 
+@pytest.mark.long
 def test_masters_that_serve_restart_one_at_a_time_although_the_administrator_is_locked_out(build: Build) -> None:
     cluster = build()
     cluster.end_in(-1)
@@ -141,6 +144,7 @@ def test_masters_that_serve_restart_one_at_a_time_although_the_administrator_is_
     assert min(each.not_valid_after_utc for each in cluster.in_use()) > cluster.now + timedelta(days=360)
 
 
+@pytest.mark.long
 def test_a_cluster_is_recovered_without_a_master_that_is_off(build: Build) -> None:
     cluster = build()
     cluster.end_in(-1)
@@ -154,6 +158,7 @@ def test_a_cluster_is_recovered_without_a_master_that_is_off(build: Build) -> No
     assert {host for host, _ in cluster.restarts} == {"m3"}
 
 
+@pytest.mark.long
 def test_a_worker_that_is_off_is_named_and_gets_the_new_ca_later(build: Build) -> None:
     cluster = build()
     cluster.end_in(20, cas=True)
@@ -191,6 +196,7 @@ def test_a_named_worker_that_is_off_is_no_success(build: Build) -> None:
     assert (result["exit_code"], result["error"]["message"]) == (2, naming("w1"))
 
 
+@pytest.mark.long
 def test_a_worker_that_is_lost_during_the_run_blocks_nothing(build: Build) -> None:
     cluster = build(reconnect_seconds=0)
     cluster.end_in(7)
@@ -204,6 +210,7 @@ def test_a_worker_that_is_lost_during_the_run_blocks_nothing(build: Build) -> No
     must_be_renewed(cluster)
 
 
+@pytest.mark.long
 def test_a_node_that_is_not_ready_is_a_warning_and_a_kubelet_that_does_not_answer_a_failure(build: Build) -> None:
     cluster = build(masters=1)
     cluster.fakes.kube.add_node("w1", address="10.0.0.41", ready=False)
@@ -231,6 +238,7 @@ def test_leaves_that_end_with_their_ca_are_not_renewed_every_night(build: Build)
     assert all("certs renew --ca" in each["reason"] for each in data["not_renewed"])
 
 
+@pytest.mark.long
 def test_an_expired_ca_is_refused_without_the_option_and_recovered_with_it(build: Build) -> None:
     cluster = build()
     cluster.end_in(-1, cas=True)
@@ -251,6 +259,7 @@ def test_etcd_is_not_restarted_if_that_could_cost_its_quorum(build: Build) -> No
     assert cluster.restarts == []
 
 
+@pytest.mark.long
 def test_the_key_of_a_master_is_used_and_what_has_no_key_is_named(build: Build) -> None:
     cluster = build(masters=1)
     cluster.end_in(7)
@@ -292,6 +301,7 @@ def test_a_process_is_restarted_whose_file_was_renewed_by_hand(build: Build) -> 
     assert cluster.restarts == [("w2", "kube-proxy")]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("failing", "argv"), [(("m2", "kube-apiserver"), ()), (("w1", "kubelet"), ("--ca", "--all"))])
 def test_a_failure_stops_the_run_and_a_rollback_restores_every_byte(build: Build, failing: Any, argv: Any) -> None:
     cluster = build()
@@ -349,6 +359,7 @@ def test_nothing_is_changed_with_a_wrong_clock_or_an_api_that_is_down_for_anothe
     assert cluster.restarts == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("days", "argv", "again", "stride"),
     [

@@ -37,6 +37,7 @@ def test_the_plan_shows_the_end_that_a_certificate_gets(cluster: DockerCluster, 
     assert f"{certificates_of(path)[0].not_valid_after_utc:%Y-%m-%d}" == new
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("argv", [("--within", "200d"), ("--all",), ("--ca",)])
 def test_a_restart_of_a_runtime_is_refused_with_a_command_that_allows_it(
     cluster: DockerCluster, argv: tuple[str, ...]
@@ -54,6 +55,7 @@ def test_a_restart_of_a_runtime_is_refused_with_a_command_that_allows_it(
     must_be_renewed(cluster)
 
 
+@pytest.mark.long
 def test_a_runtime_that_depends_on_no_restarted_service_blocks_nothing(cluster: DockerCluster) -> None:
     cluster.end_in(7, ["m1", "w1"])
     cluster.required = (("m1", "etcd"), ("w2", "kube-proxy"))

@@ -247,6 +247,7 @@ def test_a_failed_run_is_resumed(build: Build) -> None:
     assert (run_json("runs", "resume", run, "--yes")["exit_code"], plane.etcd.alarms) == (0, ())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("full", [False, True])
 def test_killed_at_each_event_the_same_command_finishes(
     build: Build, monkeypatch: pytest.MonkeyPatch, *, full: bool

@@ -105,6 +105,7 @@ def test_the_plan_states_the_restart_of_the_only_api_server_and_changes_nothing(
     assert state(cluster) == before
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("start", "argv", "new", "group", "former"),
     [
@@ -128,6 +129,7 @@ def test_three_masters_move_to_each_kind_of_endpoint(
     assert move(*argv)["run"] is None
 
 
+@pytest.mark.long
 def test_api_servers_that_do_not_reload_restart_out_of_the_load_balancer(build: Build) -> None:
     cluster = build(masters=2, **ONE_BALANCER)
     cluster.reloads = False
@@ -136,6 +138,7 @@ def test_api_servers_that_do_not_reload_restart_out_of_the_load_balancer(build: 
     assert [host for host, name in cluster.restarts if name == "kube-apiserver"] == ["m1", "m2"]
 
 
+@pytest.mark.long
 def test_hosts_that_were_off_are_moved_by_the_same_command(build: Build) -> None:
     """One of them has the old endpoint."""
     cluster = build(masters=3)
@@ -174,6 +177,7 @@ def half_moved(build: Build) -> MovingCluster:
     return cluster
 
 
+@pytest.mark.long
 def test_a_rollback_keeps_the_endpoint_while_a_moved_host_is_off(half_moved: MovingCluster) -> None:
     half_moved.power("w1", on=False)
     move(ok=False)
@@ -184,6 +188,7 @@ def test_a_rollback_keeps_the_endpoint_while_a_moved_host_is_off(half_moved: Mov
     assert (half_moved.servers("w1"), half_moved.balancers) == ({OLD}, {})
 
 
+@pytest.mark.long
 def test_a_rollback_keeps_the_endpoint_for_the_hosts_of_an_abandoned_run(half_moved: MovingCluster) -> None:
     change("runs", "abandon", *unfinished())
     move(ok=False)
@@ -191,6 +196,7 @@ def test_a_rollback_keeps_the_endpoint_for_the_hosts_of_an_abandoned_run(half_mo
     assert half_moved.cut_off() == []
 
 
+@pytest.mark.long
 def test_an_unfinished_move_blocks_another_goal_and_restarts_of_masters(half_moved: MovingCluster) -> None:
     before = state(half_moved)
     for argv in (["set-endpoint", "--address", SITE], ["certs", "renew", "--all"]):
@@ -198,6 +204,7 @@ def test_an_unfinished_move_blocks_another_goal_and_restarts_of_masters(half_mov
     assert state(half_moved) == before
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("command", "server"), [("resume", NEW), ("rollback", OLD)])
 def test_another_machine_continues_from_the_shared_journal(
     half_moved: MovingCluster, command: str, server: str
@@ -232,6 +239,7 @@ def test_a_single_request_of_scaler_is_no_client_and_hides_none(
     assert [each["message"] for each in findings if each["cause"] == "direct-api-client"] == [*map(naming, lasting)]
 
 
+@pytest.mark.long
 def test_status_names_the_command_for_a_node_that_was_left_out_and_is_not_ready(build: Build) -> None:
     cluster = build()
 
@@ -300,6 +308,7 @@ def call_at_each_event(monkeypatch: pytest.MonkeyPatch, tick: Callable[[], None]
     monkeypatch.setattr(endpoint, "write_files", write_files)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("then", ["resume", "again", "rollback"])
 @pytest.mark.parametrize(
     ("start", "stride"),
@@ -348,6 +357,7 @@ def test_killed_at_each_event_the_move_is_resumed_or_rolled_back(
     assert number > 30
 
 
+@pytest.mark.long
 def test_an_api_server_that_lacks_members_of_etcd_is_left_for_add_master(build: Build) -> None:
     cluster = build(masters=3)
     cluster.machines["m1"].lists = cluster.machines["m1"].lists[:1]
@@ -356,6 +366,7 @@ def test_an_api_server_that_lacks_members_of_etcd_is_left_for_add_master(build: 
     assert "m2" not in later
 
 
+@pytest.mark.long
 def test_the_way_to_another_vip_leads_through_a_master_that_runs(build: Build) -> None:
     cluster = build(masters=3)
     move()

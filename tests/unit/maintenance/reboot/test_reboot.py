@@ -45,6 +45,7 @@ def assert_unharmed(fleet: FakeReboots) -> None:
     assert [each.sends_to for each in plane.balancers.values()] == [masters] * len(plane.balancers)
 
 
+@pytest.mark.long
 def test_all_hosts_reboot_workers_first_and_without_an_outage(fleet_of: Fleet) -> None:
     fleet = fleet_of(masters=3)
     fleet.kube.add_pod("web", "w1", "ReplicaSet/web")
@@ -81,6 +82,7 @@ def test_one_worker_goes_first_then_batches_and_masters_stay_single(fleet_of: Fl
     assert batches == [["w1"], ["w2", "w3"], ["w4"], ["m1"], ["m2"], ["m3"]]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("shape", "expected"),
     [
@@ -168,6 +170,7 @@ def test_a_member_that_fails_while_the_command_runs_stops_the_reboot(fleet_of: F
     assert (fleet.cordoned(), fleet.plane.balancers["lb1"].drained) == (set(), set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("moment", "by"),
     [
@@ -185,6 +188,7 @@ def test_a_killed_run_is_continued_and_no_host_reboots_twice(fleet_of: Fleet, mo
     assert_unharmed(fleet)
 
 
+@pytest.mark.long
 def test_a_run_that_is_killed_twice_reboots_no_host_twice(fleet_of: Fleet) -> None:
     fleet = fleet_of()
     kill_at(fleet, "reboot w2", "--all")
@@ -195,6 +199,7 @@ def test_a_run_that_is_killed_twice_reboots_no_host_twice(fleet_of: Fleet) -> No
     assert (left_out(reboot("--all")), fleet.log) == (NEVER, WORKERS * 2)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("by", "expected"), [("resume", WORKERS), ("the same command", ["w1", "w2", "w1", "w3"])])
 def test_after_a_day_only_resume_leaves_out_rebooted_hosts(fleet_of: Fleet, by: str, expected: list[str]) -> None:
     fleet = fleet_of()
@@ -204,6 +209,7 @@ def test_after_a_day_only_resume_leaves_out_rebooted_hosts(fleet_of: Fleet, by: 
     assert (left_out(ended), fleet.log) == (NEVER, expected)
 
 
+@pytest.mark.long
 def test_a_resume_counts_on_the_room_of_the_node_that_it_uncordons_first(fleet_of: Fleet) -> None:
     fleet = fleet_of(workers=2)
     fleet.kube.of("Node")["m1"]["spec"]["unschedulable"] = True
@@ -254,6 +260,7 @@ def test_a_rollback_uncordons_a_host_that_was_not_rebooted_and_ends_the_run(flee
     assert_unharmed(fleet)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["drain", "command", "inhibitor"])
 def test_a_failure_before_the_reboot_stops_the_rest_and_leaves_no_cordon(fleet_of: Fleet, fault: str) -> None:
     fleet = fleet_of(workers=4)
@@ -271,6 +278,7 @@ def test_a_failure_before_the_reboot_stops_the_rest_and_leaves_no_cordon(fleet_o
     assert (left_out(reboot("--all", "--run", "upgrade")), fleet.log) == (NEVER, [*WORKERS, "w4"])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["does not boot", "is not Ready", "starts no pod"])
 def test_a_host_that_does_not_return_stays_cordoned_and_its_batch_is_finished(fleet_of: Fleet, fault: str) -> None:
     fleet = fleet_of(workers=4)
@@ -285,6 +293,7 @@ def test_a_host_that_does_not_return_stays_cordoned_and_its_batch_is_finished(fl
     assert_unharmed(fleet)
 
 
+@pytest.mark.long
 def test_cordons_of_people_and_of_other_changes_stay(fleet_of: Fleet) -> None:
     fleet = fleet_of(workers=4)
     fleet.kube.cordon(["w1", "w2"])

@@ -56,6 +56,7 @@ def test_nodes_that_match_their_hosts_are_left_alone(cluster: RestorableCluster,
     assert (repr(cluster.kube.of("Node")), hosts.restarted) == (before, [])
 
 
+@pytest.mark.long
 def test_a_worker_that_joined_again_keeps_its_pod_cidr(cluster: RestorableCluster, hosts: NodeHosts) -> None:
     run("add-node", "w4")
     node(cluster, "w4")["metadata"]["labels"]["disk"] = "ssd"
@@ -68,6 +69,7 @@ def test_a_worker_that_joined_again_keeps_its_pod_cidr(cluster: RestorableCluste
     assert node(cluster, "w4")["metadata"]["labels"]["disk"] == "ssd"
 
 
+@pytest.mark.long
 def test_the_plan_and_the_result_name_the_nodes_that_have_changed(cluster: RestorableCluster) -> None:
     run("add-node", "w4")
     snapshot = save(cluster)
@@ -105,6 +107,7 @@ def test_exchanged_cidrs_are_repaired_before_controllers_start(cluster: Restorab
     assert running.isdisjoint(CONTROLLERS)
 
 
+@pytest.mark.long
 def test_nodes_and_denials_follow_joins_and_removals(cluster: RestorableCluster, hosts: NodeHosts) -> None:
     run("add-node", "w4")
     run("remove-node", "w4")
@@ -120,6 +123,7 @@ def test_nodes_and_denials_follow_joins_and_removals(cluster: RestorableCluster,
     assert (hosts.node_cidrs(), denied(cluster), cordoned(cluster)) == (before, {"w2", "w3", "w5"}, set())
 
 
+@pytest.mark.long
 def test_a_new_master_gets_a_node_with_role_and_taint(cluster: RestorableCluster, hosts: NodeHosts) -> None:
     snapshot = save(cluster)
     run("add-master", "m2", "--allow-even")
@@ -144,6 +148,7 @@ def test_the_cordon_of_a_run_that_has_ended_is_lifted(cluster: RestorableCluster
     assert (cordoned(cluster), node(cluster, "w1")["metadata"]["annotations"]) == (set(), {})
 
 
+@pytest.mark.long
 def test_a_worker_that_is_off_is_cordoned_until_its_command(cluster: RestorableCluster, hosts: NodeHosts) -> None:
     snapshot = save(cluster)
     run("add-node", "w4")
@@ -184,6 +189,7 @@ def test_a_repaired_node_without_traffic_stays_cordoned(cluster: RestorableClust
     assert cordoned(cluster) == {"w2"}
 
 
+@pytest.mark.long
 def test_a_restore_fails_without_any_traffic_and_is_finished_later(
     cluster: RestorableCluster, hosts: NodeHosts
 ) -> None:

@@ -136,6 +136,7 @@ def test_the_revision_stays_above_that_of_the_members_whatever_the_clock_says(
     assert cluster.etcd.revision > served
 
 
+@pytest.mark.long
 def test_the_revision_rises_when_an_old_snapshot_follows_one_of_restored_data(build: Build) -> None:
     cluster = build(masters=1)
     old = str(cluster.save(cluster.directory / "old.db"))
@@ -193,6 +194,7 @@ def test_a_lost_host_that_returns_before_the_stop_ends_the_run(build: Build) -> 
     assert (cluster.machines["m1"].units >= {ETCD, APISERVER}, cluster.old_data("m1")) == (True, [])
 
 
+@pytest.mark.long
 def test_the_lease_and_the_journals_of_a_snapshot_block_nothing(build: Build) -> None:
     cluster = build("w4", "w5")
     run("add-node", "w4")
@@ -210,6 +212,7 @@ def test_the_lease_and_the_journals_of_a_snapshot_block_nothing(build: Build) ->
     run("add-node", "w5")
 
 
+@pytest.mark.long
 def test_a_new_master_at_a_fenced_address_lifts_that_fence(build: Build) -> None:
     cluster = build("m4")
     cluster.power_off("m2", "m3")

@@ -25,6 +25,7 @@ CASES: dict[str, tuple[dict[str, Any], str, bool, list[str], list[str]]] = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("case", "resume", "stride"),
     [
@@ -84,6 +85,7 @@ def test_lost_hosts_that_return_after_a_kill_are_members_again(build: Build, eve
     assert (cluster.fences["m1"], list(cluster.balancers["lb1"].servers)) == ([], ["m1", "m2", "m3"])
 
 
+@pytest.mark.long
 def test_a_restore_that_failed_late_does_not_replace_the_data_of_a_grown_cluster(build: Build) -> None:
     cluster = build("m4", masters=2)
     cluster.power_off("m2")

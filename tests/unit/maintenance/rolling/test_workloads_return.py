@@ -108,6 +108,7 @@ def test_the_plan_follows_a_pod_from_a_cordoned_node_to_the_next_node(fleet: Fak
     assert change(*REBOOT)[0] == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("then", [REBOOT, ("runs", "resume"), ("reboot", "w2", "--allow-pending")], ids=" ".join)
 def test_a_stopped_reboot_does_not_continue_until_the_pod_is_back(fleet: FakeReboots, then: tuple[str, ...]) -> None:
     db = Replicas(fleet, "w1", "w2")
@@ -119,6 +120,7 @@ def test_a_stopped_reboot_does_not_continue_until_the_pod_is_back(fleet: FakeReb
     assert (change(*REBOOT)[0], fleet.log, db.fewest, db.ready, annotation_keys(fleet)) == (0, ["w1", "w2"], 1, 2, [])
 
 
+@pytest.mark.long
 def test_a_cordon_after_the_plan_stops_the_reboot_and_the_hint_leads_out(fleet: FakeReboots) -> None:
     db = Replicas(fleet, "w2", "w3")
     fleet.heard = lambda event: fleet.kube.cordon(["w2"]) if event == "reboot w1" else None

@@ -29,6 +29,7 @@ def set_issuers(cluster: WholeCluster, *issuers: str, on: str = "all") -> None:
     cluster.role_variables = {on: {"kube_apiserver_extra_args": {"service-account-issuer": list(issuers)}}}
 
 
+@pytest.mark.long
 def test_a_new_issuer_signs_only_after_all_masters_accept_it(cluster: WholeCluster) -> None:
     set_issuers(cluster, NEW, OLD)
     assert failure() == naming(NEW, "m1")

@@ -79,6 +79,7 @@ def kill_after(cluster: WholeCluster, restart: str) -> None:
     cluster.clock.sleep(1)
 
 
+@pytest.mark.long
 def test_only_the_changed_services_restart_in_order_and_a_second_run_does_nothing(build: Build) -> None:
     cluster = build()
     objects = set(cluster.state()["objects"])
@@ -127,6 +128,7 @@ def test_a_fatal_setting_is_rolled_back_on_the_first_host(
     assert_settled(cluster)
 
 
+@pytest.mark.long
 def test_verified_api_servers_stay_and_block_nothing_after_a_node_has_failed(build: Build) -> None:
     cluster = build()
     cluster.role_variables["all"] = {**API_SERVER, "kubelet_environment": ["TOKEN=hunter2hunter2"]}
@@ -160,6 +162,7 @@ def test_each_distinct_change_is_tried_on_one_worker_before_the_batches(build: B
     assert_settled(cluster, "w1")
 
 
+@pytest.mark.long
 def test_a_drain_keeps_the_cordon_of_a_person(build: Build) -> None:
     cluster = build(masters=1)
     cluster.role_variables = dict.fromkeys(WORKERS, DRAINING)
@@ -170,6 +173,7 @@ def test_a_drain_keeps_the_cordon_of_a_person(build: Build) -> None:
     assert "w2" not in {pod["spec"].get("nodeName") for pod in cluster.kube.of("Pod").values()}
 
 
+@pytest.mark.long
 def test_workers_with_a_fault_are_named_and_follow_later(build: Build) -> None:
     cluster = build(masters=1)
     cluster.role_variables["all"] = KUBELET
@@ -193,6 +197,7 @@ def test_an_edited_file_and_another_machine_get_neither_settings_nor_annotation(
     assert_settled(cluster, "m1", "w3")
 
 
+@pytest.mark.long
 def test_a_change_that_was_made_by_hand_as_advised_gets_one_restart(build: Build) -> None:
     cluster = build(masters=1)
     apply()
@@ -211,6 +216,7 @@ def test_a_change_that_was_made_by_hand_as_advised_gets_one_restart(build: Build
     assert (checked["exit_code"], checked["data"]["warnings"]) == (0, [naming("w1", CONFIG, "kept")])
 
 
+@pytest.mark.long
 def test_a_master_that_is_off_blocks_only_the_restarts_of_etcd(build: Build) -> None:
     cluster = build()
     cluster.power_off("m3")
@@ -253,6 +259,7 @@ def test_the_plan_says_that_coredns_differs(build: Build) -> None:
     assert printed_plan().count("--with coredns") == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("again", [("apply",), ("runs", "resume")])
 def test_the_only_api_server_comes_back_after_a_kill_with_a_fatal_flag(build: Build, again: tuple[str, ...]) -> None:
     cluster = build(masters=1)
@@ -271,6 +278,7 @@ def test_the_only_api_server_comes_back_after_a_kill_with_a_fatal_flag(build: Bu
     assert_settled(cluster)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("variables", "restart"), [(DRAINING, "m1 kubelet"), (API_SERVER, "m1 kube-apiserver")])
 def test_a_fatal_setting_of_a_killed_run_is_rolled_back_by_the_next(
     build: Build, variables: dict[str, Any], restart: str
@@ -283,6 +291,7 @@ def test_a_fatal_setting_of_a_killed_run_is_rolled_back_by_the_next(
     assert_settled(cluster)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("stride", [23, pytest.param(1, marks=pytest.mark.long)])
 @pytest.mark.parametrize("reverts", [False, True])
 def test_a_run_that_is_killed_at_any_event_is_finished(
@@ -349,6 +358,7 @@ def test_a_worker_in_an_unfinished_reboot_is_skipped(build: Build) -> None:
     assert cluster.files_on_hosts.log == ["m1 kubelet"]
 
 
+@pytest.mark.long
 def test_settings_last_through_a_join_and_an_upgrade() -> None:
     with living("three masters") as life:
         life.cluster.role_variables["all"] = {**KUBELET, **API_SERVER, **ETCD, **BALANCER}
@@ -358,6 +368,7 @@ def test_settings_last_through_a_join_and_an_upgrade() -> None:
         assert life.cluster.files_on_hosts.hosts_with("eventBurst: 4321") == {*MASTERS, *WORKERS, "w4"}
 
 
+@pytest.mark.long
 def test_a_setting_that_broke_nodes_later_is_reverted_without_a_drain(build: Build) -> None:
     cluster = build(masters=1)
     files = cluster.files_on_hosts
@@ -422,6 +433,7 @@ def test_nodes_that_were_not_written_are_not_restored(build: Build) -> None:
     assert_settled(cluster, "w1")
 
 
+@pytest.mark.long
 def test_the_advised_upgrade_runs_with_the_new_version_in_the_inventory() -> None:
     with living("three masters") as life:
         variables = life.cluster.variables

@@ -75,6 +75,7 @@ def assert_upgraded(cluster: UpgradingCluster, **versions: str) -> None:
     assert_unharmed(cluster)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("etcd", [0, 3], ids=["etcd on the masters", "etcd on its own hosts"])
 def test_etcd_api_servers_controllers_masters_and_workers_are_upgraded_in_this_order(build: Build, etcd: int) -> None:
     cluster = build(etcd=etcd)
@@ -98,6 +99,7 @@ def test_etcd_api_servers_controllers_masters_and_workers_are_upgraded_in_this_o
     assert (again["changed"], set(again["present"])) == (False, set(cluster.software))
 
 
+@pytest.mark.long
 def test_the_plan_names_the_versions_the_order_the_files_and_the_point_of_no_return(cluster: UpgradingCluster) -> None:
     before = cluster.state()
     text = printed("--to", "1.27", "--max-unavailable", "2")
@@ -111,6 +113,7 @@ def test_the_plan_names_the_versions_the_order_the_files_and_the_point_of_no_ret
     assert (cluster.state(), cluster.inventory_versions()) == (before, VERSIONS)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("argv", "drained"),
     [
@@ -138,12 +141,14 @@ def test_no_service_restarts_if_a_host_does_not_get_its_binaries(cluster: Upgrad
     assert (cluster.log, [name for name, own in cluster.software.items() if own.cache]) == ([], ["m1"])
 
 
+@pytest.mark.long
 def test_one_worker_goes_first_and_the_others_in_batches(cluster: UpgradingCluster) -> None:
     steps = upgrade("--to", PATCH, "--max-unavailable", "2")["data"]["plan"]["steps"]
     assert [s["hosts"] for s in steps if s["step"] == "node_upgraded"] == [["m1"], ["m2"], ["m3"], ["w1"], ["w2", "w3"]]
     assert_upgraded(cluster, kubernetes=PATCH)
 
 
+@pytest.mark.long
 def test_workers_follow_the_control_plane_in_a_later_run(cluster: UpgradingCluster) -> None:
     cluster.power_off("w2")
     upgrade("--to", NEXT, "--control-plane-only")
@@ -158,6 +163,7 @@ def test_workers_follow_the_control_plane_in_a_later_run(cluster: UpgradingClust
     assert_upgraded(cluster, kubernetes=NEXT)
 
 
+@pytest.mark.long
 def test_a_master_that_is_down_blocks_workers_only_until_the_control_plane_is_upgraded(
     cluster: UpgradingCluster,
 ) -> None:
@@ -174,6 +180,7 @@ def test_an_api_server_that_is_not_ready_blocks_the_restart_of_another(cluster: 
     assert refusal(cluster, "--to", NEXT, code=5)["message"] == naming("m1", "m3")
 
 
+@pytest.mark.long
 def test_the_only_master_is_upgraded_after_a_warning(build: Build) -> None:
     cluster = build(masters=1)
     warnings = upgrade(*WITH_ETCD)["data"]["plan"]["warnings"]
@@ -181,6 +188,7 @@ def test_the_only_master_is_upgraded_after_a_warning(build: Build) -> None:
     assert cluster.running(*KUBERNETES)["m1"] == {NEXT}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("component", ["kubelet", "kube-proxy"])
 def test_a_node_that_does_not_start_works_on_its_old_version_and_stops_the_rest(
     cluster: UpgradingCluster, component: str
@@ -197,6 +205,7 @@ def test_a_node_that_does_not_start_works_on_its_old_version_and_stops_the_rest(
     assert_upgraded(cluster, kubernetes=NEXT)
 
 
+@pytest.mark.long
 def test_a_node_that_fails_its_smoke_test_is_rolled_back(cluster: UpgradingCluster) -> None:
     log = cluster.kube.pod_log
     cluster.kube.pod_log = lambda node: "" if node == "w1" else log(node)
@@ -205,6 +214,7 @@ def test_a_node_that_fails_its_smoke_test_is_rolled_back(cluster: UpgradingClust
     assert_unharmed(cluster)
 
 
+@pytest.mark.long
 def test_a_node_that_does_not_work_with_its_old_files_either_stays_cordoned(cluster: UpgradingCluster) -> None:
     cluster.crashes |= {f"w1 kubelet {NEXT}", f"w1 kubelet {OLD}"}
     assert upgrade("--to", NEXT, code=2)["data"]["left"] == {"w1": naming("kubelet", "cordoned")}
@@ -216,6 +226,7 @@ def test_a_node_that_does_not_work_with_its_old_files_either_stays_cordoned(clus
     assert_upgraded(cluster, kubernetes=NEXT)
 
 
+@pytest.mark.long
 def test_workers_that_an_unfinished_upgrade_has_not_reached_are_not_blocked(cluster: UpgradingCluster) -> None:
     cluster.crashes.add(f"w1 kubelet {NEXT}")
     name = upgrade("--to", NEXT, code=2)["data"]["run"]
@@ -224,6 +235,7 @@ def test_workers_that_an_unfinished_upgrade_has_not_reached_are_not_blocked(clus
     assert run_json("upgrade", "--to", NEXT, "--plan")["data"]["plan"]["resumes"] == name
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("crash", "written"),
     [
@@ -259,6 +271,7 @@ def test_the_last_member_keeps_a_new_minor_with_which_it_has_started(cluster: Up
     assert cluster.software["m3"].installed["etcd"] == "3.6.12"
 
 
+@pytest.mark.long
 def test_each_component_of_a_cluster_that_was_partly_upgraded_by_hand_is_read(cluster: UpgradingCluster) -> None:
     for name in MASTERS:
         cluster.set_version(name, "kube-apiserver", PATCH)
@@ -271,6 +284,7 @@ def test_each_component_of_a_cluster_that_was_partly_upgraded_by_hand_is_read(cl
     assert_upgraded(cluster, kubernetes=PATCH)
 
 
+@pytest.mark.long
 def test_files_are_written_only_if_the_new_version_needs_it(cluster: UpgradingCluster) -> None:
     cluster.change_settings(cluster_domain="other.local")
     before = dict(cluster.software["w1"].texts)
@@ -283,6 +297,7 @@ def test_files_are_written_only_if_the_new_version_needs_it(cluster: UpgradingCl
     assert "--container-runtime" not in after[KUBELET_UNIT]
 
 
+@pytest.mark.long
 def test_a_flag_that_the_inventory_no_longer_has_is_removed_if_the_new_version_refuses_it(
     cluster: UpgradingCluster,
 ) -> None:
@@ -293,6 +308,7 @@ def test_a_flag_that_the_inventory_no_longer_has_is_removed_if_the_new_version_r
     assert flag not in cluster.software["m2"].texts[unit]
 
 
+@pytest.mark.long
 def test_a_file_that_was_changed_by_hand_is_kept_and_must_pass_lint(cluster: UpgradingCluster) -> None:
     own = cluster.software["w2"]
     own.edited.add(KUBELET_CONFIG)
@@ -306,6 +322,7 @@ def test_a_file_that_was_changed_by_hand_is_kept_and_must_pass_lint(cluster: Upg
     assert_upgraded(cluster, kubernetes=NEXT)
 
 
+@pytest.mark.long
 def test_apis_that_clients_request_and_the_new_version_removes_are_refused(cluster: UpgradingCluster) -> None:
     sample = (
         'apiserver_requested_deprecated_apis{{group="{}",removed_release="{}",resource="{}",version="v1beta1"}} 1\n'
@@ -386,6 +403,7 @@ def test_an_inventory_that_could_not_be_written_is_refused_before_the_first_chan
     assert refusal(cluster, "--to", NEXT, code=3)["message"] == naming("all.yml:1", "kubernetes_version")
 
 
+@pytest.mark.long
 def test_published_digests_are_added_by_the_run_and_not_by_the_plan(
     cluster: UpgradingCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -398,6 +416,7 @@ def test_published_digests_are_added_by_the_run_and_not_by_the_plan(
     assert_upgraded(cluster, kubernetes="1.27.5")
 
 
+@pytest.mark.long
 def test_the_versions_and_the_digests_are_committed(cluster: UpgradingCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
     monkeypatch.setattr("scaler.gateways.local.releases.fetch_digest", lambda *_: "ab" * 32)
@@ -409,12 +428,14 @@ def test_the_versions_and_the_digests_are_committed(cluster: UpgradingCluster, m
     assert (subject, files) == (naming("1.26.10"), ["binaries.txt", "group_vars/all.yml"])
 
 
+@pytest.mark.long
 def test_the_digest_of_a_plan_depends_on_the_versions(cluster: UpgradingCluster) -> None:
     digest = run_json("upgrade", "--to", NEXT, "--plan")["data"]["digest"]
     assert refusal(cluster, *WITH_ETCD, "--expect", digest, code=5)["message"] == naming(digest)
     upgrade("--to", NEXT, "--expect", digest)
 
 
+@pytest.mark.long
 def test_another_machine_continues_from_the_shared_journal(cluster: UpgradingCluster) -> None:
     cluster.crashes.add("m1 etcd 3.6.12")
     name = upgrade(*WITH_ETCD, code=9)["data"]["run"]
@@ -437,6 +458,7 @@ def test_a_managed_cluster_is_left_to_its_cloud(tmp_path: Path, monkeypatch: pyt
     assert (result.exit_code, " ".join(result.output.split())) == (20, naming("the cloud", "scaler pool replace"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("again", "stride"),
     [

@@ -35,6 +35,7 @@ def set_config(monkeypatch: pytest.MonkeyPatch, config: object) -> None:
     monkeypatch.setattr("scaler.model.inventory.Cluster._own_variables", lambda *_: {"containerd_config": config})
 
 
+@pytest.mark.long
 def test_settings_and_logins_get_the_new_format(cluster: UpgradingCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     set_config(monkeypatch, {"plugins": {CRI: {"max_concurrent_downloads": 7}, IMAGES: {"use_local_image_pull": True}}})
     cluster.change_settings(

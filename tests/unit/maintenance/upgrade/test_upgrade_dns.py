@@ -71,12 +71,14 @@ def dns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Dns:
     return Dns(cluster)
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("dns")
 def test_a_plan_for_coredns_alone_lists_no_host() -> None:
     assert "host m1" not in printed("--to", OLD)
     assert "host m1" in printed("--to", PATCH)
 
 
+@pytest.mark.long
 def test_coredns_gets_the_usual_image_and_keeps_what_was_edited(dns: Dns) -> None:
     dns.deployment["spec"]["replicas"] = 3
     dns.container["resources"]["limits"]["memory"] = "1Gi"
@@ -148,6 +150,7 @@ def test_an_image_of_a_mirror_is_upgraded_only_on_request(dns: Dns) -> None:
     assert {*dns.ready, dns.listed} == {f"{MIRROR}:1.12.1"}
 
 
+@pytest.mark.long
 def test_offline_the_new_image_must_be_on_the_nodes_before_anything_changes(dns: Dns) -> None:
     old, new = (ImportedImage(name, "a" * 64).path() for name in (OLD_IMAGE, NEW_IMAGE))
     dns.cluster.change_settings(images=(old,))

@@ -70,6 +70,7 @@ def test_a_last_member_that_exits_after_its_migration_keeps_the_new_binary(
     assert cluster.running("etcd")[last] == {"3.6.12"}
 
 
+@pytest.mark.long
 def test_retries_keep_the_snapshots_from_before_each_point_of_no_return(cluster: UpgradingCluster) -> None:
     cluster.change_settings(etcd_snapshots=1)
     cluster.crashes.add(f"m1 kube-apiserver {NEXT}")
@@ -78,6 +79,7 @@ def test_retries_keep_the_snapshots_from_before_each_point_of_no_return(cluster:
     assert [path.exists() for path in cluster.etcd.snapshots] == [True, True, False, True]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("masters", "restart", "again"),
     [
@@ -110,6 +112,7 @@ def test_an_api_that_is_down_for_another_reason_is_not_touched(cluster: Upgradin
     assert cluster.log == []
 
 
+@pytest.mark.long
 def test_after_an_abandoned_upgrade_the_next_one_finishes_its_hosts(
     cluster: UpgradingCluster,
 ) -> None:
@@ -120,6 +123,7 @@ def test_after_an_abandoned_upgrade_the_next_one_finishes_its_hosts(
     assert (cluster.running("kube-proxy")["w1"], cluster.reboots.cordoned()) == ({NEXT}, {"w1"})
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("cluster")
 def test_status_names_the_nodes_that_are_behind_and_the_command_for_them() -> None:
     upgrade("--to", PATCH, "--control-plane-only")

@@ -129,6 +129,7 @@ def random_file(chance: random.Random) -> tuple[str, str]:
     return name, chance.choice(["", "\ufeff"]) + content
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seeds", [range(20), pytest.param(range(20, 1000), marks=pytest.mark.long)])
 def test_variables_in_any_style_keep_their_comments_and_line_ends(tmp_path: Path, seeds: range) -> None:
     others = [EndpointChange(old=OLD, new=new) for new in ("api.example.com:443", "[fd00::1]:6443")]
