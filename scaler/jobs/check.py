@@ -42,8 +42,9 @@ def check(cluster: Cluster | CloudCluster, now: datetime) -> tuple[list[InputErr
     findings: list[Finding] = []
     for named in (each for each in jobs.named() if each.job.enabled):
         where = f"{path}: jobs.{named.name}"
-        reasons = [*_schedule_problems(named, now), *_limit_problems(named.job)]
+        reasons = list(_limit_problems(named.job))
         try:
+            reasons += _schedule_problems(named, now)
             reasons += _inventory_problems(named.job, cluster) if isinstance(cluster, Cluster) else ()
         except InputError as e:
             mistakes.append(InputError(f"{where}: {e.message}", hint=e.hint))
@@ -89,13 +90,10 @@ def _target_problems(jobs: Jobs) -> Iterator[str]:
 
 
 def _schedule_problems(named: NamedJob, now: datetime) -> Iterator[str]:
+    """Yield why a schedule is never due; raises InputError if it is invalid."""
     job = named.job
     start = now.astimezone(ZoneInfo(named.time_zone)).replace(tzinfo=UTC)
-    try:
-        expressions = formats.for_systemd(job.schedule)
-    except InputError as e:
-        yield e.message
-        return
+    expressions = formats.for_systemd(job.schedule)
     if not any(next(BaseIterator(each, start), None) for each in expressions):
         yield f"schedule {job.schedule!r} has no time in the future"
     elif (job.window or job.skip_dates) and not next(due.times(named, now), None):

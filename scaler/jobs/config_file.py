@@ -31,7 +31,7 @@ FILE = "jobs.yaml"
 _EXAMPLE = assets.INVENTORIES / "example" / FILE
 MAX_JOBS = 1000
 _SIZES = ("workers", "to", "at_least", "at_most", "min", "max")
-_BARE_SHORTHAND = re.compile(r"\bschedule: +(@\w+)")
+_UNQUOTED_SCHEDULE = re.compile(r"\bschedule: +(@\w+|\*[^#\r\n}]*[^#\s}])")
 # Without a value, these keys of actions and of guards would silently mean all hosts, a real change, or no limit.
 _EMPTY: dict[str, dict[str, object]] = {
     "apply": {"check": None},
@@ -158,8 +158,8 @@ def _load(path: Path, content: str) -> Any:  # noqa: ANN401 - any YAML value
     try:
         return safe_yaml.load_with(loader, path, content)
     except InputError as e:
-        if bare := _BARE_SHORTHAND.search(content):
-            e.hint = f'YAML needs quotes around a text that begins with @, like schedule: "{bare[1]}"'
+        if bare := _UNQUOTED_SCHEDULE.search(content):
+            e.hint = f'YAML needs quotes around a text that begins with @ or *, like schedule: "{bare[1]}"'
         raise
 
 

@@ -127,3 +127,11 @@ def test_any_text_is_refused_or_read_as_it_is_printed(text: str) -> None:
     with suppress(ValidationError):
         periods = DATES.validate_python(text)
     assert periods is None or DATES.validate_python(periods) == periods
+
+
+@pytest.mark.parametrize("schedule", ["*/5 * * * *", "*-*-* 22:00"])
+def test_a_schedule_that_yaml_takes_for_an_alias_gets_its_quotes_in_the_hint(tmp_path: Path, schedule: str) -> None:
+    (tmp_path / "jobs.yaml").write_text(f"jobs:\n  one:\n    schedule: {schedule}  # often\n")
+    with pytest.raises(InputError) as bare:
+        config_file.read(tmp_path, "prod")
+    assert f'schedule: "{schedule}"' in bare.value.hint
