@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import subprocess
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -66,7 +67,8 @@ def main() -> int:
         parser.error(f"SINCE must name a commit: {e.message}")
     if not files:
         return 0
-    status = pytest.main([*pytest_options, "-m", "quick", *map(str, files)])
+    argv = [sys.executable, "-m", "pytest", *pytest_options, "-m", "quick", *map(str, files)]
+    status = subprocess.run(argv, check=False).returncode
     return 0 if status == pytest.ExitCode.NO_TESTS_COLLECTED else status
 
 

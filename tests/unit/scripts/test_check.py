@@ -49,7 +49,7 @@ def run_pytest(*argv: str) -> tuple[set[str], str]:
 def run_check(*argv: str) -> tuple[int, set[str]]:
     """Return the exit code, and the names of the tests that passed."""
     plugins = ("-v", "--rootdir=.", "-ptests.kinds")
-    done = run([sys.executable, "-P", "-m", "scripts.check", *plugins, *argv], env=ENVIRONMENT, check=False)
+    done = run([sys.executable, "-m", "scripts.check", *plugins, *argv], env=ENVIRONMENT, check=False)
     return done.status, set(re.findall(r"::test_(\S+) PASSED", done.out))
 
 
