@@ -217,11 +217,3 @@ def test_an_ignored_become_variable_is_named(tmp_path: Path, variable: str, valu
 def test_ansible_become_exe_counts_if_it_is_a_program(tmp_path: Path, value: str | None, program: str) -> None:
     write(tmp_path, {}, ansible_user="ops", ansible_become_exe=value)
     assert read_cluster(str(tmp_path)).masters[0].connection.sudo == program
-
-
-@pytest.mark.parametrize("schedule", ["61 * * * *", "semi-annually"])
-def test_an_invalid_schedule_is_a_mistake(tmp_path: Path, schedule: str) -> None:
-    jobs = {"jobs": {"backup": {"schedule": schedule, "action": {"do": "snapshot"}}}}
-    write(tmp_path, {"jobs.yaml": json.dumps(jobs)})
-    result = CliRunner().invoke(app, ["inventory", "check", "--cluster", str(tmp_path)])
-    assert (result.exit_code, " ".join(result.output.split())) == (3, naming("jobs.backup", schedule))

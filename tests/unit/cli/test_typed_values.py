@@ -118,13 +118,17 @@ def test_an_ambiguous_value_of_a_job_is_refused_with_its_line(place: Path, actio
         ("2020-01-01", "", 1),
         ("2020-01-01", "enabled: false", 0),
         ("*-02-30", "", 1),
-        ("now and then", "", 1),
-        ("20:00 UTC", "", 1),
     ],
 )
 def test_a_schedule_that_is_never_due_gets_a_warning(place: Path, schedule: str, more: str, warnings: int) -> None:
     write_job(place, "status", more, schedule)
     assert job_warnings(place) == [naming(schedule)] * warnings
+
+
+@pytest.mark.parametrize("schedule", ["now and then", "20:00 UTC", "61 * * * *", "semi-annually"])
+def test_an_invalid_schedule_is_a_mistake(place: Path, schedule: str) -> None:
+    write_job(place, "status", "", schedule)
+    assert mistake(place) == naming(schedule)
 
 
 @pytest.mark.parametrize(
