@@ -297,9 +297,8 @@ def prune(
     with reporting("runs prune", flags.output) as report:
         from scaler.app.session import read_any
         from scaler.cli.output import runs_view
-        from scaler.engine import history, lock, run_clusters
+        from scaler.engine import history, lock
         from scaler.engine import prune as engine_prune
-        from scaler.engine.shared import index
         from scaler.model import durations
 
         if older_than is None and keep is None:
@@ -320,9 +319,7 @@ def prune(
             deleted = bool(pruning.delete) and not plan
             if deleted:
                 confirm(report, yes=yes)
-                engine_prune.delete(pruning.delete)
-                index.forget(name, [each.name for each in pruning.delete])
-                run_clusters.forget(name, [each.name for each in pruning.delete])
+                engine_prune.forget(name, pruning.delete)
         data = runs_view.pruning_data(pruning, deleted=deleted)
         report.result(data, partial(runs_view.show_pruned, pruning, deleted=deleted))
 

@@ -6,8 +6,10 @@ from collections import defaultdict
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.engine import run_clusters
 from scaler.engine.history import History
 from scaler.engine.open_runs import OpenRunTracker
+from scaler.engine.shared import index
 from scaler.errors import ScalerError
 from scaler.host import disk
 
@@ -112,6 +114,14 @@ def _related(all_runs: Sequence[Run]) -> dict[str, set[str]]:
             related[run.name].add(earlier)
             related[earlier].add(run.name)
     return related
+
+
+def forget(cluster: str, runs: Sequence[Run]) -> None:
+    """Delete all that this machine stores about ``runs``: their journals, their copies and their records."""
+    names = [run.name for run in runs]
+    delete(runs)
+    index.forget(cluster, names)
+    run_clusters.forget(cluster, names)
 
 
 def delete(runs: Sequence[Run]) -> None:

@@ -182,8 +182,9 @@ def down(name: str, progress: Callable[[str], None] = lambda _: None) -> bool:
         # bridge.
         with contextlib.suppress(LabError):
             if known := record.load(lab):
-                _all_at_once(lambda host: host.kill(), _hosts(lab, known))
-                for run in runs.forget_unfinished(_hosts(lab, known)):
+                hosts = _hosts(lab, known)
+                _all_at_once(lambda host: host.kill(), hosts)
+                for run in runs.forget_unfinished(hosts):
                     progress(f"forgot the unfinished run {run}")
         cgroups.kill(lab.cgroup)
         cgroups.remove(lab.cgroup)

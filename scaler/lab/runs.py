@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.engine import history, prune, run_clusters
+from scaler.engine import history, prune
 from scaler.engine.journal import state_dir
-from scaler.engine.shared import index
 from scaler.plan.plan import Plan
 
 if TYPE_CHECKING:
@@ -27,11 +26,8 @@ def forget_unfinished(hosts: Iterable[LabMachine]) -> list[str]:
         cluster = directory.parent.name
         # Without the run that continued it, an earlier run is unfinished again.
         while unfinished := _unfinished_on(lab_hosts, cluster):
-            names = [run.name for run in unfinished]
-            prune.delete(unfinished)
-            index.forget(cluster, names)
-            run_clusters.forget(cluster, names)
-            forgotten += names
+            prune.forget(cluster, unfinished)
+            forgotten += [run.name for run in unfinished]
     return forgotten
 
 
