@@ -58,6 +58,16 @@ class FakeMachine:
     # The pod CIDRs of its bridge, and the server in its kubelet's kubeconfig.
     bridge: list[str] = field(default_factory=list)
     kubelet_server: str = ""
+    # Why a connection to a name or address fails; all others succeed.
+    unreached: dict[str, str] = field(default_factory=dict)
+    # The result of destinations.read_api_server.
+    api_server: dict[str, Any] = field(default_factory=dict)
+
+    def connect(self, targets: Iterable[tuple[str, int]]) -> list[dict[str, Any]]:
+        return [
+            {"host": host, "port": port, "addresses": [host], "error": self.unreached.get(host, "")}
+            for host, port in targets
+        ]
 
     def installed_node(self) -> SshResult:
         claim = json.loads(self.files.get("/var/lib/scaler/worker.json", "{}")).get("claim", {})
@@ -93,7 +103,7 @@ class FakeSsh:
         self.answered: set[str] = set()
         self.streams: list[tuple[str, str]] = []
 
-    def run(  # noqa: C901, PLR0911, PLR0912 - one case a command
+    def run(  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case a command
         self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60
     ) -> SshResult:
         del timeout
@@ -180,6 +190,10 @@ class FakeSsh:
                 return SshResult(0, "{}", "")
             case [_, "-", "node.setup.read_running"]:
                 return SshResult(0, json.dumps(machine.facts.get("setup", {})), "")
+            case [_, "-", "connections.probe"]:
+                return returned(connections=machine.connect(request_of(stdin)["targets"]))
+            case [_, "-", "destinations.read_api_server"]:
+                return returned(**machine.api_server)
             case [_, "--version"]:
                 return self._probe(machine) if machine.probe_status else SshResult(0, "Python 3.11.2\n", "")
             case [_, "-", "probe.read" | "system.read"]:

@@ -1,0 +1,28 @@
+"""Open TCP connections from a host, with one read-only command."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.gateways.ssh import host_script
+from scaler.model.base import Value
+from scaler.model.connections import Connection
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+
+SECONDS = 2.0
+
+
+class _Probed(Value):
+    connections: tuple[Connection, ...]
+
+
+def probe(ssh: Ssh, host: Host, targets: Iterable[tuple[str, int]], seconds: float = SECONDS) -> tuple[Connection, ...]:
+    """Connect from ``host`` to all ``targets``, each a name or an address with a port; the results have their order."""
+    request = {"targets": list(targets), "seconds": seconds}
+    failed = "its connections could not be tested"
+    return host_script.read(ssh, host, "connections.probe", request, _Probed, failed=failed).connections
