@@ -150,8 +150,8 @@ def _refused_checks(results: Sequence[NodeResult], wanted: Wanted) -> Finding | 
     if not names:
         return None
     message = f"not run, since the cluster refuses what they need: {', '.join(sorted(names))}"
-    page = assets.page("reference/test-pods.md")
-    fix = f"admit their test objects ({page}), or leave them out: --skip {','.join(sorted(names))}"
+    page = assets.page("how-to/add-a-worker.md")
+    fix = f"admit their test objects (see Test pods in {page}), or leave them out: --skip {','.join(sorted(names))}"
     if wanted.checks or names & {check.name for check in checks.checks()}:
         return Finding.unmet("checks-not-run", message, fix=fix)
     return Finding.action("checks-not-run", message, fix=fix)

@@ -308,7 +308,7 @@ def _advice(what: str, why: str, error: KubeError | None) -> str:
         # Without an error, scaler itself has found that a quota is too small.
         full = error is None or "exceeded quota" in why
         advice = ("raise the quota; or " if full else "") + _settings_for(what, why)
-    return f"{advice}; see {assets.page('reference/test-pods.md')}"
+    return f"{advice}; see Test pods in {assets.page('how-to/add-a-worker.md')}"
 
 
 def _settings_for(what: str, why: str) -> str:

@@ -162,7 +162,8 @@ def test_every_cni_driver_has_its_heading(name: str) -> None:
 
 @pytest.mark.parametrize("name", sorted(find_modules("scaler.drivers.lb", "DRIVER")))
 def test_every_load_balancer_driver_has_its_heading(name: str) -> None:
-    assert f"`{name.replace('_', '-')}`" in _sections("load-balancers.md")
+    page = (REFERENCE.parent / "how-to" / "grow-the-control-plane.md").read_text(encoding="utf-8")
+    assert f"### `{name.replace('_', '-')}`" in page.splitlines()
 
 
 @pytest.mark.parametrize("name", providers.kinds())

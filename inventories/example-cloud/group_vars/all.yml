@@ -37,7 +37,7 @@ admin_kubeconfig: admin.kubeconfig
 # nodes cannot reach Docker Hub.
 # verify_image: docker.io/library/busybox:1.36
 
-# What the cluster's admission policies require of the test pods; see docs/reference/test-pods.md. For example
+# What the cluster's admission policies require of the test pods; see docs/how-to/add-a-worker.md. For example
 # {namespace: platform, labels: {team: platform}}.
 # verify_pods: {}
 

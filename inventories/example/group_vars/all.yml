@@ -40,7 +40,7 @@ api_endpoint: 192.0.2.10:6443
 # loadbalancer: haproxy
 
 # For an external load balancer: a program on this machine and its arguments. It gets JSON on its standard input, see
-# docs/reference/load-balancers.md.
+# docs/how-to/grow-the-control-plane.md.
 # loadbalancer_command: []
 
 # Address that Keepalived moves between the hosts of 'loadbalancers'; then it is also the HOST of api_endpoint. Without it
@@ -281,7 +281,7 @@ runc_version: "1.4.5"
 # Image of the pods for smoke tests. Any small one with sh, head, nc, wc and httpd. Change it like pause_image.
 # verify_image: docker.io/library/busybox:1.36
 
-# What the cluster's admission policies require of the test pods; see docs/reference/test-pods.md. For example:
+# What the cluster's admission policies require of the test pods; see docs/how-to/add-a-worker.md. For example:
 # {namespace: platform, labels: {team: platform}}
 # verify_pods: {}
 
