@@ -25,4 +25,4 @@ def probe(ssh: Ssh, host: Host, targets: Iterable[tuple[str, int]], seconds: flo
     """Connect from ``host`` to all ``targets``, each a name or an address with a port; the results have their order."""
     request = {"targets": list(targets), "seconds": seconds}
     failed = "its connections could not be tested"
-    return host_script.read(ssh, host, "connections.probe", request, _Probed, failed=failed).connections
+    return host_script.read(ssh, host, "network.connections.probe", request, _Probed, failed=failed).connections

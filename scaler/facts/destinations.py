@@ -15,4 +15,4 @@ if TYPE_CHECKING:
 def issuers(ssh: Ssh, host: Host) -> list[str]:
     """Return the URLs from which the API server of ``host`` loads its OIDC issuers; none if it does not run."""
     failed = "its API server's settings could not be read"
-    return host_script.read(ssh, host, "destinations.read_api_server", {}, ApiServerSettings, failed=failed).issuers
+    return host_script.read(ssh, host, "network.destinations.read_api_server", {}, ApiServerSettings, failed=failed).issuers

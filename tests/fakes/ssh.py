@@ -190,9 +190,9 @@ class FakeSsh:
                 return SshResult(0, "{}", "")
             case [_, "-", "node.setup.read_running"]:
                 return SshResult(0, json.dumps(machine.facts.get("setup", {})), "")
-            case [_, "-", "connections.probe"]:
+            case [_, "-", "network.connections.probe"]:
                 return returned(connections=machine.connect(request_of(stdin)["targets"]))
-            case [_, "-", "destinations.read_api_server"]:
+            case [_, "-", "network.destinations.read_api_server"]:
                 return returned(**machine.api_server)
             case [_, "--version"]:
                 return self._probe(machine) if machine.probe_status else SshResult(0, "Python 3.11.2\n", "")
