@@ -13,7 +13,8 @@ from typing import List, Sequence
 
 _CHECK_SECONDS = 2
 _OPTION = r" +(?:onlink|(?:dev|src|metric|mtu|proto|table) +[\w.:-]+)"
-_ROUTE = re.compile(r"(?m)^[^#\n]*\bip (?:-[46] )?route (?:add|replace) (\S+/\d+ via [\da-f.:]+(?:%s)*)" % _OPTION)
+_HOP = r" (?:nexthop )?via [\da-f.:]+(?:%s)*" % _OPTION
+_ROUTE = re.compile(r"(?m)^[^#\n]*\bip (?:-[46] )?route (?:add|replace) (\S+/\d+(?:%s)+)" % _HOP)
 
 
 def _output(*argv: str) -> str:

@@ -79,6 +79,20 @@ class NodeEntries(Value):
     after: str = ""
     # The IPv6 addresses of the plan's hosts, by name, if files have them; empty for a host that may be powered off.
     addresses6: dict[str, str] = Field(default={})
+    # The masters that are no Nodes. They have no ``file``, and any of their routes may lead via a node.
+    without_node: tuple[str, ...] = Field(default=(), exclude_if=lambda names: not names)
+    # The routes that such masters get in this plan, by host: the gateways by destination, or none for a deletion.
+    master_routes: dict[str, dict[str, tuple[str, ...]]] = Field(default={}, exclude_if=lambda routes: not routes)
+
+    @property
+    def routes_in_file_on(self) -> tuple[str, ...]:
+        """Return the hosts whose routes are in ``file``."""
+        return tuple(name for name in self.routes_on if name not in self.without_node)
+
+    @property
+    def routes_on_masters(self) -> tuple[str, ...]:
+        """Return the masters that are no Nodes, and whose routes change."""
+        return tuple(name for name in self.routes_on if name in self.without_node)
 
     @property
     def untouched(self) -> str:
@@ -421,7 +435,7 @@ class Plan(AnyPlan):
         """Return the files of units that change, by running host; systemd is reloaded there."""
         paths: dict[str, Iterable[str]] = {}
         if self.entries:
-            paths |= dict.fromkeys(self.entries.routes_on, (self.entries.file,))
+            paths |= dict.fromkeys(self.entries.routes_in_file_on, (self.entries.file,))
         if self.upgrade:
             paths |= {name: host.files for name, host in self.upgrade.hosts.items()}
         if self.settings_change:

@@ -58,7 +58,7 @@ def _with_entries(session: Session, state: ClusterState, candidates: Candidates,
     entries = session.installer.workers.entries_to_remove(session.cluster, state, nodes)
     if not entries:
         return candidates
-    names = list(entries.names_on)
+    names = [*entries.names_on, *entries.without_node]
     if entries.route:
         # Any node may be Ready by then, and get a route.
         names += [node.name for node in state.nodes]

@@ -15,7 +15,7 @@ from scaler.facts.components.unit_files import resolve_command
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local import user_files
 from scaler.gateways.ssh import on_each
-from scaler.host.static_routes import UNIT_PATH
+from scaler.host.static_routes import UNIT, UNIT_PATH
 from scaler.install import etc_hosts, etcd_servers
 from scaler.install.credentials import must_be_private
 from scaler.install.masters import MasterInstaller
@@ -25,6 +25,7 @@ from scaler.install.reference import (
     master,
     master_bundle,
     master_credentials,
+    master_routes,
     pod_files,
     route_unit,
     stored,
@@ -132,7 +133,7 @@ class ReferenceMasters(MasterInstaller):
         files = [path for part in parts for path in part.setup.files]
         issued = tuple(reference.credentials[hosts[0].name])
         copied = tuple(sorted({*programs, *files}.difference(issued)))
-        known = [*copied, *issued, *(unit for part in parts for unit in part.setup.units)]
+        known = [*copied, *issued, UNIT, *(unit for part in parts for unit in part.setup.units)]
         if result.node_source:
             node, warnings = pod_files.complete(session, state, hosts, result.node_source, known)
             result = result._replace(node_source=node, warnings=(*result.warnings, *warnings))
@@ -291,7 +292,7 @@ def _prepare_node(
 ) -> MasterBuild:
     """Return the build that makes ``hosts`` nodes like the reference master.
 
-    If the reference is not a Node, the build only gives the hosts the entries of the reference's /etc/hosts.
+    If the reference is not a Node, the build only gives the hosts the entries of its /etc/hosts, and routes.
     """
     cluster, settings = session.cluster, session.cluster.settings
     worker_model = stored.read(settings.worker_model) if settings.worker_model else None
@@ -300,7 +301,9 @@ def _prepare_node(
     if node is None:
         _check_kubelet_user(session.kube, part, worker_model)
         lines = workers.hosts_file_lines(cluster, state, hosts, part.setup.host_entries, former)
-        return WITHOUT_NODE._replace(entries=NodeEntries(hosts=lines))
+        routes, route_findings = master_routes.plan_new(session.ssh, cluster, state, hosts)
+        entries = NodeEntries(hosts=lines, master_routes={host.name: routes for host in hosts if routes})
+        return WITHOUT_NODE._replace(entries=entries, warnings=tuple(route_findings))
     daemonset = worker_model.control_plane.network_daemonset if worker_model else settings.cni != "none"
     flags = {k: v for each in running.read_flags(session.ssh, part.host).components.values() for k, v in each.items()}
     original = worker.read(session.ssh, part.host, node, settings.pod_cidr, daemonset=daemonset, secrets=True)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import inspect
 from typing import TYPE_CHECKING
 
-from scaler.host import keep_routes
+from scaler.host import keep_routes, static_routes
 from scaler.model.worker_model import ModelFile, is_for_peers
 
 if TYPE_CHECKING:
@@ -18,9 +18,9 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.model.worker_model import WorkerModel
 
-UNIT = "scaler-keep-routes.service"
-UNIT_PATH = f"/etc/systemd/system/{UNIT}"
-_SCRIPT_PATH = "/usr/local/libexec/scaler-keep-routes"
+UNIT = static_routes.KEEPER
+UNIT_PATH = static_routes.KEEPER_PATH
+_SCRIPT_PATH = static_routes.KEEPER_SCRIPT
 # The file is not named in ExecStart, where a later adopt would find its routes and take this unit into the model.
 _UNIT_TEXT = """\
 [Unit]
@@ -60,13 +60,17 @@ def added_to(model: WorkerModel, ssh: Ssh, host: Host, pod_networks: Sequence[st
     unit, path = source
     # A unit that the network waits for cannot wait for the network.
     precedes_network = any(name.startswith("network") for name in model.parsed_unit(unit).words("Before", "WantedBy"))
-    before = "" if precedes_network else unit
-    text = _UNIT_TEXT.format(unit=unit, before=before, path=path, networks=",".join(pod_networks), script=_SCRIPT_PATH)
-    texts = {UNIT_PATH: text, _SCRIPT_PATH: inspect.getsource(keep_routes)}
+    texts = render(unit, path, pod_networks, before="" if precedes_network else unit)
     files = dict.fromkeys(texts, ModelFile())
     return model.model_copy(
         update={"texts": model.texts | texts, "files": model.files | files, "units": (*model.units, UNIT)}
     )
+
+
+def render(unit: str, path: str, networks: Sequence[str], *, before: str) -> dict[str, str]:
+    """Return the files of the service that restores the routes into ``networks`` that ``unit`` sets from ``path``."""
+    text = _UNIT_TEXT.format(unit=unit, before=before, path=path, networks=",".join(networks), script=_SCRIPT_PATH)
+    return {UNIT_PATH: text, _SCRIPT_PATH: inspect.getsource(keep_routes)}
 
 
 def _source_of_routes(model: WorkerModel) -> tuple[str, str] | None:

@@ -1,6 +1,7 @@
 """Save routes to pods in a unit of scaler, on a cluster whose own routes are in no unit.
 
 A new node gets the unit with all its routes. An existing host has it only for the routes that scaler has added.
+On a master that is no Node, it runs before the API server.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import host_script
 from scaler.host.static_routes import UNIT, UNIT_PATH
+from scaler.model import master_routes
 from scaler.model.worker_model import ModelFile, placeholder
 
 if TYPE_CHECKING:
@@ -60,6 +62,16 @@ def added_to(model: WorkerModel) -> WorkerModel:
             "texts": model.texts | {UNIT_PATH: _TEXT.format(routes=routes)},
         }
     )
+
+
+def of_master(address: str, routes: master_routes.Routes) -> str:
+    """Return the unit of the master with ``address``, which is no Node."""
+    # network-online.target waits for nothing on some systems.
+    has_address = f"ip -oneline address | grep -qF ' {address}/'"
+    commands = [f'-/usr/bin/timeout 60 /bin/sh -c "until {has_address}; do sleep 1; done"']
+    commands += [f"/sbin/ip route replace {master_routes.arguments(*route)}" for route in routes.items()]
+    text = _TEXT.format(routes="".join(f"ExecStartPre={command}\n" for command in commands))
+    return text.replace("\n\n[Service]", "\nBefore=kube-apiserver.service\n\n[Service]")
 
 
 def must_know_routes(source: FromModel, state: ClusterState, hosts: Sequence[Host]) -> None:

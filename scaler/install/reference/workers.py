@@ -21,12 +21,12 @@ from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import is_unanswered, on_each
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.host.read.files import ACCEPT_RA
-from scaler.host.static_routes import UNIT_PATH
 from scaler.install import etc_hosts
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
 from scaler.install.reference import (
     binaries,
     bundle,
+    master_routes,
     node_signer,
     pod_files,
     route_keeper,
@@ -100,9 +100,8 @@ class AdoptedWorkers(TemplateWorkers):
     detached_groups = ("workers", "masters")
 
     def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> NodeEntries:
-        """Return no entries on other hosts: scaler wrote entries only to the /etc/hosts of a master that it built."""
-        del cluster, state, hosts
-        return NodeEntries()
+        """Return only the masters that may route via ``hosts``: scaler wrote no entries for them on other hosts."""
+        return _with_masters(NodeEntries(), cluster, state, hosts)
 
 
 class ModelWorkers(WorkerInstaller):
@@ -237,7 +236,7 @@ class ModelWorkers(WorkerInstaller):
             return NodeEntries()
         model = stored.read(self._directory)
         masters = [each.name for each in cluster.masters if model.control_plane.needs_names and each not in hosts]
-        return _entries(cluster, model, state, hosts, masters)
+        return _with_masters(_entries(cluster, model, state, hosts, masters), cluster, state, hosts)
 
     def leftovers(self, host: Host) -> tuple[Sequence[str], Sequence[str]]:
         """Return the model's units, and the paths on ``host`` that the units would read."""
@@ -601,8 +600,10 @@ def entries_to_add(
     Raises PreflightError if an API server could not resolve the name of a new node. With ``warn``, a master that is
     down is left out, unless all masters are down.
     """
+    cluster, settings = session.cluster, session.cluster.settings
     needs_names = model.control_plane.needs_names
-    masters = session.cluster.masters if needs_names or _masters_get_routes(session.cluster, model) else ()
+    masters = cluster.masters if needs_names or (settings.masters_are_nodes and model.uses("peer_ip")) else ()
+    without_node = master_routes.without_node(cluster, state)
     known = {model.reference, *(node.name for node in state.nodes)}
 
     def lacks_names(master: Host) -> bool:
@@ -611,34 +612,44 @@ def entries_to_add(
         session.ssh.run(master, ["true"])
         return False
 
-    lacking = on_each(masters, lacks_names)
+    with Threads(1) as pool:
+        reading = pool.submit(on_each, without_node, lambda master: master_routes.read(session.ssh, master, settings))
+        lacking = on_each(masters, lacks_names)
+    routings = reading.result()
+    answering = [routing for routing in routings.values() if not isinstance(routing, ScalerError)]
+    routed = model.control_plane.needs_routes or master_routes.route_each_node(answering, settings, state)
+    if routed:
+        lacking |= {name: error for name, error in routings.items() if isinstance(error, ScalerError)}
     down = [name for name, e in lacking.items() if is_unanswered(e)]
-    if warn and len(down) < len(masters):
+    if warn and len(down) < len(cluster.masters):
         for name in down:
             del lacking[name]
-            warn(_down_master_warning(name, model, hosts))
+            warn(_down_master_warning(name, model, hosts, routed=routed))
     for error in lacking.values():
         if isinstance(error, ScalerError):
             raise error
-    entries = _entries(session.cluster, model, state, hosts, [name for name, lacks in lacking.items() if lacks])
-    lines = hosts_file_lines(session.cluster, state, hosts, model.hosts, model.node_names)
+    entries = _entries(cluster, model, state, hosts, [name for name, lacks in lacking.items() if lacks])
+    lines = hosts_file_lines(cluster, state, hosts, model.hosts, model.node_names)
     # The Node of a master that has just failed is still Ready.
-    routes_on = tuple(name for name in entries.routes_on if name not in down)
+    routes_on = tuple(name for name in (*entries.routes_on, *(routings if routed else ())) if name not in down)
     return entries.model_copy(
-        update={"hosts": lines, "routes_on": routes_on, "addresses6": _choose_ipv6(session, model, state, hosts)}
+        update={
+            "hosts": lines,
+            "routes_on": routes_on,
+            "without_node": tuple(name for name in routings if name not in down),
+            "addresses6": _choose_ipv6(session, model, state, hosts),
+        }
     )
 
 
-def _masters_get_routes(cluster: Cluster, model: WorkerModel) -> bool:
-    return model.control_plane.needs_routes or (cluster.settings.masters_are_nodes and model.uses("peer_ip"))
-
-
-def _down_master_warning(master: str, model: WorkerModel, hosts: Sequence[Host]) -> Finding:
+def _down_master_warning(master: str, model: WorkerModel, hosts: Sequence[Host], *, routed: bool) -> Finding:
     needs = []
     if model.control_plane.needs_names:
         lines = ", ".join(f"'{host.address} {host.name}'" for host in hosts)
         needs.append(f"kubectl logs and exec need {lines} in its /etc/hosts or DNS")
-    if model.control_plane.needs_routes or not needs:
+    if routed:
+        needs.append(f"repair its routes to pods: scaler add-master {master}")
+    elif not needs:
         needs.append("it needs routes to the pods of the new nodes")
     return Finding.action(
         "master-down", "it does not answer", fix=f"if it returns, {', and '.join(needs)}", subject=master
@@ -695,6 +706,17 @@ def _lacks_names(session: PlanningSession, master: Host, hosts: Sequence[Host], 
     return lacks
 
 
+def _with_masters(entries: NodeEntries, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> NodeEntries:
+    """Add the masters that are no Nodes to the ``entries`` of the leaving ``hosts``, if these are workers."""
+    masters = tuple(master.name for master in master_routes.without_node(cluster, state))
+    if not masters or any(host.name in masters for host in hosts):
+        return entries
+    nodes = filter(None, (state.node(host.name) for host in hosts))
+    addresses6 = {node.name: node.internal_ip6 for node in nodes if node.internal_ip6}
+    routes_on = (*entries.routes_on, *masters)
+    return entries.model_copy(update={"without_node": masters, "routes_on": routes_on, "addresses6": addresses6})
+
+
 def _entries(
     cluster: Cluster, model: WorkerModel, state: ClusterState, hosts: Sequence[Host], masters: Sequence[str]
 ) -> NodeEntries:
@@ -703,10 +725,6 @@ def _entries(
     for path, text in model.texts.items():
         # One line for each address family.
         if routes := [(before, line) for before, line in pairwise(text.split("\n")) if is_for_peers(line)]:
-            if path == UNIT_PATH and model.control_plane.needs_routes:
-                ready += tuple(
-                    each.name for each in cluster.masters if each.name in others and not state.node(each.name)
-                )
             nodes = filter(None, (state.node(host.name) for host in hosts))
             return NodeEntries(
                 names_on=tuple(masters),

@@ -219,5 +219,5 @@ LOCAL_KEYS = {
     "plan.hosts": {"variables"},
     "plan.hosts.connection": {"user", "port", "key", "jump", "jump_user", "way", "explicit", "python", "sudo_exe"},
     "plan.seen.*": {"credentials"},
-    "plan.entries": {"hosts", "routes_on", "file", "route", "after", "addresses6"},
+    "plan.entries": {"hosts", "routes_on", "file", "route", "after", "addresses6", "without_node", "master_routes"},
 }

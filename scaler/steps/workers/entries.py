@@ -11,7 +11,7 @@ from scaler.gateways.ssh import host_files, host_script, on_each
 from scaler.gateways.ssh.addresses import node_ip6
 from scaler.host.static_routes import UNIT_PATH
 from scaler.install import etc_hosts
-from scaler.install.reference import route_unit
+from scaler.install.reference import master_routes, route_unit
 from scaler.install.workers import IPV6_ADDRESSES, POD_CIDRS
 from scaler.model import entry_lines
 from scaler.model.endpoints import by_family, split_pair
@@ -19,7 +19,9 @@ from scaler.model.entry_lines import node_line
 from scaler.model.findings import Finding
 from scaler.model.worker_model import NodeValues, fill_placeholders, is_for_peers, peer_values, placeholder
 from scaler.plan.plan import NodeEntries
-from scaler.steps.base import NoUndo
+from scaler.steps.base import NoUndo, failures_on
+from scaler.steps.host_identity import recorded_identity
+from scaler.steps.workers import routed_masters
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -41,14 +43,25 @@ def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
     blocks_by_host = dict.fromkeys((*entries.names_on, *planned), empty_blocks)
     routes_on: set[str] = set()
     if entries.file:
-        routes_on = {*entries.routes_on, *planned} - {host.name for host in hosts}
+        routes_on = {*entries.routes_in_file_on, *planned} - {host.name for host in hosts}
     failures = dict(_write_entries(context, blocks_by_host, routes_on, empty_routes))
+    settings = context.cluster.settings
+    masters = [host for host in plan.reachable(hosts) if context.is_master(host) and host.name not in failures]
+    routed = [host for host in masters if _may_have_master_routes(plan, settings, host)]
+    failures |= failures_on(routed, lambda host: master_routes.remove(context.ssh, host, settings))
     if entries.file == UNIT_PATH:
         # A node of another installer has the unit if scaler has added a route there.
         answering = [host for host in plan.reachable(hosts) if host.name not in failures]
         errors = on_each(answering, lambda host: route_unit.save(context.ssh, host, route_unit.WITHOUT_ROUTES))
         failures |= {name: error.message for name, error in errors.items() if error}
     return failures
+
+
+def _may_have_master_routes(plan: Plan, settings: Settings, master: Host) -> bool:
+    """Return whether ``master``, which leaves or is rolled back, is no Node."""
+    if plan.removes(master):
+        return not recorded_identity(plan, master.name).uid
+    return not settings.masters_are_nodes or master.name in (plan.entries or NodeEntries()).master_routes
 
 
 def _routes(context: StepContext, hosts: Sequence[Host], pod_cidrs: Mapping[str, str]) -> dict[str, str]:
@@ -74,11 +87,14 @@ def _write_entries(
     A block has the lines for one node. ``routes`` maps a node's address to its pod CIDR. An empty value deletes.
     """
     hosts_by_name = context.cluster.hosts() | {host.name: host for host in context.plan.hosts}
+    without_node = (context.plan.entries or NodeEntries()).without_node
 
     def write(name: str) -> None:
         if name in blocks_by_host:
             etc_hosts.write(context.ssh, hosts_by_name[name], blocks_by_host[name], context.warn)
-        if name in routes_on:
+        if name in routes_on and name in without_node:
+            routed_masters.add(context, hosts_by_name[name], routes)
+        elif name in routes_on:
             _write_routes(context, hosts_by_name[name], routes)
         context.changed_hosts.add(name)
 
@@ -181,10 +197,12 @@ class AddEntries:
         lines = ["Add the new node, the existing nodes and the reference node's entries to /etc/hosts on the host."]
         if entries.names_on:
             lines.append(f"Add the new node to /etc/hosts on {', '.join(entries.names_on)}.")
-        if entries.routes_on:
-            lines.append(
-                f"Add a route to the node's pod CIDR on {', '.join(entries.routes_on)}; save it in {entries.file}."
-            )
+        for names, file in ((entries.routes_in_file_on, entries.file), (entries.routes_on_masters, UNIT_PATH)):
+            if names:
+                lines.append(f"Add a route to the node's pod CIDR on {', '.join(names)}; save it in {file}.")
+        if routes := next(iter(entries.master_routes.values()), None):
+            lines.append(f"Add the other masters' routes to pods and Services: {master_routes.describe(routes)}.")
+            lines.append(f"Save them in {UNIT_PATH}, which runs before the API server at boot.")
         return lines
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -207,13 +225,18 @@ class AddEntries:
         errors_on_existing = [f"on {name}: {why}" for name, why in failures.items() if name not in new_nodes]
         if errors_on_existing:
             return dict.fromkeys(new_nodes, "; ".join(errors_on_existing))
-        return failures
+
+        def install_routes(host: Host) -> None:
+            master_routes.install(context.ssh, host, context.cluster.settings, entries.master_routes[host.name])
+
+        routed = [host for host in hosts if host.name in entries.master_routes and host.name not in failures]
+        return {**failures, **failures_on(routed, install_routes)}
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the entries; another new host that has failed too needs no change."""
         if context.was_member(host):
             return
-        failures = _remove_entries(context, [host])
+        failures = {**_remove_entries(context, [host]), **routed_masters.remove(context, _routes(context, [host], {}))}
         other_new_hosts = {other.name for other in context.plan.hosts} - {host.name}
         errors = [f"{name}: {why}" for name, why in failures.items() if name not in other_new_hosts]
         if errors:
@@ -230,13 +253,16 @@ class RemoveEntries(NoUndo):
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        del settings
         entries = plan.entries or NodeEntries()
         lines = [f"Delete scaler's lines for it from /etc/hosts on {', '.join(('the host', *entries.names_on))}."]
         if entries.names_on:
             lines.append("On the masters, delete kubeasz's line for it too. Lines written by hand stay.")
-        if entries.routes_on:
-            lines.append(f"Delete the route to its pods, also in {entries.file}, on {', '.join(entries.routes_on)}.")
+        if names := entries.routes_in_file_on:
+            lines.append(f"Delete the route to its pods, also in {entries.file}, on {', '.join(names)}.")
+        if names := entries.without_node:
+            lines.append(f"Delete any route via the node on {', '.join(names)}, also in the file that sets it at boot.")
+        if plan.removes_from == "masters" and not settings.masters_are_nodes:
+            lines.append(f"Delete {UNIT_PATH} on the host, with its routes to pods and Services.")
         return lines
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -250,6 +276,8 @@ class RemoveEntries(NoUndo):
             elif left:
                 message = f"lines that were written by hand still name {', '.join(left)} on {name}"
                 context.postpone(etc_hosts.PATH, Finding.action("host-name-left", message, fix="delete them"))
+        for name, why in routed_masters.remove(context, _routes(context, hosts, pod_cidrs={})).items():
+            context.postpone(name, routed_masters.not_updated(name, why))
         for name, why in failures.items():
             fix = f"delete the name or route of {', '.join(nodes)} there"
             context.postpone(name, Finding.action("entries-left", why, fix=fix))

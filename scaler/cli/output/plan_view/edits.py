@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app.change_view import view_of
+from scaler.host.static_routes import UNIT_PATH
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
@@ -191,19 +192,25 @@ def _hosts_file_and_route_edits(plan: Plan) -> Iterator[PlannedEdit]:
     if entries is None:
         return
     hosts_with_etc_hosts_lines = entries.names_on
-    hosts_with_routes = entries.routes_on
+    hosts_with_routes = entries.routes_in_file_on
 
     added_nodes = plan.hosts_of("adds-entries")
     if added_nodes:
         added = host_list(added_nodes).summary
         yield hosts_with_etc_hosts_lines, f"add {added} to /etc/hosts"
         yield hosts_with_routes, f"add the route to the pods of {added}, also in {entries.file}"
+        yield entries.routes_on_masters, f"add the route to the pods of {added}, also in {UNIT_PATH}"
+        yield list(entries.master_routes), f"add the other masters' routes to pods and Services, also in {UNIT_PATH}"
 
     removed_nodes = plan.hosts_of("removes-entries")
     if removed_nodes:
         removed = host_list(removed_nodes).summary
         yield hosts_with_etc_hosts_lines, f"delete {removed} from /etc/hosts, except in lines written by hand"
         yield hosts_with_routes, f"delete the route to the pods of {removed}, also in {entries.file}"
+        yield (
+            entries.without_node,
+            f"delete any route via {removed}; a route to Services or all pods moves to another node",
+        )
 
 
 def _cni_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
