@@ -154,6 +154,7 @@ class Hosts(FakeSsh):
             "files.read": self._files,
             "node.cloud_init.read": lambda *_: {"rewrites": self.guide.cloud_init, "template": "/hosts.tmpl"},
             "identity.read": lambda *_: {"hostname": name, "files": {}},
+            "node.routes.read": self._routes,
             "pod_files.read": self._pod_files,
             "pod_files.contents": lambda *_: {"files": {CNI_KEY: {"text": self.guide.cni_key}}},
         }
@@ -277,6 +278,10 @@ class Hosts(FakeSsh):
             },
             "kubeconfigs": {"/k/kubeconfig": {"server": self._server(name), "server_name": guide.server_name}},
         }
+
+    def _routes(self, name: str, _: Json) -> Json:
+        kernel = {cidr: [gateway] for cidr, gateway in self.guide.gateways(name).items()}
+        return {"kernel": kernel, "links": ["192.0.2.0/24"]}
 
     def _pod_files(self, name: str, _: Json) -> Json:
         key = {"installed": False, "is_pem": True, "has_key": True, "certificates": [], "has_own_values": False}
