@@ -14,7 +14,7 @@ import yaml
 from tests.figures import FIGURES
 from tests.lab.judge import Judge
 from tests.lab.site.api import extensions, names
-from tests.lab.site.api.clients import COUNTER, Settings
+from tests.lab.site.api.clients import Settings
 from tests.lab.site.api.hosts import SiteHosts
 from tests.lab.site.api.server import MUTATION
 from tests.lab.site.api.traffic import ApiTraffic, sending
@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 
 # The worker on whose network the clients run. No command may change it.
 CLIENT_HOST = "n1"
+# Requests a second for each target.
+RATE = float(os.environ.get("SCALER_TEST_RATE", "1"))
 NAMESPACE = f"--namespace={names.NAMESPACE}"
 DEPLOYMENT = f"deployment/{extensions.APP}"
 PATHS = {
@@ -40,18 +42,16 @@ PATHS = {
 class ApiSite:
     """The site on a cluster with two workers, whose hosts ``SiteHosts`` has set up.
 
-    ``balancers`` has the ADDRESS:PORT of each load balancer. Each target gets ``rate`` requests a second.
+    ``balancers`` has the ADDRESS:PORT of each load balancer.
     """
 
-    def __init__(self, cluster: LabCluster, balancers: Mapping[str, str], rate: float = 2) -> None:
+    def __init__(self, cluster: LabCluster, balancers: Mapping[str, str]) -> None:
         self.hosts = SiteHosts(cluster.hosts)
         self.judge = Judge(cluster)
         self.balancers = balancers
-        self.rate = rate
 
     def install(self) -> None:
         self._send("apply", extensions.backends(self.hosts.directory), NAMESPACE)
-        self._send("apply", [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": COUNTER}}])
         self._wait_for_backends()
         self._send("apply", extensions.registrations(self.hosts.directory))
 
@@ -102,7 +102,7 @@ class ApiSite:
             name_server=services["kube-dns"]["spec"]["clusterIP"],
             domain=names.APPS_DOMAIN,
             domain_address=self.hosts.address,
-            rate=self.rate,
+            rate=RATE,
         )
         return sending(settings, ["nsenter", "--net", f"--target={self.hosts.hosts[CLIENT_HOST].leader}"])
 

@@ -19,6 +19,7 @@ from contextlib import closing
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from http.client import HTTPException, HTTPSConnection
+from itertools import cycle
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
@@ -59,15 +60,18 @@ class Counts:
 
 
 class Api:
-    def __init__(self, server: str, settings: Settings) -> None:
-        self.server = server
+    def __init__(self, way: str, settings: Settings) -> None:
+        self.server = settings.servers[way]
+        # Slow writes to one object would conflict, and the API server would repeat them until it is overloaded.
+        self.names = cycle([f"{COUNTER}-{way}-{number}" for number in range(TIMEOUT_SECONDS)])
         self.settings = settings
         self.anonymous, self.admin = tls_context(), tls_context()
         self.admin.load_cert_chain(settings.credential_file)
 
     def write(self) -> str:
-        body = {"metadata": {"name": COUNTER}, "data": {"time": str(time.time())}}
-        return self.send("PUT", f"/api/v1/namespaces/default/configmaps/{COUNTER}", body)[1]
+        name = next(self.names)
+        body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"at": str(time.time())}}
+        return self.send("PATCH", f"/api/v1/namespaces/default/configmaps/{name}?fieldManager=site", body)[1]
 
     def mutation(self) -> str:
         metadata = {"name": "site-client", "labels": {POD_LABEL: "yes"}}
@@ -87,7 +91,8 @@ class Api:
         return self.send("GET", self.settings.paths["proxy"])[1]
 
     def send(self, method: str, path: str, body: object = None, token: str = "") -> tuple[Any, str]:
-        headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
+        media_type = "application/apply-patch+yaml" if method == "PATCH" else "application/json"
+        headers = {"Content-Type": media_type} | ({"Authorization": f"Bearer {token}"} if token else {})
         context = self.anonymous if token else self.admin
         with closing(HTTPSConnection(self.server, timeout=TIMEOUT_SECONDS, context=context)) as connection:
             connection.request(method, path, None if body is None else json.dumps(body), headers)
@@ -171,8 +176,8 @@ def count(clients: list[Client], rate: float) -> None:
 
 def main(settings: Settings) -> None:
     requests: dict[str, Request] = {"lookup/cluster-dns": lambda: look_up(settings)}
-    for way, server in settings.servers.items():
-        api = Api(server, settings)
+    for way in settings.servers:
+        api = Api(way, settings)
         for kind in (api.write, api.mutation, api.login, api.aggregated, api.proxy):
             requests[f"{kind.__name__}/{way}"] = kind
     with ThreadPoolExecutor(len(requests)) as pool:

@@ -49,7 +49,8 @@ def registrations(directory: Path) -> list[Json]:
     closed["objectSelector"] = {"matchExpressions": [{"key": POD_LABEL, "operator": "DoesNotExist"}]}
     url = f"https://{names.POLICY_NAME}:{names.TLS_PORT}/"
     outside = webhook("outside", {"url": url, "caBundle": ca}, ["configmaps"])
-    outside["matchConditions"] = [{"name": "counter", "expression": f"request.name == '{COUNTER}'"}]
+    is_counter = f"object.metadata.?name.orValue('').startsWith('{COUNTER}')"
+    outside["matchConditions"] = [{"name": "counter", "expression": is_counter}]
     mutating = webhook("open", {"service": mutator | {"path": "/mutate"}, "caBundle": ca}, ["pods"])
     mutating["failurePolicy"] = "Ignore"
     mutating["rules"][0]["operations"] = ["CREATE"]

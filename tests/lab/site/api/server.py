@@ -26,8 +26,8 @@ class Handler(BaseHTTPRequestHandler):
     timeout = 30
 
     def handle(self) -> None:
-        # Probes connect without a request.
-        with suppress(OSError):
+        # Probes connect without a request, and API servers give up in the middle of one.
+        with suppress(OSError, json.JSONDecodeError):
             super().handle()
 
     def do_GET(self) -> None:
