@@ -168,8 +168,9 @@ def count(clients: list[Client], rate: float) -> None:
         sent = []
         while not closed.done():
             # In a fixed order, a round robin could send all requests of a kind to the same server.
-            sent.append(pool.submit(secrets.choice(clients).send))
-            time.sleep(1 / rate / len(clients))
+            for client in secrets.SystemRandom().sample(clients, len(clients)):
+                sent.append(pool.submit(client.send))
+                time.sleep(1 / rate / len(clients))
     for each in sent:
         each.result()
 
