@@ -6,7 +6,7 @@ import shutil
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.adopt.commands import CONTROL_PLANE
+from scaler.adopt.commands import CONTROL_PLANE, NEW_MASTER
 from scaler.app import networks
 from scaler.app.control_plane import endpoint, parity
 from scaler.drivers import lb
@@ -30,8 +30,6 @@ if TYPE_CHECKING:
     from scaler.adopt.workers import Workers
     from scaler.app.session import Session
     from scaler.install.masters import Group
-
-_NEW_MASTER = ("add-master", "replace-master")
 
 
 class _Check(NamedTuple):
@@ -62,7 +60,7 @@ def with_obstacles(session: Session, commands: Sequence[Command], workers: Worke
 
 def _checks(session: Session, workers: Workers) -> Iterator[_Check]:
     cluster, settings = session.cluster, session.cluster.settings
-    new_node = ("add-node", *(_NEW_MASTER if settings.masters_are_nodes else ()))
+    new_node = ("add-node", *(NEW_MASTER if settings.masters_are_nodes else ()))
     yield _Check(["kubectl"], _check_kubectl)
     yield _Check(["add-node"], lambda _: session.installer.workers.usable_model())
     yield _Check(["add-node"], _check_signing)
@@ -81,7 +79,7 @@ def _checks(session: Session, workers: Workers) -> Iterator[_Check]:
     yield _Check([name for name in changes if not name.startswith("remove")], _check_etcd_version)
     yield _Check(["add-etcd", "remove-etcd"], _check_external_etcd)
     for check in (_check_reference, _check_parity):
-        yield _Check(_NEW_MASTER, partial(check, group="masters"))
+        yield _Check(NEW_MASTER, partial(check, group="masters"))
         if not cluster.has_stacked_etcd:
             yield _Check(["add-etcd"], partial(check, group="etcd"))
 

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from scaler.model.worker_model import WorkerModel
 
 CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "replace-master")
+NEW_MASTER = ("add-master", "replace-master")
 USE_INSTALLER = "change masters and etcd members with the cluster's own installer"
 
 
@@ -82,7 +83,10 @@ def judge(
         if model
         else "get scaler's own units and settings, not those of the existing nodes"
     )
-    masters = list(_control_plane_obstacles(snapshot, [*no_tls, *filter(None, [front])]))
+    others = [*no_tls, *filter(None, [front])]
+    new_master = list(_control_plane_obstacles(snapshot, [*_join_obstacles(snapshot), *others]))
+    # The other changes issue no certificate for a node, and only restart API servers.
+    members = list(_control_plane_obstacles(snapshot, [*_name_obstacles(snapshot), *others]))
     return (
         Command(name="status", note=unknown),
         Command(name="lint"),
@@ -93,7 +97,7 @@ def judge(
         _command("defrag", no_tls),
         Command(name="remove-node"),
         _command("add-node", join, f"new nodes {like}"),
-        *(_command(name, masters) for name in CONTROL_PLANE),
+        *(_command(name, new_master if name in NEW_MASTER else members) for name in CONTROL_PLANE),
     )
 
 
@@ -136,13 +140,14 @@ def _control_plane_obstacles(snapshot: ClusterReading, others: Iterable[Finding]
         if (port := api_server_port(first)) != API_PORT:
             message = f"the API server on {first.name} listens on port {port}, not {API_PORT}"
             yield Finding.action("api-port-unusual", message, fix=USE_INSTALLER)
-        yield from (*_join_obstacles(snapshot), *others)
+        yield from others
 
 
 def _api_obstacles(snapshot: ClusterReading, model: WorkerModel) -> Iterator[Finding]:
     """Yield an obstacle if each node provides the API's address itself, and a node with the ``model`` would not."""
-    host = next(each for each in snapshot.workers if each.name == model.reference)
-    if not (server := node_local_server(snapshot, host)):
+    # The reference may have left the cluster since the model was built.
+    host = min(snapshot.workers, key=lambda each: each.name != model.reference, default=None)
+    if host is None or not (server := node_local_server(snapshot, host)):
         return
     address, port = server
     by_unit = any(each.port == port and f"{each.unit}.service" in model.units for each in host.facts.listeners)

@@ -61,13 +61,10 @@ def differences(
                     what=f"{name} in {group}", inventory=known.get(name), cluster=hosts.get(name), source="the API"
                 )
     for command in commands:
-        refused = cluster.settings.refused_commands.get(command.name)
-        # A difference is a row of a table.
-        refused = refused and refused.replace("\n", "; ")
-        if command.is_stored and bool(refused) is command.supported:
-            now = None if command.supported else command.why
+        # An outdated entry is no difference: its command checks the cluster again.
+        if command.is_stored and not command.supported and command.name not in cluster.settings.refused_commands:
             yield InventoryDifference(
-                what=f"{command.name} in refused_commands", inventory=refused, cluster=now, source="scaler adopt"
+                what=f"{command.name} in refused_commands", inventory=None, cluster=command.why, source="scaler adopt"
             )
 
 

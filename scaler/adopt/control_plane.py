@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
-    from scaler.adopt.hosts import Login
     from scaler.adopt.model import ClusterReading, HostReading
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host, Settings
@@ -46,7 +45,7 @@ class FoundBalancers(NamedTuple):
 
 def inspect(
     ssh: Ssh,
-    login: Login,
+    host_of: Callable[[str, str], Host],
     snapshot: ClusterReading,
     endpoint: str,
     named: Sequence[Host],
@@ -55,10 +54,10 @@ def inspect(
 ) -> FoundBalancers:
     """Search the cluster's hosts, and those that the operator has ``named``, for load balancers.
 
-    ``settings`` are from the cluster's inventory, if it has one.
+    ``host_of`` returns a host by name and address. ``settings`` are from the cluster's inventory, if it has one.
     """
     masters = {host.name: host.address for host in snapshot.masters}
-    hosts = {host.name: login.host(host.name, host.address) for host in snapshot.hosts} | {
+    hosts = {host.name: host_of(host.name, host.address) for host in snapshot.hosts} | {
         host.name: host for host in named
     }
     results = on_each(hosts.values(), lambda host: in_place.find(ssh, host, masters))
@@ -111,7 +110,7 @@ def _endpoint_obstacle(endpoint: str, masters: Mapping[str, str], model: WorkerM
         return Finding.action(
             "endpoint-names-master",
             f"the workers reach the API at {endpoint}, which is a name of {host_list(holders)} in /etc/hosts",
-            fix=USE_INSTALLER,
+            fix="give the API an endpoint of its own: scaler set-endpoint --vip ADDRESS",
         )
     return Finding.action(
         "balancers-unknown",

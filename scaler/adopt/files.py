@@ -38,7 +38,7 @@ def variables_file(variables: Iterable[Variable], refused: Mapping[str, str], lo
         note = f"; {each.note}" if each.note else ""
         parts.append(_entry(each.name, each.value, f"{each.source}{note}"))
     if refused:
-        parts.append(_entry("refused_commands", refused, "Commands that scaler refuses on this cluster, and why"))
+        parts.append(_entry("refused_commands", refused, "What adopt found; each of these commands checks it again"))
     usual = login.connection("")
     if usual.sets("user"):
         parts.append(_entry("ansible_user", login.user, "--user"))

@@ -230,7 +230,7 @@ def read_cluster(
         skipped |= {addresses[name]: _unread_host(name, why) for name, why in snapshot.away.items()}
         login = login.with_targets({host.address: host.connection.address for host in named})
         endpoint = str(values["api_endpoint"])
-        balancers = control_plane.inspect(ssh, login, snapshot, endpoint, named, choices.settings, built.model)
+        balancers = control_plane.inspect(ssh, login.host, snapshot, endpoint, named, choices.settings, built.model)
         found += balancers.variables
         groups = ({"loadbalancers": balancers.hosts} if balancers.hosts else {}) | groups
         judged = commands.judge(snapshot, etcd="etcd_client" in values, model=built.model, front=balancers.refusal)

@@ -150,6 +150,8 @@ class Change:
     confirm: Callable[[Sequence[Finding]], None]
     new_observer: Callable[[], Observer]
     must_allow: Callable[[Runner, AnyPlan], None]
+    # Returns the obstacles that a command has on an adopted cluster now.
+    current_refusal: Callable[..., str | None]
     first_plan: Plan | None = None
     later_options: object = None
     # The command carries out edits of the inventory, so these are no reason for a refusal.
@@ -597,6 +599,7 @@ class Change:
         Other users see ``command`` in the lock.
         """
         with self._lock(cluster.name, command), connect(cluster) as session:
+            session.recheck_refusals_with(self.current_refusal)
             if self.options.prepare:
                 session.allow_preparation()
             yield session

@@ -54,7 +54,7 @@ from scaler.steps.etcd.health import STABLE_AT, STABLE_PERIOD
 from scaler.steps.service.backends import DOWN_BALANCERS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from scaler.engine.events import Observer
     from scaler.engine.run import Outcome
@@ -87,6 +87,8 @@ class Session(Runner):
     has_failed_over: bool = False
     # What the nodes have shown of the variables that the inventory does not set.
     node_reading: NodeReading = field(default_factory=NodeReading)
+    # Returns the obstacles that a command has on an adopted cluster now.
+    current_refusal: Callable[..., str | None] | None = field(default=None, init=False)
     _allows_preparation: bool = field(default=False, init=False)
 
     def __post_init__(self) -> None:
@@ -146,6 +148,10 @@ class Session(Runner):
             failed = endpoint.server_of(self.cluster.settings.admin_kubeconfig)
             message = f"the API does not answer at {failed}; using {server}"
             self.warnings += (Finding.action("endpoint-down", message, fix="see scaler status"),)
+
+    def recheck_refusals_with(self, current_refusal: Callable[..., str | None]) -> None:
+        """Let the commands in ``refused_commands`` call ``current_refusal``, in place of trusting the inventory."""
+        self.current_refusal = current_refusal
 
     def allow_preparation(self) -> None:
         """Let scaler turn swap off and install packages on new hosts, as with --prepare."""

@@ -36,6 +36,12 @@ def changing(name: str, flags: ChangeFlags) -> Iterator[ChangeCommand]:
         yield ChangeCommand(flags, report)
 
 
+def _current_refusal(session: Session, command: str, *, dead: bool) -> str | None:
+    from scaler.adopt.recheck import current_refusal
+
+    return current_refusal(session, command, dead=dead)
+
+
 class ChangeCommand:
     """A running command that changes a cluster: its options, its output, and its change.
 
@@ -69,6 +75,7 @@ class ChangeCommand:
             new_observer=partial(ProgressPrinter, self.report),
             # If a scheduled job runs the command, this refuses a plan that exceeds the job's limits.
             must_allow=limits.must_allow,
+            current_refusal=_current_refusal,
         )
 
     def change_hosts(self, doing: str, prepare: Callable[[Session], Plan]) -> None:

@@ -13,12 +13,17 @@ if TYPE_CHECKING:
 def must_be_possible(cluster: Cluster, command: str) -> None:
     """Raise PreflightError with the reason if ``command`` is one of the cluster's ``refused_commands``."""
     if why := cluster.settings.refused_commands.get(command):
-        separator = "\n" if "\n" in why else " "
         raise PreflightError(
-            f"{command} is not possible on cluster {cluster.name}:{separator}{why}",
+            message(cluster, command, why),
             hint=f"nothing was changed; if this is no longer true, delete {command} from refused_commands in "
             f"{cluster.directory}/group_vars/all.yml",
         )
+
+
+def message(cluster: Cluster, command: str, why: str) -> str:
+    """Return the message that refuses ``command``; ``why`` has a line for each obstacle."""
+    separator = "\n" if "\n" in why else " "
+    return f"{command} is not possible on cluster {cluster.name}:{separator}{why}"
 
 
 def must_have_etcd_tls(cluster: Cluster, command: str) -> None:
@@ -26,6 +31,6 @@ def must_have_etcd_tls(cluster: Cluster, command: str) -> None:
     client = cluster.settings.etcd_client
     if client and client.plain_http:
         raise PreflightError(
-            f"{command} is not possible on cluster {cluster.name}: etcd runs without TLS",
+            message(cluster, command, "etcd runs without TLS"),
             hint="use etcdctl; or run etcd with TLS at the hosts' addresses, and set etcd_client; nothing was changed",
         )

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app import networks, preflight
 from scaler.app.joining.rejoins import RejoinFinder
 from scaler.app.networks import NetworkSnapshot
+from scaler.app.refusals import must_be_possible
 from scaler.drivers import power
 from scaler.errors import UnreachableError
 from scaler.gateways.kube import kubeconfig
@@ -15,7 +16,6 @@ from scaler.gateways.parallel import Threads
 from scaler.install.reference import binaries
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.summaries import host_list
-from scaler.plan import refused as refused_commands
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import NodeBuild, NodeState
 from scaler.preflight import HostFinding, on_host, unmet_unless
@@ -75,7 +75,7 @@ def examine(
     # The other candidates are nodes already, and only the inventory lacks them.
     joining = [host for host in candidates if host_states[host.name].needs_join]
     if joining:
-        refused_commands.must_be_possible(session.cluster, "add-node")
+        must_be_possible(session, "add-node")
 
     # On an adopted cluster, new workers are built from a model: a copy of an existing worker's setup.
     model = installer.usable_model()
