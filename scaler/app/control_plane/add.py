@@ -60,7 +60,7 @@ def plan_new_masters(
     ``lost`` are permanently lost masters that replace-master removes first; the plan treats them as removed.
     """
     hosts = preview.as_members(session.cluster, hosts, "masters")
-    snapshot = addition.inspect(session, hosts, becomes="masters", progress=progress, lost=lost)
+    snapshot = addition.inspect(session, hosts, becomes="masters", progress=progress, lost=lost, allow_even=allow_even)
     lost_names = {host.name for host in lost}
     voters = snapshot.membership_table.hosts_of(RowKind.VOTERS) - lost_names
     backends = snapshot.membership_table.hosts_of(RowKind.BACKENDS) - lost_names
@@ -112,7 +112,7 @@ def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
     if _are_members(hosts, cluster.etcd):
         return plan_repair(session, "etcd", hosts, progress)
     hosts = preview.as_members(cluster, hosts, "etcd")
-    snapshot = addition.inspect(session, hosts, becomes="etcd", progress=progress)
+    snapshot = addition.inspect(session, hosts, becomes="etcd", progress=progress, allow_even=allow_even)
     voters = snapshot.membership_table.hosts_of(RowKind.VOTERS)
     plan = add_etcd.plan(
         cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings, build=snapshot.build

@@ -2,27 +2,29 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, networks, preflight, returned_hosts
-from scaler.app.control_plane import balancer_checks, parity, promotion
+from scaler.app.control_plane import balancer_checks, etcd_watch, parity, promotion
 from scaler.app.control_plane.down_hosts import with_down_host_hints
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.joining.rejoins import RejoinFinder
+from scaler.app.refusals import must_be_possible
 from scaler.app.workers import lost_names as reused_names
 from scaler.app.workers.add import check_version_skew
 from scaler.errors import GuardError, PreflightError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
+from scaler.install.reference.binaries import check_logins
 from scaler.model import versions
 from scaler.model.findings import Finding
 from scaler.plan import etcd_versions
 from scaler.plan.catalog.changes import ADD_COMMANDS
 from scaler.plan.membership import RowKind, removal_advice
-from scaler.plan.recipes.add_master import MasterBuild
+from scaler.plan.recipes.add_master import MasterBuild, quorum_warnings
 from scaler.plan.recipes.add_node import must_have_free_cidrs
-from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
 from scaler.steps.etcd import health as etcd_health
 
@@ -62,6 +64,7 @@ def inspect(
     becomes: Group,
     progress: Callable[[str], None],
     lost: Sequence[Host] = (),
+    allow_even: bool = True,
 ) -> ClusterSnapshot:
     """Check the cluster and the ``hosts`` that join the group ``becomes``; return the state of the cluster.
 
@@ -69,34 +72,34 @@ def inspect(
     permanently lost hosts, in no group of the session's cluster, that are removed before a host is added.
     """
     _check_inventory_and_local_files(session, hosts, becomes, lost)
+    preflight.warnings_or_raise(check_logins(session.ssh, hosts))
     # The other checks would only report the effects.
     returned_hosts.refuse(session, hosts)
 
     cluster = session.cluster
+    if not allow_even and (becomes == "etcd" or cluster.has_stacked_etcd):
+        _must_end_odd(session, hosts)
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     # The lost members are about to be removed, so they may be unhealthy.
     leaving_peer_urls = [etcd_health.peer_url(host) for host in lost]
     # Each plan watches etcd for the full time.
     session.planning.etcd_stable_period.end()
-    with Threads(3) as pool:
+    wait_until_stable = partial(
+        etcd_health.wait_until_stable,
+        session.etcd,
+        session.clock,
         # The check of etcd accepts a learner only if an earlier run of scaler added it.
-        members_added_by_scaler = member_ids_added_by_scaler(session.name, session.etcd)
-        etcd_task = pool.submit(
-            etcd_health.wait_until_stable,
-            session.etcd,
-            session.clock,
-            members_added_by_scaler,
-            leaving_urls=leaving_peer_urls or None,
-            period=None if lost else session.planning.etcd_stable_period,
-        )
+        member_ids_added_by_scaler(session.name, session.etcd),
+        leaving_urls=leaving_peer_urls or None,
+        period=None if lost else session.planning.etcd_stable_period,
+    )
+    with Threads(1) as pool, etcd_watch.watching(wait_until_stable) as watch:
         # The binaries to install must be in the store on this machine.
         needed_binaries = session.installer.masters.store_binaries(cluster.settings, hosts, becomes)
         binaries_task = pool.submit(session.store.verify, needed_binaries, progress)
-        cluster_task = pool.submit(_inspect_cluster, session, hosts, becomes, lost, progress)
-        # If etcd is unhealthy, most other checks fail too: report the cause and not its effects.
-        etcd_state = etcd_task.result()
-        snapshot = cluster_task.result()
+        snapshot = _inspect_cluster(session, hosts, becomes, lost, progress)
         binaries_task.result()
+    etcd_state = watch.result()
 
     if lost:
         _staying_members_must_be_healthy(etcd_state, leaving_peer_urls)
@@ -114,12 +117,25 @@ def _check_inventory_and_local_files(
     session.require_local_files()
     cluster = session.cluster
     command = ADD_COMMANDS[group]
-    must_be_possible(cluster, command)
+    must_be_possible(session, command)
     addresses.must_be_known([*hosts, *lost, *cluster.control_plane.values()])
     master_installer = session.installer.masters
     master_installer.check_local_files(cluster, hosts, group, session.clock.now())
     if version_refusal := etcd_versions.refusal(cluster.settings.etcd_version):
         raise GuardError(version_refusal, hint="upgrade etcd first")
+
+
+def _must_end_odd(session: Session, hosts: Sequence[Host]) -> None:
+    """Raise GuardError, without a wait, if ``hosts`` would give a healthy etcd an even number of voting members."""
+    listed = [host.name for host in session.cluster.etcd]
+    names = [host.name for host in hosts]
+    if len({*listed, *names}) % 2:
+        return
+    own_members = member_ids_added_by_scaler(session.name, session.etcd)
+    state = etcd_health.wait_until_stable(session.etcd, session.clock, own_members, min_stable_seconds=0)
+    # If etcd differs from the inventory, the later checks decide.
+    if len(state.voting_members) == len(listed):
+        quorum_warnings(names, listed, allow_even=False)
 
 
 def _staying_members_must_be_healthy(state: EtcdState, leaving_peer_urls: Collection[str]) -> None:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses, networks
-from scaler.app.control_plane import addition, api_clients, balancer_checks, endpoint
+from scaler.app.control_plane import addition, api_clients, balancer_checks, endpoint, etcd_watch
 from scaler.app.control_plane.down_hosts import with_down_host_hints
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.leaving_hosts import (
@@ -16,13 +16,13 @@ from scaler.app.leaving_hosts import (
     running_host_hint,
     with_host_hints,
 )
+from scaler.app.refusals import must_be_possible
 from scaler.app.status import etcd as status_etcd
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
-from scaler.errors import GuardError, InputError, PreflightError, ScalerError, UnreachableError
+from scaler.errors import GuardError, InputError, PreflightError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.clock import wait_while
-from scaler.gateways.parallel import Threads
 from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
@@ -31,7 +31,6 @@ from scaler.plan.catalog.changes import REMOVE_COMMANDS
 from scaler.plan.recipes import remove_master
 from scaler.plan.recipes.load_balancers import with_balancers
 from scaler.plan.recipes.remove_master import Removal
-from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
 from scaler.steps.etcd import health as etcd_health
 
@@ -66,6 +65,7 @@ def inspect(
     dead: bool,
     progress: Callable[[str], None],
     joining: Sequence[Host] = (),
+    allow_even: bool = True,
 ) -> Removal:
     """Check the cluster and the hosts called ``names``, and return what the removal needs to know.
 
@@ -74,21 +74,22 @@ def inspect(
     """
     session.require_local_files()
     cluster = session.cluster
-    must_be_possible(cluster, REMOVE_COMMANDS[group])
     addresses.must_be_known(cluster.control_plane.values())
     names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     hosts = choose(cluster, names, group)
+    must_be_possible(session.without(hosts) if dead else session, REMOVE_COMMANDS[group], dead=dead)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
     with_new_balancers = with_balancers(cluster, session.planning.earlier_rounds.joining("loadbalancers"))
     remove_master.refuse_the_last(with_new_balancers, group, [host.name for host in hosts], joining=bool(joining))
     moves = endpoint.prepare(session, hosts, joining, dead=dead) if group == "masters" else ()
     remaining = session.without(hosts) if dead else session
+    wait_for_etcd = partial(_wait_for_etcd, remaining, () if joining else hosts, group)
+    etcd = wait_for_etcd(min_stable_seconds=0, timeout=_etcd_timeout(cluster, remaining.cluster))
+    voting = frozenset(host.name for host in hosts if etcd.at(etcd_health.peer_url(host)))
+    _check_number(cluster, Removal(hosts, voting, len(etcd.voting_members)), allow_even=allow_even or bool(joining))
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
-    is_minority = len(remaining.cluster.etcd) < quorum.quorum(len(cluster.etcd))
-    timeout = _MINORITY_SECONDS if dead and is_minority else etcd_health.TIMEOUT_SECONDS
-    with _stable_etcd(remaining, () if joining else hosts, group, timeout) as etcd:
+    with etcd_watch.watching(partial(wait_for_etcd, min_stable_seconds=etcd_health.HOLD_SECONDS)):
         session.planning.record_stable_etcd(session.clock.monotonic())
-        voting = frozenset(host.name for host in hosts if etcd.at(etcd_health.peer_url(host)))
         try:
             state = kube.inspect(remaining.kube)
         except UnreachableError:
@@ -138,6 +139,18 @@ def inspect(
         )
 
 
+def _etcd_timeout(cluster: Cluster, without_lost: Cluster) -> float:
+    is_minority = len(without_lost.etcd) < quorum.quorum(len(cluster.etcd))
+    return _MINORITY_SECONDS if is_minority else etcd_health.TIMEOUT_SECONDS
+
+
+def _check_number(cluster: Cluster, removal: Removal, *, allow_even: bool) -> None:
+    """Raise GuardError for an even number of voting members, without the wait that comes before the recipe's check."""
+    # If etcd differs from the inventory, the later checks decide.
+    if removal.voting_members == len(cluster.etcd):
+        remove_master.quorum_warnings(removal, allow_even=allow_even)
+
+
 def _api_answers(session: Session) -> bool:
     """Return whether the API becomes ready within 30 s, through its endpoint or any remaining master."""
     settings = session.cluster.settings
@@ -183,21 +196,6 @@ def choose(cluster: Cluster, names: Sequence[str], group: Group) -> tuple[Host, 
     return tuple(members[name] for name in names if name in members)
 
 
-@contextmanager
-def _stable_etcd(session: Session, hosts: Sequence[Host], group: Group, timeout: float) -> Iterator[EtcdState]:
-    """Yield the state of etcd once it is healthy; the block runs while scaler waits to see that it stays so."""
-    state = _wait_for_etcd(session, hosts, group, min_stable_seconds=0, timeout=timeout)
-    with Threads(1) as pool:
-        held = pool.submit(_wait_for_etcd, session, hosts, group, min_stable_seconds=etcd_health.HOLD_SECONDS)
-        try:
-            yield state
-        except ScalerError:
-            # If etcd is unstable, other checks fail too: report the cause and not its effects.
-            held.result()
-            raise
-        held.result()
-
-
 def _wait_for_etcd(
     session: Session,
     hosts: Sequence[Host],
@@ -205,6 +203,7 @@ def _wait_for_etcd(
     *,
     min_stable_seconds: float,
     timeout: float = etcd_health.TIMEOUT_SECONDS,
+    is_refused: Callable[[], bool] = lambda: False,
 ) -> EtcdState:
     """Wait until etcd is stable for ``min_stable_seconds``, apart from the leaving members; return its state."""
     going = (
@@ -218,6 +217,7 @@ def _wait_for_etcd(
             min_stable_seconds=min_stable_seconds,
             leaving_urls=going,
             timeout=timeout,
+            is_refused=is_refused,
         )
     except etcd_health.UnstableError as e:
         if e.reason not in {etcd_health.Reason.UNKNOWN, etcd_health.Reason.NO_QUORUM}:

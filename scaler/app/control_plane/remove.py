@@ -28,7 +28,9 @@ def plan_masters(
     progress: Callable[[str], None],
 ) -> Plan:
     """Inspect the cluster and the masters to remove, and return the plan; nothing is changed."""
-    leaving = _inspect(session, names, group="masters", drain=drain, dead=dead, progress=progress)
+    leaving = _inspect(
+        session, names, group="masters", drain=drain, dead=dead, allow_even=allow_even, progress=progress
+    )
     plan = remove_master.plan(session.cluster, leaving, drain=drain, allow_even=allow_even)
     plan = etcd_clients.add_to_plan(session, plan)
     if session.planning.earlier_rounds.joining("loadbalancers"):
@@ -59,7 +61,7 @@ def plan_members(
             f"{cluster.hosts_file}: etcd of {cluster.name} runs on its masters",
             hint=f"remove the master with its member: scaler remove-master {' '.join(names)}",
         )
-    leaving = _inspect(session, names, group="etcd", drain=Drain(), dead=dead, progress=progress)
+    leaving = _inspect(session, names, group="etcd", drain=Drain(), dead=dead, allow_even=allow_even, progress=progress)
     plan = remove_etcd.plan(session.cluster, leaving, allow_even=allow_even)
     return later_steps.check(session, etcd_clients.add_to_plan(session, plan))
 
@@ -71,10 +73,19 @@ def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], No
 
 
 def _inspect(
-    session: Session, names: Sequence[str], *, group: Group, drain: Drain, dead: bool, progress: Callable[[str], None]
+    session: Session,
+    names: Sequence[str],
+    *,
+    group: Group,
+    drain: Drain,
+    dead: bool,
+    allow_even: bool,
+    progress: Callable[[str], None],
 ) -> remove_master.Removal:
     """Check the removal, also of lost hosts that were moved to standby, or after rounds that add hosts."""
     if dead:
         running.use_for_lost_hosts(session, names, group)
     joining = session.planning.earlier_rounds.joining(group)
-    return removal.inspect(session, names, group=group, drain=drain, dead=dead, progress=progress, joining=joining)
+    return removal.inspect(
+        session, names, group=group, drain=drain, dead=dead, progress=progress, joining=joining, allow_even=allow_even
+    )

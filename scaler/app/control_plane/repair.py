@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses
-from scaler.app.control_plane import addition, balancer_checks, balancer_files, etcd_clients, master_nodes
+from scaler.app.control_plane import addition, balancer_checks, balancer_files, etcd_clients, etcd_watch, master_nodes
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
+from scaler.app.refusals import must_be_possible
 from scaler.errors import PreflightError
 from scaler.plan import membership as rows
 from scaler.plan.catalog.changes import ADD_COMMANDS
 from scaler.plan.membership import RowKind
 from scaler.plan.recipes import member_lists
-from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.etcd import health as etcd_health
@@ -36,12 +37,18 @@ def plan_repair(session: Session, group: Group, hosts: Sequence[Host], progress:
     """
     session.require_local_files()
     cluster = session.cluster
-    change = ADD_COMMANDS[group]
-    must_be_possible(cluster, change)
+    must_be_possible(session, ADD_COMMANDS[group])
     addresses.must_be_known(cluster.control_plane.values())
 
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
-    etcd_health.wait_until_stable(session.etcd, session.clock, member_ids_added_by_scaler(session.name, session.etcd))
+    own_members = member_ids_added_by_scaler(session.name, session.etcd)
+    with etcd_watch.watching(partial(etcd_health.wait_until_stable, session.etcd, session.clock, own_members)):
+        return _plan(session, group, hosts, progress)
+
+
+def _plan(session: Session, group: Group, hosts: Sequence[Host], progress: Callable[[str], None]) -> Plan:
+    cluster = session.cluster
+    change = ADD_COMMANDS[group]
     context = session.context_for_planning(change)
     unready = _find_unready_api_servers(context)
     with balancer_checks.as_preflight_error():

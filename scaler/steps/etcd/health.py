@@ -272,12 +272,14 @@ def wait_until_stable(
     leaving_urls: Collection[str] | None = None,
     timeout: float = TIMEOUT_SECONDS,
     period: StablePeriod | None = None,
+    is_refused: Callable[[], bool] = lambda: False,
 ) -> EtcdState:
     """Wait until etcd has been healthy, without an election, for ``min_stable_seconds``; return its last state.
 
     ``own_member_ids`` are the IDs of the members that scaler added.
     For a removal, ``leaving_urls`` are the peer URLs of the leaving members, which may be unhealthy.
     The time of an earlier ``period`` counts if etcd has stayed stable since. etcd is read at least once.
+    Once the change ``is_refused`` for another reason, one healthy state is enough.
 
     Raises UnstableError after ``timeout``, or at once if waiting cannot help. If a host refuses the login, that error
     is raised.
@@ -292,6 +294,7 @@ def wait_until_stable(
         min_stable_seconds=min_stable_seconds,
         leaving_urls=leaving_urls,
         timeout=timeout,
+        is_refused=is_refused,
     )
     # watch.poll raises if etcd is unhealthy after ``timeout``. The longer limit here lets a stable period that
     # began just in time run to its end. every=0, because watch.poll sleeps between its reads.
@@ -313,8 +316,10 @@ class _StabilityWatch:
         min_stable_seconds: float,
         leaving_urls: Collection[str] | None,
         timeout: float,
+        is_refused: Callable[[], bool],
     ) -> None:
         self._etcd = etcd
+        self._is_refused = is_refused
         self._clock = clock
         self._own_member_ids = own_member_ids
         self._min_stable_seconds = min_stable_seconds
@@ -349,7 +354,7 @@ class _StabilityWatch:
         self.state = state_or_refusal
         self._period.extend(self.state, now)
         remaining_seconds = self._period.seconds_until(self._needed_seconds(self.state))
-        if remaining_seconds <= 0:
+        if remaining_seconds <= 0 or self._is_refused():
             return None
         self._pause_seconds = _next_pause(remaining_seconds, read_seconds=now - read_started_at)
         # etcd is healthy, but not yet for long enough. The text is shown only if the wait times out in this state.
