@@ -42,6 +42,8 @@ class PlanningState:
     postponed_preflight: PostponedPreflight | None = None
     # For each host that needs a preparation, the checks to repeat afterwards.
     rechecks: dict[str, Recheck] = field(default_factory=dict)
+    # The new nodes whose name servers may lack names of the site.
+    without_dns: set[str] = field(default_factory=set)
 
     @property
     def skipped_balancers(self) -> dict[str, str]:
@@ -59,6 +61,10 @@ class PlanningState:
     def record_node_files(self, name: str) -> None:
         """Record that the host ``name`` may have a node of this cluster installed."""
         self.hosts_with_node_files.add(name)
+
+    def keep_dns_off(self, name: str) -> None:
+        """Let the run keep the cluster's DNS pods off the new node ``name``."""
+        self.without_dns.add(name)
 
     def exempt(self, names: Collection[str]) -> None:
         """Leave the hosts ``names`` out of the checks before the run."""

@@ -249,6 +249,7 @@ class Session(Runner):
             balancers_down=self.planning.balancers_down,
             preflight=self.planning.postponed_preflight,
             rechecks=self.planning.rechecks,
+            without_dns=self.planning.without_dns,
         )
         # Pass on the time at which etcd was last found to be stable.
         context[STABLE_AT] = self.planning.etcd_stable_at

@@ -199,7 +199,11 @@ def replace_master(
 
 
 def add_etcd(
-    *, hosts: Hosts, host_flags: NewHostFlags, allow_even: AllowEven = False, flags: InventoryChangeFlags
+    *,
+    hosts: Hosts,
+    host_flags: NewHostFlags,
+    allow_even: AllowEven = False,
+    flags: Annotated[ChangeFlags, Without("allow_untested")],
 ) -> None:
     """Add members to an etcd cluster, one at a time.
 

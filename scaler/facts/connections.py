@@ -1,4 +1,4 @@
-"""Open TCP connections from a host, with one read-only command."""
+"""Open TCP connections from a host, or query name servers there, with one read-only command."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
-from scaler.model.connections import Connection
+from scaler.model.connections import Connection, NameServerRecords
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -26,3 +26,10 @@ def probe(ssh: Ssh, host: Host, targets: Iterable[tuple[str, int]], seconds: flo
     request = {"targets": list(targets), "seconds": seconds}
     failed = "its connections could not be tested"
     return host_script.read(ssh, host, "network.connections.probe", request, _Probed, failed=failed).connections
+
+
+def query(ssh: Ssh, host: Host, servers: Iterable[str], names: Iterable[str], seconds: float) -> NameServerRecords:
+    """Query each of the name ``servers`` for all ``names``, from ``host``."""
+    request = {"servers": list(servers), "names": list(names), "seconds": seconds}
+    failed = "its name servers could not be queried"
+    return host_script.read(ssh, host, "network.name_servers.query", request, NameServerRecords, failed=failed)

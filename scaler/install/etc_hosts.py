@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from scaler.plan.plan import NodeEntries
 
 PATH = "/etc/hosts"
+# The block for a name of the site, which a preparation has added, is that of the "node" with this prefix.
+_SITE = "site:"
 _KEEP_LINES = "set manage_etc_hosts: localhost in the user data, or in /etc/cloud/cloud.cfg if it is set there"
 
 
@@ -39,6 +41,21 @@ def write(ssh: Ssh, host: Host, blocks: Mapping[str, str], warn: Callable[[Findi
     _update_template(ssh, host, entry_lines.blocks_in(new), warn)
     if new != old:
         host_files.replace(ssh, host, host_files.TextChange(PATH, old, new))
+
+
+def add_site_names(ssh: Ssh, host: Host, lines: Sequence[str], warn: Callable[[Finding], None]) -> None:
+    """Add ``lines``, each with an address and a name of the site, in one block for each name."""
+    blocks = {}
+    for name, addresses in entry_lines.addresses_by_name(lines).items():
+        blocks[_SITE + name] = "\n".join(f"{address} {name}" for address in sorted(addresses))
+    write(ssh, host, blocks, warn)
+
+
+def remove_site_names(ssh: Ssh, host: Host, warn: Callable[[Finding], None]) -> None:
+    """Delete what ``add_site_names`` has added."""
+    marked = entry_lines.marked_nodes(host_files.read(ssh, host, PATH))
+    if blocks := {name: "" for name in marked if name.startswith(_SITE)}:
+        write(ssh, host, blocks, warn)
 
 
 def prepare_boot(ssh: Ssh, host: Host, warn: Callable[[Finding], None]) -> None:

@@ -12,3 +12,16 @@ class Connection(Value):
     port: int
     addresses: tuple[str, ...] = ()
     error: str = ""
+
+
+class NameServerRecords(Value):
+    """The ``records`` of each name by server: its addresses, and the types of others, like SOA.
+
+    A name that a server denies has no records. One that it refuses, or does not answer in time, is left out.
+    """
+
+    records: dict[str, dict[str, tuple[str, ...]]]
+
+    def of(self, name: str) -> set[str]:
+        """Return the records that any of the servers has for ``name``."""
+        return {record for by_name in self.records.values() for record in by_name.get(name, ())}

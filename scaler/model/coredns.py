@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 NAMESPACE, NAME = "kube-system", "coredns"
 # On the Deployment while a new image is not verified; the value is a PreviousDns.
 PREVIOUS_ANNOTATION = "scaler.dev/before-upgrade"
+# On a Node whose name servers may lack names of the site; the cluster's DNS has a node affinity against it.
+NO_DNS_LABEL = "scaler.dev/no-dns"
 _LABELS = {"k8s-app": "kube-dns", "kubernetes.io/name": "CoreDNS"}
 _LABELS_OF_OTHER_MANAGERS = {"app.kubernetes.io/managed-by", "addonmanager.kubernetes.io/mode"}
 _VERSIONED_IMAGE = re.compile(r"(?P<prefix>[^@]+:v?)(?P<version>[0-9]+(\.[0-9]+)*)")

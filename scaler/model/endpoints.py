@@ -20,6 +20,15 @@ def split_host_port(endpoint: str) -> tuple[str, int]:
     return host.strip("[]"), int(port)
 
 
+def is_ip(text: str) -> bool:
+    """Return whether ``text`` is a valid IP address."""
+    try:
+        ip_address(text)
+    except ValueError:
+        return False
+    return True
+
+
 def is_loopback(host: str) -> bool:
     """Return whether ``host``, a name or an address, is the host itself."""
     try:

@@ -11,7 +11,7 @@ from scaler.model.findings import Finding, FindingKind
 from scaler.preflight import Check, NewHost, unmet_unless
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.model.facts import NodeSetup
     from scaler.model.inventory import Cluster, Host
@@ -61,12 +61,16 @@ def files_to_read(cluster: Cluster, hosts: Sequence[Host], model: WorkerModel | 
     return sorted({RESOLVED, *(required_file(cluster, host, model) for host in hosts)} - {""})
 
 
+def kubelet_file(cluster: Cluster, host: Host, model: WorkerModel | None, servers: Mapping[str, Sequence[str]]) -> str:
+    """Return the file that the kubelet of ``host`` would use, given the ``servers`` by file; empty if unknown."""
+    path = required_file(cluster, host, model)
+    unit_chooses = not model and _configured_file(cluster, host, None) is None
+    return RESOLVED if unit_chooses and _RESOLVED_STUB in servers.get(path, ()) else path
+
+
 def _loopback_servers(subject: NewHost, setup: NodeSetup) -> tuple[str, list[str]]:
     """Return the file that the new kubelet would use on a host with ``setup``, and the loopback addresses in it."""
-    path = required_file(subject.cluster, subject.host, subject.model)
-    unit_chooses = not subject.model and _configured_file(subject.cluster, subject.host, None) is None
-    if unit_chooses and _RESOLVED_STUB in setup.name_servers.get(path, ()):
-        path = RESOLVED
+    path = kubelet_file(subject.cluster, subject.host, subject.model, setup.name_servers)
     return path, list(filter(is_loopback, setup.name_servers.get(path, ())))
 
 

@@ -65,6 +65,8 @@ class StepContext(RunContext):
     preflight: Callable[[Sequence[Host]], Sequence[HostFinding]] | None = None
     # By host: the preflight checks that asked for a preparation.
     rechecks: dict[str, Callable[[], Sequence[HostFinding]]] = field(default_factory=dict)
+    # The new nodes whose name servers may lack names of the site.
+    without_dns: set[str] = field(default_factory=set)
     # The engine asks for the roster twice in each step, so the workers are counted once for each inventory.
     _roster: Roster | None = field(default=None, init=False)
     _roster_of: Cluster | None = field(default=None, init=False)

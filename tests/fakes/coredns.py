@@ -7,6 +7,9 @@ from typing import TYPE_CHECKING
 import yaml
 
 from scaler.gateways.ansible.templates import render
+from scaler.model.pods import Pod
+from scaler.model.state import Node
+from scaler.plan.drain.scheduling import selects
 
 if TYPE_CHECKING:
     from tests.fakes.kube import FakeKube, JsonObject
@@ -45,6 +48,13 @@ class FakeCoreDns:
     def _pods(self) -> list[JsonObject]:
         return [pod for name, pod in self._kube.of("Pod").items() if name.startswith("coredns-")]
 
+    def _accepts(self, node: JsonObject) -> bool:
+        template = self._kube.of("Deployment")["coredns"]["spec"]["template"]
+        pod = Pod.model_validate(
+            {"metadata": {"name": "coredns", "namespace": "kube-system"}, "spec": template["spec"]}
+        )
+        return not node["spec"].get("unschedulable") and selects(pod, Node.model_validate(node))
+
     def _reconcile(self) -> None:
         nodes = self._kube.of("Node")
         for node in nodes.values():
@@ -54,7 +64,7 @@ class FakeCoreDns:
             meta, spec = pod["metadata"], pod["spec"]
             if meta["uid"] not in self._placed:
                 taken = [other["spec"]["nodeName"] for other in self._pods() if other is not pod]
-                newest_first = [name for name in reversed(nodes) if not nodes[name]["spec"].get("unschedulable")]
+                newest_first = [name for name in reversed(nodes) if self._accepts(nodes[name])]
                 spec["nodeName"] = min(newest_first, key=taken.count)
                 self._placed.add(meta["uid"])
             if spec["nodeName"] not in self.broken:

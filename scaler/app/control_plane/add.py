@@ -117,7 +117,7 @@ def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
     plan = add_etcd.plan(
         cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings, build=snapshot.build
     )
-    plan = preflight.with_fence(session, plan)
+    plan = preflight.with_preparation(session, plan, snapshot.findings)
     plan = etcd_clients.add_to_plan(session, plan)
     return later_steps.check(session, plan)
 

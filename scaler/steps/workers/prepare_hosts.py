@@ -1,4 +1,4 @@
-"""Turn swap off and install missing packages on new hosts. A rollback or a removal undoes neither."""
+"""Add names to /etc/hosts, turn swap off and install packages on new hosts. A rollback deletes only the names."""
 
 from __future__ import annotations
 
@@ -8,11 +8,12 @@ from scaler import preflight
 from scaler.errors import StepError
 from scaler.gateways.ssh import host_script
 from scaler.host.change.prepare import INSTALL, LOCK_SECONDS
+from scaler.install import etc_hosts
 from scaler.model import kernel_packages, systems
 from scaler.model.base import Value
 from scaler.model.findings import Finding
 from scaler.plan.recipes import prepare_hosts
-from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.base import FixedDescription, failures_on
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -32,16 +33,26 @@ class _Result(Value):
     output: str = ""
 
 
-class PrepareHosts(FixedDescription, NoUndo):
+class PrepareHosts(FixedDescription):
     """Ensure that the hosts pass the preflight checks that asked for a preparation."""
 
     title = "Prepare hosts"
-    description = ("Install packages and turn swap off, as listed for the host. Repeat the related preflight checks.",)
+    description = (
+        "Add names to /etc/hosts, install packages and turn swap off, as listed for the host.",
+        "Repeat the related preflight checks.",
+    )
+    commits = ""
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Prepare all hosts in parallel."""
         planned = prepare_hosts.planned_preparations(context.plan)
         return failures_on(hosts, lambda host: _prepare(context, host, planned[host.name]))
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Delete the names from /etc/hosts; the packages stay, and swap stays off."""
+        planned = prepare_hosts.planned_preparations(context.plan).get(host.name)
+        if (planned is None or planned.hosts) and not context.was_member(host):
+            etc_hosts.remove_site_names(context.ssh, host, context.warn)
 
 
 def _prepare(context: StepContext, host: Host, planned: Preparation | None) -> None:
@@ -53,7 +64,11 @@ def _prepare(context: StepContext, host: Host, planned: Preparation | None) -> N
             return
         message = f"it needs a preparation that was not known before its boot: {preparation.text}"
         context.warn(Finding.note("prepared-after-boot", message, subject=host.name))
-    _apply_preparation(context, host, preparation)
+    # The package sources may need the names too.
+    if preparation.hosts:
+        etc_hosts.add_site_names(context.ssh, host, preparation.hosts, context.warn)
+    if preparation.packages or preparation.swap_off:
+        _apply_preparation(context, host, preparation)
     # Only now is it known which versions the packages have.
     _must_pass_checks(context, host)
 
@@ -67,7 +82,7 @@ def _repeat_checks(context: StepContext, host: Host) -> Sequence[preflight.HostF
 def _apply_preparation(context: StepContext, host: Host, preparation: Preparation) -> None:
     """Install packages and turn swap off; raises StepError with the command that has failed."""
     request = {
-        **preparation.model_dump(),
+        **preparation.model_dump(exclude={"hosts"}),
         "systems": {name: system.model_dump() for name, system in systems.systems().items()},
         "operating_system": context.cluster.variables_of(host).get("operating_system", ""),
     }

@@ -24,6 +24,7 @@ from scaler.plan import pool_marks
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps import send_ahead
 from scaler.steps.base import hosts_except
+from scaler.steps.cluster.no_dns import keep_dns_off
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.service import backends, signals, start_daemons
 from scaler.steps.workers import startup_taint
@@ -83,6 +84,7 @@ class RegisterNodes:
         send_ahead.start_for_nodes(context, first_time_hosts)
         _claim_existing_nodes(context, hosts, existing)
         _create_nodes(context, hosts_without_node, joining_names=names)
+        keep_dns_off(context, hosts)
         start_daemons.hold_until_tested(context, names)
         backends.hold_until_tested(context, first_time_hosts)
         if not _needs_cidr(context.plan, context.cluster.settings):

@@ -47,7 +47,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     _print(notes.risks(view), "yellow")
     _print(section("Inherited labels and taints:", notes.inherited_marks(view)))
     _print(phases.all_steps(plan, cluster) if verbose else phases.summary(view))
-    _print(section("Preparation, which is not rolled back:", notes.preparations(view)))
+    _print(section("Preparation, of which only /etc/hosts is rolled back:", notes.preparations(view)))
     if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
         _show_changes_on_existing_hosts(view, plan, cluster)
         _print(notes.file_sources(plan, cluster))

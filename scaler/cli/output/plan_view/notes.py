@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import AnyPlan
 
+_AFTER_BOOT = "after its boot, add names to /etc/hosts, turn swap off and install packages, if needed"
+
 
 def risks(view: ChangeView) -> Iterator[str]:
     """Yield the lines about the risks of a plan: risky options, endangered pods, and other notes."""
@@ -95,7 +97,7 @@ def preparations(view: ChangeView) -> Iterator[str]:
     preparation_by_host = prepare_hosts.planned_preparations(view.plan)
     for name, preparation in preparation_by_host.items():
         # The preparation of a host that must boot first is not known yet.
-        text = preparation.text if preparation else "after its boot, turn swap off and install packages, if needed"
+        text = preparation.text if preparation else _AFTER_BOOT
         hosts_by_text.setdefault(text, []).append(name)
     for text, names in hosts_by_text.items():
         yield f"{view.format_hosts(names)}: {text}"

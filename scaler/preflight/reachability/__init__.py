@@ -1,0 +1,1 @@
+"""Check that a new host resolves and reaches what the running hosts do."""
