@@ -137,6 +137,9 @@ class Etcd(Protocol):
     def read(self, prefix: str) -> dict[str, str]:
         """Return the values of all keys that begin with ``prefix``."""
 
+    def revision_of(self, key: str) -> int:
+        """Return the revision at which ``key`` was last written; 0 if it does not exist."""
+
     def without(self, hosts: Iterable[Host]) -> Etcd:
         """Return a client for the same etcd that does not use ``hosts``."""
 
@@ -275,6 +278,11 @@ class Etcdctl:
         """Return the values of all keys that begin with ``prefix``."""
         response = self._parse(Range, self._call(["get", prefix, "--prefix"]))
         return {each.key.decode(): each.value.decode() for each in response.pairs}
+
+    def revision_of(self, key: str) -> int:
+        """Return the revision at which ``key`` was last written; 0 if it does not exist."""
+        response = self._parse(Range, self._call(["get", key, "--keys-only"]))
+        return response.pairs[0].mod_revision if response.pairs else 0
 
     def without(self, hosts: Iterable[Host]) -> Etcdctl:
         """Return a client for the same etcd that does not use ``hosts``: removed members do not answer any more."""

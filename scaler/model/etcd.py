@@ -194,6 +194,7 @@ class KeyValue(ApiObject):
 
     key: Base64Bytes
     value: Base64Bytes = b""
+    mod_revision: int = 0
 
 
 class Range(ApiObject):

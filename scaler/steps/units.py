@@ -6,7 +6,7 @@ from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
-from scaler.facts.running import ETCD
+from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import seconds_for
@@ -15,6 +15,7 @@ from scaler.model.base import Value
 from scaler.model.logs import before_restart, cause
 from scaler.model.redaction import SECRETS, redact
 from scaler.model.run_state import RunState
+from scaler.steps.control_plane import api_endpoints
 from scaler.steps.etcd import start_timeout
 
 if TYPE_CHECKING:
@@ -86,6 +87,8 @@ def start(context: StepContext, host: Host, *units: str) -> None:
 
 def restart(context: StepContext, host: Host, name: str, unit: str) -> str:
     """Restart the ``unit`` of the component called ``name``; return systemctl's error, or nothing."""
+    if name == APISERVER:
+        api_endpoints.withdraw(context, host)
     request = {"name": name, "unit": unit}
     failed = f"{name} was not restarted"
     longer_timeout = start_timeout.extended(context.ssh, host, unit) if name == ETCD else nullcontext(0)

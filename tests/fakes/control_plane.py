@@ -209,6 +209,8 @@ class FakeControlPlane:
         # Whether the pause of the API servers for a new etcd leader fails, and how it ends.
         self.no_pause, self.pause_ends = 0, "freed"
         self.keeps_lease: set[str] = set()
+        # Called with the host of an API server that is about to stop.
+        self.stopping: list[Callable[[Host], None]] = []
         self.certificate = ""
         self._guard = threading.Condition()
         self._installed_settings: Settings = self.settings
@@ -470,6 +472,8 @@ class FakeControlPlane:
         return not self.settings.vip or KEEPALIVED in self.machines[balancer].units
 
     def _stopped(self, machine: Machine, how: str) -> None:
+        for notify in self.stopping if APISERVER in machine.units else ():
+            notify(machine.host)
         for name, balancer in self.balancers.items():
             if self._has_clients(name) and APISERVER in machine.units and machine.host.address in balancer.sends_to:
                 self.outages.append(f"{machine.host.name} was {how} while {name} sent to it")

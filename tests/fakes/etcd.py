@@ -68,6 +68,7 @@ class FakeEtcd:
     led_by: str = ""
     deleted: list[str] = field(default_factory=list)
     keys: dict[str, str] = field(default_factory=dict)
+    revisions: dict[str, int] = field(default_factory=dict)
     left_out: set[str] = field(default_factory=set)
     defragmented: list[str] = field(default_factory=list)
 
@@ -210,6 +211,10 @@ class FakeEtcd:
     def delete(self, key: str) -> None:
         self._change()
         self.deleted.append(key)
+        self.revisions.pop(key, None)
+
+    def revision_of(self, key: str) -> int:
+        return self.revisions.get(key, 0)
 
     def read(self, prefix: str) -> dict[str, str]:
         self._answer()

@@ -35,6 +35,8 @@ class Grant(NamedTuple):
     group: str = ""
     namespace: str = ""
     names: tuple[str, ...] = ()
+    # Otherwise a job also runs without it, and reports what it could not do.
+    is_required: bool = True
 
 
 def rules(cluster: Cluster | CloudCluster, actions: Iterable[Action]) -> dict[str, list[dict[str, Any]]]:
@@ -54,9 +56,11 @@ def rules(cluster: Cluster | CloudCluster, actions: Iterable[Action]) -> dict[st
 
 
 def requests(cluster: Cluster | CloudCluster, action: Action) -> dict[str, dict[str, str]]:
-    """Return the attributes of an access review for each right of ``action``, by a text like "list pods"."""
+    """Return the attributes of an access review for each right that ``action`` requires, by a text like "list pods"."""
     found = {}
     for grant in _grants(cluster, action):
+        if not grant.is_required:
+            continue
         for verb, path, name in product(grant.verbs.split(), grant.resources.split(), grant.names or [""]):
             resource, _, subresource = path.partition("/")
             kind = f"{path}.{grant.group}" if grant.group else path
@@ -149,6 +153,11 @@ def _run() -> Iterator[Grant]:
     yield Grant("create get list update patch delete", "secrets", namespace=_SYSTEM)
 
 
+def _api_endpoints() -> Iterator[Grant]:
+    yield Grant("get update", "endpoints", "", "default", ("kubernetes",), is_required=False)
+    yield Grant("get update", "endpointslices", "discovery.k8s.io", "default", ("kubernetes",), is_required=False)
+
+
 def _drain() -> Iterator[Grant]:
     yield Grant("create", "pods/eviction")
     # A surge removes a label of the pod.
@@ -217,4 +226,5 @@ GRANTS: dict[Right, Callable[..., Iterable[Grant]]] = {
     "evict-dns": lambda _: [Grant("create", "pods/eviction", namespace=_SYSTEM)],
     "deny-removed-nodes": lambda _: _removed_nodes("get list create patch"),
     "read-api-endpoints": lambda _: [Grant("get", "endpoints", namespace="default", names=("kubernetes",))],
+    "withdraw-api-endpoint": lambda _: _api_endpoints(),
 }

@@ -86,7 +86,9 @@ Tag = Literal[
     "leaves-no-trace",  # The step follows a complete change, and only the journal shows whether it ran.
 ]
 # Sets of API requests that not every run makes; jobs/cronjob/rbac.py has their rules.
-Right = Literal["drain", "join", "deny-removed-nodes", "read-api-endpoints", "evict-dns", "review-access"]
+Right = Literal[
+    "drain", "join", "deny-removed-nodes", "read-api-endpoints", "withdraw-api-endpoint", "evict-dns", "review-access"
+]
 
 
 class StepEntry(NamedTuple):
@@ -315,6 +317,7 @@ STEPS = {
         "Renew",
         "Control plane ({hosts}), one at a time: replace files, disable, restart, enable",
         {"disables-backend", "undo-restarts-kubelet"},
+        rights={"withdraw-api-endpoint"},
     ),
     "worker_certs_renewed": StepEntry(
         "maintenance.certs.steps.renew:RENEW_WORKERS",
@@ -449,7 +452,7 @@ STEPS = {
         "Reboot",
         "take out of service",
         {"disables-backend", "moves-vip"},
-        rights={"read-api-endpoints", "review-access"},
+        rights={"read-api-endpoints", "withdraw-api-endpoint", "review-access"},
     ),
     "command_run": StepEntry("maintenance.reboot.steps.hosts:RUN_COMMAND", "Reboot", "run the command"),
     "reboot_requested": StepEntry("maintenance.reboot.steps.hosts:REQUEST_REBOOT", "Reboot", "reboot"),
@@ -530,7 +533,7 @@ STEPS = {
         "Configure",
         "configure the API server",
         {"disables-backend"},
-        rights={"review-access"},
+        rights={"withdraw-api-endpoint", "review-access"},
     ),
     "controllers_configured": StepEntry(
         "maintenance.settings.steps.control_plane:CONFIGURE_CONTROLLERS",

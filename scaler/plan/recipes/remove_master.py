@@ -75,7 +75,8 @@ def _runbook(cluster: Cluster, removal: Removal, names: Sequence[str]) -> tuple[
         *together(names, *only_if(cluster.settings.vip, "vip_moved"), "balancers_without"),
         *together(nodes, "nodes_cordoned"),
         *service.take_out(nodes, stops=True),
-        *together(names, "kubelet_stopped", "control_plane_stopped"),
+        # An API server needs its host's network for webhooks and aggregated APIs, so kube-proxy stops after it.
+        *together(names, "control_plane_stopped", "kubelet_stopped"),
         # Nothing is rolled back on a host after its member is removed.
         *leave_etcd(names if has_stacked_etcd else (), removal),
         *together(names, "nodes_deleted", *service.backend_deletion(cluster)),

@@ -2,7 +2,8 @@
 
 1. Guard: the cluster can do without the host.
 2. Take it out of service: move etcd's leader if requested, and disable the master in the load balancers.
-3. Act. Only this part differs between the commands.
+3. Act. Only this part differs between the commands. An API server leaves the Service ``kubernetes`` right before it
+   stops (``api_endpoints.py``).
 4. Verify: the member has caught up, and the API server is ready, and works for the same clients as before.
 5. Put it back: enable the master, and wait until the load balancers use it.
 

@@ -13,6 +13,7 @@ from scaler.facts import running
 from scaler.model.findings import Finding
 from scaler.plan import may_stop
 from scaler.steps.base import FixedDescription, hosts_except, run_playbook
+from scaler.steps.control_plane import api_endpoints
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
 from scaler.steps.control_plane.restart import HostRestart
@@ -87,13 +88,15 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
         installer.keep_etcd_servers(context.ssh, run_on_master, master, running_urls)
         return
 
+    def write_and_restart() -> None:
+        api_endpoints.withdraw(context, master)
+        installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=True)
+
     context.say(f"{master.name}: restarting its API server with {len(urls)} members in --etcd-servers")
     restart = HostRestart(context, master, policy=may_stop.RESTART)
     is_out_of_service = restart.take_out()
     if is_out_of_service or _has_no_balancer_yet(context):
-        restart.finish(
-            action=lambda: installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=True)
-        )
+        restart.finish(write_and_restart)
         context.changed_hosts.add(master.name)
         return
 

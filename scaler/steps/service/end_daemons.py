@@ -51,6 +51,8 @@ class EndDaemonPods:
         agents = "Storage agents, then network agents, go last."
         if plan.drain and plan.drain.nodes_return:
             agents = "Storage agents go last; network agents run until the host shuts down."
+        elif plan.removes_from == "masters":
+            agents = "Storage agents go last; network agents run until the host is reset."
         return [f"Delete the node's pods of DaemonSets, and wait for their grace periods. {agents}"]
 
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
@@ -90,7 +92,7 @@ def end_pods(context: RunContext, node: Node, existing: Sequence[SiteDaemonSet])
     by_role: dict[DaemonRole, list[SiteDaemonSet]] = {}
     for pod in pods.on_node(context.kube, node.name) if existing else ():
         daemonset = by_uid.pop(pod.owner.uid, None) if pod.owner else None
-        if daemonset and not _outlasts_reboot(context, node, daemonset, pod):
+        if daemonset and not _is_left_running(context, node, daemonset, pod):
             by_role.setdefault(context[EXPOSURE].role_of(pod), []).append(daemonset)
     for role in sorted(by_role):
         keep_off(context, node, by_role[role])
@@ -118,6 +120,15 @@ def keep_off(context: RunContext, node: Node, unwanted: Sequence[SiteDaemonSet])
             context.warn(Finding.note("placeholder-refused", message, subject=node.name))
         elif isinstance(error, ScalerError):
             raise error
+
+
+def _is_left_running(context: RunContext, node: Node, daemonset: SiteDaemonSet, pod: Pod) -> bool:
+    """Return whether ``pod`` ends only with its host's reset or shutdown."""
+    plan = context.plan
+    if plan.removes_from == "masters" and plan.is_leaving(node.name):
+        # The API server needs the network until it stops. After that, a kubelet that uses it can end no pod.
+        return context[EXPOSURE].role_of(pod) is DaemonRole.network
+    return _outlasts_reboot(context, node, daemonset, pod)
 
 
 def _outlasts_reboot(context: RunContext, node: Node, daemonset: SiteDaemonSet, pod: Pod) -> bool:

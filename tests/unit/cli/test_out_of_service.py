@@ -94,7 +94,7 @@ def mounting(path):
     ("line", "stop", "expected"),
     [
         ("remove-node w1", "kubelet_stopped", ["ingress", "csi", "cni"]),
-        ("remove-master m3 --allow-even", "kubelet_stopped", ["ingress", "csi", "cni"]),
+        ("remove-master m3 --allow-even", "kubelet_stopped", ["ingress", "csi"]),
         ("reboot w1", "reboot_requested", ["ingress", "csi"]),
     ],
 )
