@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
-from scaler.model.connections import Connection, NameServerRecords
+from scaler.model.connections import NameServerRecords, TcpConnection
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -18,10 +18,12 @@ SECONDS = 2.0
 
 
 class _Probed(Value):
-    connections: tuple[Connection, ...]
+    connections: tuple[TcpConnection, ...]
 
 
-def probe(ssh: Ssh, host: Host, targets: Iterable[tuple[str, int]], seconds: float = SECONDS) -> tuple[Connection, ...]:
+def probe(
+    ssh: Ssh, host: Host, targets: Iterable[tuple[str, int]], seconds: float = SECONDS
+) -> tuple[TcpConnection, ...]:
     """Connect from ``host`` to all ``targets``, each a name or an address with a port; the results have their order."""
     request = {"targets": list(targets), "seconds": seconds}
     failed = "its connections could not be tested"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from scaler.model.base import Value
 
 
-class Connection(Value):
+class TcpConnection(Value):
     """A TCP connection from a host; ``error`` is empty after a success, and ``addresses`` if ``host`` has none."""
 
     host: str

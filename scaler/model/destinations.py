@@ -10,7 +10,7 @@ from pydantic import BaseModel, Field
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from scaler.model.connections import Connection, NameServerRecords
+    from scaler.model.connections import NameServerRecords, TcpConnection
 
 
 class _Issuer(BaseModel):
@@ -97,8 +97,8 @@ class ComparedDestination(NamedTuple):
 
     destination: Destination
     running: str
-    there: Connection
-    here: Connection
+    there: TcpConnection
+    here: TcpConnection
     lines: tuple[str, ...] = ()
     is_listed_here: bool = False
 

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from concurrent.futures import Future
 
     from scaler.app.session import Session
-    from scaler.model.connections import Connection
+    from scaler.model.connections import TcpConnection
     from scaler.model.destinations import Destination, HostNetwork
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
@@ -144,7 +144,7 @@ class Comparisons:
 
     def _connect(
         self, new: Joining, running: HostNetwork, servers: Sequence[targets.Target], seconds: float
-    ) -> list[Connection]:
+    ) -> list[TcpConnection]:
         """Connect from the new host, as if it had the lines of /etc/hosts that its join adds."""
         planned = [(targets.planned_address(new, running, name) or name, port) for name, port in servers]
         results = connections.probe(self._session.ssh, new.host, planned, seconds)
@@ -198,7 +198,12 @@ def _choose(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], become
 
 
 def _pair(
-    new: Joining, running: Host, network: HostNetwork, destination: Destination, there: Connection, here: Connection
+    new: Joining,
+    running: Host,
+    network: HostNetwork,
+    destination: Destination,
+    there: TcpConnection,
+    here: TcpConnection,
 ) -> ComparedDestination:
     if targets.needs_node(new.cluster, there.addresses):
         destination = destination._replace(opens_at_join=True)

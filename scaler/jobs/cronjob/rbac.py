@@ -201,6 +201,9 @@ def _removed_nodes(verbs: str) -> Iterator[Grant]:
 def _join(cluster: Cluster) -> Iterator[Grant]:
     yield from _removed_nodes("get")
     yield Grant("create", "nodes")
+    # The names that a new node must resolve, and the affinity that keeps DNS pods off one that may not.
+    yield Grant("list", "ingresses", "networking.k8s.io")
+    yield Grant("get list patch", "deployments replicasets", "apps", _SYSTEM)
     yield Grant("list", "daemonsets", "apps")
     yield Grant("create watch", "certificatesigningrequests", _CERTIFICATES)
     yield Grant("update", "certificatesigningrequests/approval", _CERTIFICATES)

@@ -7,8 +7,10 @@ import time
 
 from scaler.facts import connections
 from scaler.model.destinations import ApiServerSettings
+from tests.fakes.context import host
 from tests.fakes.ssh import ThisMachine
-from tests.unit.facts.test_running import M1
+
+M1 = host("m1", 1)
 
 # A resolver that knows one name, and never answers for another.
 RESOLVER = """

@@ -10,7 +10,7 @@ from scaler.host.common import Json
 from scaler.host.timeouts import limit_text, scaled
 
 
-class Attempt(threading.Thread):
+class Connector(threading.Thread):
     """Connects to all addresses of ``host`` at once; one that accepts is enough, as for a Go program.
 
     ``result`` is valid at any time, since a resolver may never answer.
@@ -28,7 +28,7 @@ class Attempt(threading.Thread):
             self.result["error"] = getattr(e, "strerror", "") or str(e)
             return
         self.result["addresses"] = sorted({str(answer[4][0]) for answer in answers})
-        errors: queue.Queue[str] = queue.Queue()
+        errors: "queue.Queue[str]" = queue.Queue()
         for address in self.result["addresses"]:
             threading.Thread(target=self.connect, args=(address, errors), daemon=True).start()
         for _ in self.result["addresses"]:
@@ -56,6 +56,6 @@ def run_all(threads: Sequence[threading.Thread], seconds: float) -> None:
 
 def probe(targets: List[Tuple[str, int]], seconds: float) -> Json:
     """Return the addresses of each target, and why it accepts no connection."""
-    attempts = [Attempt(host, port, seconds) for host, port in targets]
+    attempts = [Connector(host, port, seconds) for host, port in targets]
     run_all(attempts, seconds)
     return {"connections": [dict(attempt.result) for attempt in attempts]}

@@ -59,7 +59,7 @@ def test_an_alias_is_followed() -> None:
 
 
 def test_a_damaged_response_raises_only_a_value_error() -> None:
-    chance = random.Random(1)
+    chance = random.Random(1)  # noqa: S311 - seeded
     for _ in range(3000):
         damaged = bytearray(ALIASED[: chance.randint(1, 2 * len(ALIASED))])
         damaged[chance.randrange(len(damaged))] = chance.randrange(256)
