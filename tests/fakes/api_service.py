@@ -1,6 +1,6 @@
 """The Service ``kubernetes``, whose endpoints the API servers keep by their leases, and a kube-proxy that follows it.
 
-tests/lab/test_in_use.py shows the same on real API servers.
+tests/contract/test_api_endpoints.py holds the leases to real API servers.
 """
 
 from __future__ import annotations

@@ -39,25 +39,41 @@ class ApiServer:
     kubectl: Path
     kubeconfig: Path
     nodes: ApiNodes
+    pid: int
 
 
 @contextlib.contextmanager
 def running(directory: Path, *options: str) -> Iterator[ApiServer]:
     """Run an API server with its etcd in ``directory``; the store is filled first, which takes minutes once."""
+    with etcd_member(directory) as etcd_url, api_server(directory, etcd_url, *options) as server:
+        yield server
+
+
+@contextlib.contextmanager
+def etcd_member(directory: Path) -> Iterator[str]:
+    """Run etcd in ``directory``, and yield its URL."""
     etcd = programs_of("etcd") / "etcd"
-    binaries = programs_of("kubernetes")
-    client, peer, secure = _ports(3)
-    authority = _certificate(directory)
+    client, peer = _ports(2)
     argv = [
         *(str(etcd), f"--data-dir={directory / 'etcd'}", "--unsafe-no-fsync", "--log-level=error"),
         *(f"--listen-client-urls=http://127.0.0.1:{client}", f"--advertise-client-urls=http://127.0.0.1:{client}"),
         *(f"--listen-peer-urls=http://127.0.0.1:{peer}", f"--initial-advertise-peer-urls=http://127.0.0.1:{peer}"),
         f"--initial-cluster=default=http://127.0.0.1:{peer}",
     ]
+    with _process(argv, directory / "etcd.log"):
+        yield f"http://127.0.0.1:{client}"
+
+
+@contextlib.contextmanager
+def api_server(directory: Path, etcd_url: str, *options: str) -> Iterator[ApiServer]:
+    """Run an API server in ``directory`` for the etcd at ``etcd_url``."""
+    binaries = programs_of("kubernetes")
+    (secure,) = _ports(1)
+    authority = _certificate(directory)
     (directory / "tokens.csv").write_text(f"{TOKEN},admin,1,system:masters\n")
     api = [
         str(binaries / "kube-apiserver"),
-        f"--etcd-servers=http://127.0.0.1:{client}",
+        f"--etcd-servers={etcd_url}",
         *("--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", f"--secure-port={secure}"),
         *(f"--tls-cert-file={directory / 'server.pem'}", f"--tls-private-key-file={directory / 'server.key'}"),
         *(
@@ -75,10 +91,11 @@ def running(directory: Path, *options: str) -> Iterator[ApiServer]:
         *options,
     ]
     url = f"https://127.0.0.1:{secure}"
-    with _process(argv, directory / "etcd.log"), _process(api, directory / "api.log") as process:
+    with _process(api, directory / "api.log") as process:
         trust = ssl.create_default_context(cafile=str(authority))
         _must_answer(url, trust, process, directory / "api.log")
-        yield ApiServer(url, binaries / "kubectl", _kubeconfig(directory, url, authority), ApiNodes(url, TOKEN, trust))
+        kubeconfig = _kubeconfig(directory, url, authority)
+        yield ApiServer(url, binaries / "kubectl", kubeconfig, ApiNodes(url, TOKEN, trust), process.pid)
 
 
 def programs_of(component: str) -> Path:
