@@ -32,6 +32,5 @@
         runtime: "{{ scaler_detach.runtime }}"
         directory: "{{ scaler_detach.directory }}"
         credentials: "{{ scaler_detach.credentials }}"
-        leftovers: "{{ scaler_detach.leftovers }}"
         networks: "{{ scaler_pod_networks }}"
       when: scaler_detach is defined

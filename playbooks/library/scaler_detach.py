@@ -14,7 +14,6 @@ options:
   runtime: {description: Endpoint of the container runtime, type: str, default: ''}
   directory: {description: The kubelet's directory, type: str, default: /var/lib/kubelet}
   credentials: {description: Files to delete, type: list, elements: str, default: []}
-  leftovers: {description: Paths to report where something is left, type: list, elements: str, default: []}
   networks: {description: Networks of the pods, type: list, elements: str, default: []}
 author: scaler
 """
@@ -28,9 +27,7 @@ EXAMPLES = r"""
 RETURN = r"""
 changed_files: {description: Credentials that were, or would be, deleted, returned: success, type: list, elements: str}
 faults: {description: Rules that could not be deleted, returned: success, type: list, elements: str}
-leftovers: {description: Those of O(leftovers) where something is, returned: success, type: list, elements: str}
 stays: {description: What else stays of the node, returned: success, type: list, elements: str}
-routes: {description: Destinations of all routes, returned: success, type: list, elements: str}
 """
 
 import os
@@ -54,17 +51,6 @@ from scaler.host.programs import run
 
 # kube-proxy removes its rules in any mode, if it is on the host at all.
 CLEANING = (["kube-proxy", "--cleanup"],)
-
-
-def is_left(path: Path) -> bool:
-    """Tell whether ``path`` is a file, or a directory with something in it."""
-    return path.is_file() or (path.is_dir() and any(path.iterdir()))
-
-
-def routes() -> List[str]:
-    """Return the destination of every route, except those of Docker's own bridge."""
-    shown = run(["ip", "route", "show", "table", "all"]).stdout
-    return [line.split()[0] for line in shown.splitlines() if line.strip() and " dev docker0 " not in line]
 
 
 def detach(module: Module) -> List[str]:
@@ -93,5 +79,4 @@ def main(module: Module) -> None:
         stays = restore_kernel(None)
         for path in there:
             remove(path)
-    left = [path for path in module.params["leftovers"] if is_left(Path(path))]
-    module.exit_json(changed=True, changed_files=there, leftovers=left, routes=routes(), stays=stays, faults=faults)
+    module.exit_json(changed=True, changed_files=there, stays=stays, faults=faults)

@@ -602,6 +602,7 @@ class Change:
             session.recheck_refusals_with(self.current_refusal)
             if self.options.prepare:
                 session.allow_preparation()
+                session.allow_moving_aside()
             yield session
 
     def _lock(self, cluster: str, command: str) -> AbstractContextManager[None]:

@@ -18,11 +18,9 @@ def read_identities(session: Runner, plan: AnyPlan) -> dict[str, object]:
     """Return the IDs of the cluster, its CA, its machines and candidate Nodes, which go into the digest of ``plan``."""
     identities: dict[str, object] = {}
     if session.has_api and not plan.without_api:
-        # Clusters can share a name, addresses and a CA, but not the UID of kube-system.
         # If it cannot be read, the digest differs from every digest that has it, which is safe.
         with suppress(ScalerError):
-            namespace = session.kube.find(kube.resources.NAMESPACES, "kube-system")
-            identities["cluster"] = namespace["metadata"].get("uid") if namespace else None
+            identities["cluster"] = kube.cluster_uid(session.kube)
     if not plan.creates_cluster:
         pin = pins.find(session.cluster.settings.admin_kubeconfig)
         if pin and pin.identity:

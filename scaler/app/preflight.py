@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal
 
 from scaler import preflight
 from scaler.app import addresses, host_checks, returned_hosts
-from scaler.app.joining import node_samples
+from scaler.app.joining import earlier_installations, node_samples
 from scaler.app.load_balancers import former
 from scaler.app.networks import NetworkSnapshot
 from scaler.errors import ScalerError
@@ -151,7 +151,7 @@ def _check_and_record(
 
     ``is_fenced`` means that the masters drop the host's connections since an earlier restore.
     """
-    findings = preflight.examine(new_host, prepare=session.may_prepare)
+    findings = earlier_installations.examine(session, new_host)
     findings += former.findings(session.ssh, new_host)
     session.planning.record_machine_ids({new_host.host.name: new_host.facts.machine_id})
     if _may_have_node_installed(new_host):

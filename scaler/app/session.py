@@ -90,6 +90,7 @@ class Session(Runner):
     # Returns the obstacles that a command has on an adopted cluster now.
     current_refusal: Callable[..., str | None] | None = field(default=None, init=False)
     _allows_preparation: bool = field(default=False, init=False)
+    may_move_aside: bool = field(default=False, init=False)
 
     def __post_init__(self) -> None:
         """Choose the installer; the plan, its steps and copies of this session all use the same one."""
@@ -156,6 +157,10 @@ class Session(Runner):
     def allow_preparation(self) -> None:
         """Let scaler turn swap off and install packages on new hosts, as with --prepare."""
         self._allows_preparation = True
+
+    def allow_moving_aside(self) -> None:
+        """Let scaler move aside the installations of hosts that it has not removed; no setting allows that."""
+        self.may_move_aside = True
 
     @property
     def may_prepare(self) -> bool:

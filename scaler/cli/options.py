@@ -106,7 +106,7 @@ class ChangeFlags:
     allow_untested: AllowUntested = False
     prepare: Annotated[
         bool,
-        typer.Option("--prepare", help="Turn swap off and install missing packages on new hosts, as the plan lists."),
+        typer.Option("--prepare", help="On new hosts, turn swap off, install packages, and move leftovers aside."),
     ] = False
     plan: PlanOnly = False
     expect: Annotated[

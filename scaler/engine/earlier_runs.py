@@ -83,8 +83,8 @@ class EarlierRuns:
         for run in self.runs[host]:
             started |= run.steps_to_undo(host)
         unplanned = started - set(self.planned[host])
-        # A host that runs by now is not powered on again, so the lack of that step means nothing.
-        return any(not has_tag(step, "powers-on") for step in unplanned)
+        # A host is not powered on again, nor are its files moved aside again, so the lack of these steps means nothing.
+        return any(not has_tag(step, "powers-on", "moves-aside") for step in unplanned)
 
     def copy_names_and_facts_to(self, context: RunContext) -> None:
         """Give the new run's ``context`` the names of the runs that it continues, and the facts that they recorded."""

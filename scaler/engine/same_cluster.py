@@ -34,6 +34,15 @@ def must_match(cluster: Cluster | CloudCluster, plan: AnyPlan) -> None:
             raise _refusal(cluster, run.name, original_cluster, current_cluster)
 
 
+def began_in(cluster: Cluster, run: Run) -> bool:
+    """Return whether ``run`` is known to have begun in ``cluster``, and not in another one of that name."""
+    if run.is_copy:
+        return True
+    pin = pins.find(cluster.settings.admin_kubeconfig)
+    original_cluster = run_clusters.read(cluster.name, run.name)
+    return bool(pin and pin.identity and original_cluster and pin.is_same(original_cluster, pin.identity))
+
+
 def _continued_runs(cluster: str, plan: AnyPlan) -> list[Run]:
     """Return the run that ``plan`` resumes or rolls back, and the unfinished runs on any of its hosts."""
     run_history = history.History(history.runs(cluster))

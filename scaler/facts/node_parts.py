@@ -16,17 +16,6 @@ if TYPE_CHECKING:
 
 NODE = ("kubelet", "kube-proxy")
 CONTROL_PLANE = frozenset({"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"})
-# Flags of the control plane and etcd whose paths must not exist on a host that becomes a master.
-_LEFTOVER_FLAGS = (
-    "cert-file",
-    "peer-cert-file",
-    "wal-dir",
-    "tls-cert-file",
-    "etcd-certfile",
-    "kubelet-client-certificate",
-    "proxy-client-cert-file",
-    "kubeconfig",
-)
 DIRECTORY = "/var/lib/kubelet"
 
 
@@ -34,8 +23,8 @@ class Parts(NamedTuple):
     """The node's units and directories, and the files that its kubelet and kube-proxy authenticate with.
 
     ``programs``: the directories of the node's binaries. ``control_plane``: the control-plane components that run on
-    the host. ``stopped``: the unit files, certificates and data of control-plane components that are installed but do
-    not run. ``server``: the URL in the kubelet's kubeconfig.
+    the host. ``stopped``: the units of control-plane components that are installed but do not run. ``server``: the
+    URL in the kubelet's kubeconfig.
     """
 
     units: tuple[str, ...]
@@ -61,9 +50,7 @@ def inspect(ssh: Ssh, host: Host) -> Parts:
     )
     binaries = [_binary(unit) for unit in units.values() if unit.component in {*NODE, "containerd"}]
     return Parts(
-        units=tuple(
-            PurePosixPath(units[name].files[0].path).name for name in NODE if name in units and units[name].files
-        ),
+        units=tuple(_name(units[name]) for name in NODE if name in units and units[name].files),
         programs=tuple(dict.fromkeys(str(PurePosixPath(path).parent) for path in binaries if path.startswith("/"))),
         runtime=_value(kubelet, "container-runtime-endpoint", "containerRuntimeEndpoint"),
         directory=_value(kubelet, "root-dir") or DIRECTORY,
@@ -72,24 +59,14 @@ def inspect(ssh: Ssh, host: Host) -> Parts:
         key=_value(kubelet, "tls-private-key-file", "tlsPrivateKeyFile"),
         control_plane=tuple(unit.component for unit in units.values() if unit.component in CONTROL_PLANE and unit.argv),
         stopped=tuple(
-            path
-            for unit in units.values()
-            if unit.component in CONTROL_PLANE and not unit.argv
-            for path in _leftover_paths(unit)
+            _name(unit) for unit in units.values() if unit.component in CONTROL_PLANE and unit.files and not unit.argv
         ),
         server=next((unit.api.server for unit in units.values() if unit.component == "kubelet" and unit.api), ""),
     )
 
 
-def _leftover_paths(unit: Unit) -> list[str]:
-    """Return the unit file, the certificates and the data of a component of the control plane."""
-    component = _component(unit, unit.component)
-    fields = {"cert-file": "client-transport-security.cert-file", "peer-cert-file": "peer-transport-security.cert-file"}
-    paths = [_value(component, flag, fields.get(flag, flag)) for flag in _LEFTOVER_FLAGS]
-    data = _value(component, "data-dir", "data-dir").rstrip("/")
-    # Other programs may share a directory that is not named after etcd, so only member/ counts there.
-    paths.append(data if not data or "etcd" in PurePosixPath(data).name else f"{data}/member")
-    return [path for path in (*(file.path for file in unit.files[:1]), *paths) if path.startswith("/")]
+def _name(unit: Unit) -> str:
+    return PurePosixPath(unit.files[0].path).name
 
 
 def _component(unit: Unit | None, name: str) -> Component:

@@ -12,6 +12,12 @@ from typing import Iterable, Union
 AnyPath = Union[str, "os.PathLike[str]"]
 # The suffix of a file that is not in its place yet.
 STAGED = ".scaler-new"
+# At a mount point, the directory with the files of an earlier installation.
+ASIDE = ".scaler-aside"
+# A directory that has only these names counts as empty.
+NO_DATA = {"lost+found", ".snapshot", ".snapshots", ".zfs", ".keep", ".kubelet-keep", ".kubernetes-cni-keep", ASIDE}
+# useradd copies these files to the home of the user etcd, which is etcd's data directory.
+NO_DATA |= {".bashrc", ".bash_logout", ".bash_profile", ".profile"}
 
 
 def boot_id() -> str:

@@ -174,10 +174,9 @@ class WorkerInstaller(ABC):
         del cluster, state, hosts
         return None
 
-    def leftovers(self, host: Host) -> tuple[Sequence[str], Sequence[str]]:
-        """Return the units and paths that another installer may have left on ``host``, beyond a node's usual files."""
-        del host
-        return (), ()
+    def foreign_units(self) -> Sequence[str]:
+        """Return the units that another installer's nodes are known to have."""
+        return ()
 
 
 class NodeInstaller(ABC):

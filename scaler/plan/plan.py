@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal, Self
 from pydantic import Field, field_serializer, field_validator
 
 from scaler.host.unit_paths import is_unit_file
+from scaler.model.aside import Aside
 from scaler.model.base import AliasedValue, Value
 from scaler.model.certificates import Renewal
 from scaler.model.drain import Drain
@@ -107,9 +108,10 @@ class StepSpec(Value):
     hosts: tuple[str, ...]
     hooks: tuple[str, ...] = Field(default=(), exclude_if=lambda hooks: not hooks)
     preparations: dict[str, Preparation] = Field(default={}, exclude_if=lambda by_host: not by_host)
+    asides: dict[str, Aside] = Field(default={}, exclude_if=lambda by_host: not by_host)
 
     def __hash__(self) -> int:
-        """Hash without ``preparations``, which is a dict."""
+        """Hash without ``preparations`` and ``asides``, which are dicts."""
         return hash((self.step, self.hosts))
 
     def has(self, *tags: Tag) -> bool:

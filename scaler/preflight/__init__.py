@@ -10,6 +10,7 @@ from typing import Any, Literal, NamedTuple
 from scaler.discovery import find_modules
 from scaler.errors import PreflightError, ScalerError
 from scaler.model import systems
+from scaler.model.aside import Aside
 from scaler.model.facts import HostFacts, NodeSetup
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.inventory import Cluster, Host
@@ -45,12 +46,13 @@ class HostFinding(Finding):
     """A finding with the name of its ``check``; one that is unmet fails preflight.
 
     ``preparation`` is the fix, if scaler can apply it. Once ``on_host`` has decided that scaler does, the finding
-    neither fails preflight nor is shown.
+    neither fails preflight nor is shown. ``aside`` is an earlier installation that the plan moves aside.
     """
 
     check: str = ""
     preparation: Preparation | None = None
     shortfall: Shortfall | None = None
+    aside: Aside | None = None
 
     @property
     def fails(self) -> bool:
@@ -224,6 +226,11 @@ def preparations(findings: Iterable[HostFinding]) -> dict[str, Preparation]:
         if each.preparation:
             found[each.subject] = found.get(each.subject, Preparation()) | each.preparation
     return found
+
+
+def asides(findings: Iterable[HostFinding]) -> dict[str, Aside]:
+    """Return what is moved aside on each host that has an earlier installation."""
+    return {each.subject: each.aside for each in findings if each.aside}
 
 
 def as_text(findings: Iterable[HostFinding]) -> str:

@@ -115,6 +115,14 @@ def _check_ports(subject: NewHost) -> Iterator[Finding]:
         )
 
 
+def taken_balancer_port(subject: NewHost) -> int | None:
+    """Return the port of the host's future local load balancer or API server, if a program listens there."""
+    port = _local_balancer_port(subject.model)
+    if port is None and subject.becomes == "masters":
+        port = subject.cluster.settings.api_server_port
+    return port if any(listener.port == port for listener in subject.facts.listeners) else None
+
+
 def _local_balancer_port(model: WorkerModel | None) -> int | None:
     """Return the port on loopback at which the kubelet of ``model`` reaches the API; None if it uses another host."""
     server = urlsplit(model.kubelet.server if model else "")

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 from scaler.model.endpoints import is_loopback
 from scaler.model.findings import Finding, FindingKind
+from scaler.model.rejoin import overlaps
 from scaler.preflight import Check, NewHost, unmet_unless
 
 if TYPE_CHECKING:
@@ -23,9 +24,8 @@ def _check_routes(subject: NewHost) -> Iterator[Finding]:
     """Check that no route of the host overlaps the pod network or the Service network, unless nodes have it too."""
     if subject.ours:
         return
-    pod_cidrs = {cidr for node in subject.state.nodes for cidr in node.spec.pod_cidrs}
     for text, network in overlapping(subject.facts.routes, subject.cluster.settings):
-        node = "" if text in pod_cidrs else subject.site_routes.get(text)
+        node = _shared_with(subject, text)
         shared = f", as on node {node}: addresses in that route may be unreachable" if node else ""
         yield Finding(
             unmet_unless(bool(node), FindingKind.note),
@@ -33,6 +33,21 @@ def _check_routes(subject: NewHost) -> Iterator[Finding]:
             f"its route {text} overlaps the {network}{shared}",
             "remove the route, or change one of the two address ranges",
         )
+
+
+def of_former_node(subject: NewHost) -> tuple[str, ...]:
+    """Return the routes in the pod network that keep the host from becoming a node."""
+    if not subject.is_node:
+        return ()
+    settings = subject.cluster.settings
+    routes = dict(overlapping(subject.facts.routes, settings))
+    return tuple(text for text in routes if overlaps(text, settings.pod_networks) and not _shared_with(subject, text))
+
+
+def _shared_with(subject: NewHost, route: str) -> str:
+    """Return a node that has ``route`` too, unless it leads to the pods of a node."""
+    is_pod_cidr = any(route in node.spec.pod_cidrs for node in subject.state.nodes)
+    return "" if is_pod_cidr else subject.site_routes.get(route, "")
 
 
 def overlapping(routes: Iterable[str], settings: Settings) -> Iterator[tuple[str, str]]:

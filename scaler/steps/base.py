@@ -179,12 +179,11 @@ def run_playbook(
     host_variables: dict[str, dict[str, Any]],
     *,
     check: bool = False,
-    results: dict[str, HostRun] | None = None,
 ) -> Failures:
     """Run ``playbook`` on ``hosts`` of ``group`` with the cluster's settings; return each host's failure.
 
     ``host_variables`` override each host's variables from the inventory. With ``check`` nothing is changed, as with
-    ``ansible-playbook --check``. ``results`` receives the result of each host's last attempt.
+    ``ansible-playbook --check``.
 
     If the connection to a host is lost, scaler waits for the host and makes another attempt there: a task that is still
     running is not started a second time, its result is collected.
@@ -209,8 +208,6 @@ def run_playbook(
         if not check:
             _report_notices(context, host_runs)
             _record_leftovers(context, host_runs)
-        if results is not None:
-            results |= host_runs
         _update_failures(failures, host_runs)
 
         disconnected_names = {name for name, host_run in host_runs.items() if host_run.lost}

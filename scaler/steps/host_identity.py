@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.errors import ScalerError
@@ -70,6 +71,11 @@ def recorded_identity(plan: AnyPlan, name: str) -> RecordedIdentity:
 def is_detached(workers: WorkerInstaller, plan: AnyPlan, name: str) -> bool:
     """Return whether another installer set up the leaving node ``name``, so that it is detached."""
     return plan.removes_from in workers.detached_groups and not recorded_identity(plan, name).receipt
+
+
+def is_here(machine_id: str) -> bool:
+    """Return whether scaler runs on that machine, where it needs its own kubeconfig and the way to the API."""
+    return Path("/etc/machine-id").is_file() and Path("/etc/machine-id").read_text().strip() == machine_id
 
 
 def is_same(plan: AnyPlan, node: Node) -> bool:

@@ -55,20 +55,18 @@ def test_rules_that_stay_are_in_the_result(detach: Any, monkeypatch: pytest.Monk
     assert detach()["faults"] == ["rules are left"]
 
 
-def test_credentials_go_and_leftovers_are_reported(tmp_path: Path, detach: Any) -> None:
+def test_credentials_go_and_other_files_stay(tmp_path: Path, detach: Any) -> None:
     for name in ("kubelet.key", "kept"):
         (tmp_path / name).write_text(name)
     (tmp_path / "link").symlink_to("kubelet.key")
-    (tmp_path / "empty").mkdir()
     asked = {
         "credentials": [str(tmp_path / name) for name in ("kubelet.key", "link", "not-there")],
-        "leftovers": [str(tmp_path / name) for name in ("kept", "empty", "bin", "not-there")],
     }
     wanted = [str(tmp_path / "kubelet.key"), str(tmp_path / "link")]
     assert detach(**asked, check_mode=True)["changed_files"] == wanted
     assert (tmp_path / "kubelet.key").exists()
     reply = detach(**asked)
-    assert (reply["changed_files"], reply["leftovers"]) == (wanted, [str(tmp_path / "kept"), str(tmp_path / "bin")])
+    assert (reply["changed_files"], (tmp_path / "kept").exists()) == (wanted, True)
     assert not (tmp_path / "kubelet.key").exists()
     assert not (tmp_path / "link").is_symlink()
     assert detach(**asked)["changed_files"] == []

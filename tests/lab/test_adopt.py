@@ -234,7 +234,6 @@ def remove_the_first_master(cluster: Foreign) -> None:
     assert in_kubeasz(cluster) == {"etcd": ["m2"], "kube_master": ["m2"], "kube_node": ["n1", "n3"]}
     assert "create_kctl_cfg" in removed["later"]["kubeasz"]
     assert ":6443" not in cluster.shell("m1", "ss -ltn")
-    assert "/etc/systemd/system/kube-scheduler.service" in removed["later"]["m1"]
     assert cluster.shell("m1", "find /var/lib/etcd -name member") == ""
 
 

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.lab
 
 CONFIG = "/var/lib/kubelet/config.yaml"
+DROP_INS = "/etc/systemd/system/kubelet.service.d"
 
 
 @pytest.fixture(scope="module")
@@ -176,13 +177,20 @@ def test_a_running_node_is_only_tested_and_written_to_the_inventory(cluster: For
     assert [each["step"] for each in steps] == ["join_verified", "inventory_written"]
 
 
-def test_a_removed_old_worker_has_no_access_and_joins_again_after_the_advised_steps(cluster: Foreign) -> None:
-    later = cluster.does("remove-node", "n2", "--yes")["later"]["n2"]
-    assert "before you add n2 again, remove" in later
+def test_a_removed_old_worker_has_no_access_and_a_failed_return_restores_its_files(cluster: Foreign) -> None:
+    cluster.does("remove-node", "n2", "--yes")
     assert "kubeconfig" not in cluster.shell("n2", "ls /etc/kubernetes")
     assert "ca-key.pem" not in cluster.shell("n2", "ls -R /etc/kubernetes")
-    assert "leftovers of an earlier installation" in failure(cluster, 4, "add-node", "n2", "--plan")
-    items = later.partition("again, remove: ")[2].partition(";")[0].split(", ")
-    steps = [f"ip route del {item.split()[1]}" if item.startswith("route ") else f"rm -r {item}" for item in items]
-    cluster.shell("n2", "; ".join([*steps, "systemctl restart containerd"]))
-    assert cluster.does("add-node", str(cluster.hosts["n2"].address), "--name", "n2", "--yes")["added"] == ["n2"]
+    cluster.shell("n2", f"mkdir {DROP_INS}; printf '[Service]\\nExecStartPre=/bin/false\\n' > {DROP_INS}/fail.conf")
+    before = cluster.files()["n2"]
+    assert cluster.does("add-node", "n2", "--yes", code=9)["plan"]["steps"][0]["step"] == "installations_moved_aside"
+    assert changed(before, cluster.files()["n2"]) == {}
+    cluster.shell("n2", f"rm -r {DROP_INS}; systemctl daemon-reload; test ! -e /var/lib/scaler/aside")
+
+
+def test_a_removed_old_worker_returns_again_and_again(cluster: Foreign) -> None:
+    assert cluster.does("add-node", "n2", "--yes")["added"] == ["n2"]
+    assert "failSwapOn" in cluster.shell("n2", f"cat /var/lib/scaler/aside/*{CONFIG}")
+    cluster.does("remove-node", "n2", "--yes")
+    assert cluster.does("add-node", "n2", "--yes")["added"] == ["n2"]
+    cluster.start_pod_and_resolve("n2")

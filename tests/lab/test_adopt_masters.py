@@ -89,11 +89,17 @@ def test_the_leader_leaves_and_one_master_is_left(cluster: Foreign) -> None:
     with no_write_lost(cluster, "shrink"):
         removed = cluster.does("remove-master", *leaving, "--yes")
     assert members(cluster) == ([stays], stays)
-    assert "etcd's data" not in removed["later"]["m1"]
+    assert "etcd's data" not in removed["later"].get("m1", "")
     assert cluster.shell("m1", "find /var/lib /opt -xdev -name member") == ""
     assert other_lines(before, cluster.files(), *leaving) == []
     added = next(name for name in leaving if name != "m1")
     assert cluster.shell(added, "find /var/lib/etcd /etc /opt /var/lib -xdev -name member -o -name '*key.pem'") == ""
+
+
+def test_the_original_master_returns(cluster: Foreign) -> None:
+    steps = cluster.does("add-master", "m1", "--allow-even", "--yes")["plan"]["steps"]
+    assert (steps[0]["step"], "m1" in members(cluster)[0]) == ("installations_moved_aside", True)
+    cluster.does("remove-master", "m1", "--yes")
 
 
 def test_a_new_worker_uses_the_masters_of_today(cluster: Foreign) -> None:

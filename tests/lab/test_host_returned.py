@@ -60,8 +60,6 @@ ctr --namespace app images import --local /tmp/image.tar
 rm /tmp/image.tar
 ctr --namespace app run --detach {BUSYBOX_TAG} own sleep 54321
 """
-# What keeps n2 from joining again.
-FILES = ("/etc/kubernetes", "/etc/cni/net.d", "/var/lib/kubelet/config.yaml", "/etc/systemd/system/kube-proxy.service")
 
 
 class Left(NamedTuple):
@@ -161,13 +159,6 @@ def test_its_credentials_are_deleted_or_named_and_all_else_stays(left: Left) -> 
     assert "n1" not in left.data["later"]
 
 
-def test_both_can_be_added_again_once_the_named_leftovers_are_removed(left: Left) -> None:
-    for name in FILES:
-        assert name in left.data["later"]["n2"]
-    shell(
-        left.host("n2"),
-        f"systemctl disable --now pod-routes; /usr/local/bin/pod-routes --clean; "
-        f"rm -r {' '.join(FILES)}; systemctl restart containerd",
-    )
+def test_both_can_be_added_again(left: Left) -> None:
     code, envelope = left.cluster.add("n1", "n2")
     assert (code, envelope["data"]["added"]) == (0, ["n1", "n2"]), envelope

@@ -6,10 +6,13 @@ from typing import TYPE_CHECKING
 
 from scaler.app import dns_spread, preflight
 from scaler.app.workers import outdated_settings
+from scaler.model.aside import Aside
 from scaler.plan import file_sources
+from scaler.plan.recipes import prepare_hosts
+from scaler.preflight import asides
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
+    from collections.abc import Collection, Sequence
 
     from scaler.app.session import Session
     from scaler.model.state import ClusterState
@@ -18,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def add_to_plan(
-    session: Session, state: ClusterState, plan: Plan, findings: Iterable[HostFinding], to_boot: Collection[str] = ()
+    session: Session, state: ClusterState, plan: Plan, findings: Sequence[HostFinding], to_boot: Collection[str] = ()
 ) -> Plan:
     """Return the ``plan`` of a join with the parts that its recipe cannot know.
 
@@ -31,4 +34,8 @@ def add_to_plan(
     # Running workers send binaries and images to the new hosts.
     plan = file_sources.add_to_plan(session.cluster, state, plan)
     # The first steps prepare the hosts, and update the fence of an earlier restore.
-    return preflight.with_preparation(session, plan, findings, to_boot)
+    plan = preflight.with_preparation(session, plan, findings, to_boot)
+    # Before those, earlier installations are moved aside; that of a host that is off is not known yet.
+    may_have_one = to_boot if session.cluster.settings.adopted or session.may_move_aside else ()
+    after_boot = dict.fromkeys(may_have_one, Aside(is_requested=session.may_move_aside))
+    return prepare_hosts.add_aside_step(plan, after_boot | asides(findings))

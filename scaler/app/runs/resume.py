@@ -99,6 +99,8 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
         raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=hint)
     if prepare_hosts.planned_preparations(intended):
         session.allow_preparation()
+    if any(aside.is_requested for aside in prepare_hosts.planned_asides(intended).values()):
+        session.allow_moving_aside()
     if not intended.kind.replan:
         raise InputError(
             f"{intended.change} cannot be resumed",

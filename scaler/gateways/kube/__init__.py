@@ -53,6 +53,12 @@ __all__ = [
 ]
 
 
+def cluster_uid(kube: Kube) -> str | None:
+    """Return the UID of kube-system. Clusters can share a name, addresses and a CA, but not this UID."""
+    namespace = kube.find(resources.NAMESPACES, "kube-system")
+    return namespace["metadata"].get("uid") if namespace else None
+
+
 def nodes(kube: Kube, names: Iterable[str] = ()) -> list[Node]:
     """Return Nodes, all or those named."""
     wanted = list(names)

@@ -1,7 +1,7 @@
-"""Read single files and directories."""
+"""Read single files."""
 
 import os
-from typing import Dict, List
+from typing import Dict
 
 
 def read_text(path: str) -> Dict[str, str]:
@@ -10,15 +10,3 @@ def read_text(path: str) -> Dict[str, str]:
         return {"text": ""}
     with open(path, "rb") as file:
         return {"text": file.read().decode("latin-1")}
-
-
-def read_occupied(paths: List[str]) -> Dict[str, List[str]]:
-    """Return the ``paths`` that are files, or directories with something in them."""
-    return {"paths": list(filter(_is_occupied, paths))}
-
-
-def _is_occupied(path: str) -> bool:
-    try:
-        return bool(os.listdir(path))
-    except OSError:
-        return os.path.lexists(path)

@@ -23,7 +23,7 @@ from scaler.host.common import (
     read_text,
     server_version,
 )
-from scaler.host.disk import STAGED
+from scaler.host.disk import NO_DATA, STAGED
 from scaler.host.interfaces import SERVICE_INTERFACES
 from scaler.host.read.boot import read as read_boot
 from scaler.host.read.node.setup import read_new as read_setup
@@ -31,10 +31,6 @@ from scaler.host.read.services import read as read_services
 from scaler.host.read.system import read as read_system
 from scaler.host.timeouts import limit_text, scaled
 from scaler.host.tls import RefusedCertificateError, connect
-
-NO_DATA = {"lost+found", ".snapshot", ".snapshots", ".zfs", ".keep", ".kubelet-keep", ".kubernetes-cni-keep"}
-# useradd copies these files to the home of the user etcd, which is etcd's data directory.
-NO_DATA |= {".bashrc", ".bash_logout", ".bash_profile", ".profile"}
 
 
 def text(path: str) -> str:

@@ -238,10 +238,9 @@ class ModelWorkers(WorkerInstaller):
         masters = [each.name for each in cluster.masters if model.control_plane.needs_names and each not in hosts]
         return _with_masters(_entries(cluster, model, state, hosts, masters), cluster, state, hosts)
 
-    def leftovers(self, host: Host) -> tuple[Sequence[str], Sequence[str]]:
-        """Return the model's units, and the paths on ``host`` that the units would read."""
-        model = stored.read(self._directory)
-        return model.units, [NodeValues(host.name, host.address).fill(path) for path in model.leftovers]
+    def foreign_units(self) -> Sequence[str]:
+        """Return the model's units."""
+        return stored.read(self._directory).units
 
 
 class ModelNodes(NodeInstaller):

@@ -20,7 +20,7 @@ from scaler.maintenance.settings.planning import left_out
 from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
-from scaler.plan.recipes.prepare_hosts import planned_preparations
+from scaler.plan.recipes.prepare_hosts import planned_asides, planned_preparations
 from scaler.steps.control_plane.move_endpoint import with_endpoint
 from scaler.steps.control_plane.restart_api_servers import POSTPONED_RESTART
 
@@ -209,6 +209,7 @@ def _effects_by_host(planned: PlannedRound) -> dict[str, Mapping[str, object]]:
         "machine ID": planned.session.planning.machine_ids,
         "identity": plan.identities,
         "preparation": planned_preparations(plan),
+        "earlier installation": planned_asides(plan),
         "drain": dict.fromkeys(plan.hosts_of("drains"), True),
         "change of settings": plan.settings_change.hosts if plan.settings_change else {},
         "change of labels and taints": plan.marks_changes,

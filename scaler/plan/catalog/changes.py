@@ -81,7 +81,8 @@ _PUT_BACK = {"daemon_pods_started", "traffic_started"}
 _GUARD_ETCD = {"etcd_steady", "etcd_snapshot"}
 _UPDATE_ETCD_LISTS = {"etcd_clients_updated", "etcd_lists_rolled", "sets_equal"}
 _REPAIR_LISTS = {*_UPDATE_ETCD_LISTS, "balancers_updated"}
-_ADD_HOST = {"hooks_before_add", "hosts_prepared", "fence_updated", "inventory_written", "hooks_after_add"}
+_PREPARE_HOST = {"installations_moved_aside", "hosts_prepared", "fence_updated"}
+_ADD_HOST = {"hooks_before_add", *_PREPARE_HOST, "inventory_written", "hooks_after_add"}
 _INSTALL_NODE = {"credentials_issued", "worker_installed", "certificates_issued", "entries_added", "model_installed"}
 _JOIN_NODE = {
     "nodes_registered",

@@ -217,6 +217,7 @@ LOCAL_KEYS = {
     "plan.upgrade": {"hosts", "digests", "dns"},
     "plan.settings_change": {"hosts", "annotations"},
     "plan.hosts": {"variables"},
+    "plan.steps": {"asides"},
     "plan.hosts.connection": {"user", "port", "key", "jump", "jump_user", "way", "explicit", "python", "sudo_exe"},
     "plan.seen.*": {"credentials"},
     "plan.entries": {"hosts", "routes_on", "file", "route", "after", "addresses6", "without_node", "master_routes"},

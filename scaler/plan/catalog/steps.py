@@ -31,6 +31,7 @@ Tag = Literal[
     "restarts-dns",
     "sets-marks",
     "resets",
+    "moves-aside",
     "powers-on",
     "powers-off",
     "fences",
@@ -137,6 +138,9 @@ STEPS = {
         "steps.power.standby:POWER_ON_HOSTS", "Boot", "power on, wait for SSH", {"powers-on"}
     ),
     "preflight_passed": StepEntry("steps.power.standby:RUN_PREFLIGHT", "Boot", "run preflight"),
+    "installations_moved_aside": StepEntry(
+        "steps.rejoin.aside:MOVE_ASIDE", "Prepare", "move an earlier installation aside", {"moves-aside"}
+    ),
     "hosts_prepared": StepEntry("steps.workers.prepare_hosts:PREPARE_HOSTS", "Prepare", "prepare the host"),
     "fence_updated": StepEntry(
         "steps.etcd.fence:UPDATE_FENCE", "Prepare", "update the fence", {"updates-fence", "acts-elsewhere"}

@@ -1,4 +1,4 @@
-"""Add the step that prepares new hosts to the plan of any change that adds hosts."""
+"""Add the steps that prepare new hosts to the plan of any change that adds hosts."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from scaler.plan.plan import StepSpec
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
+    from scaler.model.aside import Aside
     from scaler.model.preparation import Preparation
     from scaler.plan.plan import AnyPlan, Plan
 
@@ -40,6 +41,22 @@ def add_fence_step(plan: Plan, fenced: Collection[str]) -> Plan:
     if not names:
         return plan
     return _with_first(plan, StepSpec(step="fence_updated", hosts=names))
+
+
+def add_aside_step(plan: Plan, asides: Mapping[str, Aside]) -> Plan:
+    """Return ``plan`` with a first step that moves the earlier installations of its new hosts aside."""
+    planned = {host.name: asides[host.name] for host in plan.joining if host.name in asides}
+    if not planned or plan.empty:
+        return plan
+    return _with_first(plan, StepSpec(step="installations_moved_aside", hosts=tuple(planned), asides=planned))
+
+
+def planned_asides(plan: AnyPlan) -> dict[str, Aside]:
+    """Return what ``plan`` moves aside, by host; it has no actions yet for a host that must boot first."""
+    asides: dict[str, Aside] = {}
+    for spec in plan.steps:
+        asides |= spec.asides
+    return asides
 
 
 def _with_first(plan: Plan, new_step: StepSpec) -> Plan:

@@ -17,8 +17,9 @@ from scaler.gateways.timeouts import Exact
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import PowerOnIntent, facts_of_type
 from scaler.model.run_state import RunState
-from scaler.preflight import refusals, warnings_in
+from scaler.preflight import asides, refusals, warnings_in
 from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
+from scaler.steps.rejoin.aside import FOUND_AFTER_BOOT
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -70,7 +71,10 @@ class RunPreflight(FixedDescription, NoUndo):
         findings = context.preflight(hosts)
         context.warn(*warnings_in(findings))
         with_fixes = [replace(finding, message=f"{finding.message} ({finding.fix})") for finding in findings]
-        return _record_unusable(context, refusals(with_fixes))
+        context[FOUND_AFTER_BOOT] = asides(findings)
+        unplanned = context[FOUND_AFTER_BOOT].keys() - context.plan.hosts_of("moves-aside")
+        why = "leftovers: it has an earlier installation, and this plan moves nothing aside (add --prepare)"
+        return _record_unusable(context, dict.fromkeys(unplanned, why) | refusals(with_fixes))
 
 
 class PowerOffHosts(FixedDescription, NoUndo):

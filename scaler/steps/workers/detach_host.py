@@ -2,44 +2,33 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts import credentials, local_balancer, node_parts
 from scaler.facts.credentials import ClusterIdentity
 from scaler.gateways.kube import kubeconfig
-from scaler.gateways.ssh import host_script, on_each
-from scaler.model.base import Value
+from scaler.gateways.ssh import on_each
 from scaler.model.findings import Finding
-from scaler.preflight import probe
-from scaler.preflight.leftovers import OF_WORKERS
-from scaler.preflight.routes import overlapping
 from scaler.steps import units
-from scaler.steps.host_identity import recorded_identity
+from scaler.steps.host_identity import is_here, recorded_identity
 from scaler.steps.workers import cluster_secrets
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from scaler.facts.credentials import HostCredentials
     from scaler.facts.node_parts import Parts
-    from scaler.gateways.ansible.playbooks import HostRun
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import Plan, RecordedIdentity
     from scaler.steps.base import StepContext
 
 
-class _Occupied(Value):
-    paths: tuple[str, ...]
-
-
 class Detached(NamedTuple):
     """Hold a node's units and directories, and the credentials on its host.
 
-    ``leftovers`` are the paths that a new host must not have, ``services`` the node's units that stay.
+    ``services`` are the node's units that stay.
     """
 
     parts: Parts
@@ -48,7 +37,8 @@ class Detached(NamedTuple):
     is_node: bool
     # scaler runs on that host.
     is_here: bool
-    leftovers: tuple[str, ...] = ()
+    # It has a Node, a component or a credential.
+    is_installed: bool
     services: tuple[str, ...] = ()
 
     @property
@@ -59,7 +49,6 @@ class Detached(NamedTuple):
             "runtime": self.parts.runtime,
             "directory": self.parts.directory,
             "credentials": list(self.credentials.own),
-            "leftovers": list(self.leftovers),
         }
 
 
@@ -83,6 +72,9 @@ def with_credentials(
     def with_files(host: Host) -> RecordedIdentity:
         identity = known[host.name]
         found = _inspect(ssh, cluster, host, identity, stopping)
+        if not found.is_installed:
+            # A removal that is repeated after its reset finds no receipt either.
+            return identity.model_copy(update={"receipt": True})
         keys = _deletable_keys(ssh, cluster, host, found, leaving)
         for path in _kept_ca_keys(found, keys):
             warn(Finding.impact("ca-key-stays", f"it keeps the CA key {path} for now", subject=host.name))
@@ -124,7 +116,7 @@ def describe(names: Sequence[str]) -> Iterator[str]:
     yield f"{', '.join(names)}: set up by another installer."
     yield "Verify that it is the same machine, stop Kubernetes' containers, and unmount the kubelet's volumes."
     yield "Delete kube-proxy's rules. Stop and disable its local load balancer, unless that serves something else."
-    yield "Keep its other files. Report what is left of the node, and what to remove before it can join again."
+    yield "Keep its other files, and report what is left. If the host joins again, scaler moves them aside."
 
 
 def describe_credentials(plan: Plan) -> Iterator[str]:
@@ -139,21 +131,13 @@ def prepare(context: StepContext, host: Host) -> Detached | None:
     found = _inspect(context.ssh, context.cluster, host, recorded_identity(context.plan, host.name))
     if not found.is_node:
         return None
-    installed_units, installed_paths = context.installer.workers.leftovers(host)
-    services = list(installed_units)
+    services = list(context.installer.workers.foreign_units())
     if balancer := local_balancer.find(context.ssh, host, found.parts.server):
         services.append(balancer.unit)
         if balancer.dedicated and not (found.parts.control_plane or found.is_here):
             units.stop(context, host, balancer.unit)
-    leftovers = [
-        *OF_WORKERS,
-        *installed_paths,
-        *((*probe.OF_MEMBERS, *found.parts.stopped) if context.plan.removes_from == "masters" else ()),
-    ]
-    if found.parts.control_plane:
-        leftovers = [path for path in leftovers if path not in probe.OF_MEMBERS]
     active = units.active_units(context, host, *dict.fromkeys(services))
-    return found._replace(leftovers=_outermost(leftovers), services=tuple(active))
+    return found._replace(services=tuple(active))
 
 
 def _inspect(
@@ -166,24 +150,16 @@ def _inspect(
     config = cluster.settings.admin_kubeconfig
     admin = kubeconfig.read(config)
     parts = node_parts.inspect(ssh, host)
+    has_components = bool(parts.units or parts.control_plane or parts.stopped)
     parts = parts._replace(control_plane=tuple(name for name in parts.control_plane if name not in stopping))
     identity = ClusterIdentity(admin.ca.decode(), admin.server)
-    found = credentials.inspect(ssh, host, parts, identity, spared=str(config) if _is_here(known) else "")
-    return Detached(parts, found, is_node=bool(known.uid) or found.is_of_cluster, is_here=_is_here(known))
+    is_local = is_here(known.machine_id)
+    found = credentials.inspect(ssh, host, parts, identity, spared=str(config) if is_local else "")
+    is_installed = has_components or bool(known.uid or found.own or found.others)
+    return Detached(parts, found, bool(known.uid) or found.is_of_cluster, is_local, is_installed)
 
 
-def _is_here(known: RecordedIdentity) -> bool:
-    """Return whether scaler runs on that host, where it needs its own kubeconfig and the way to the API to finish."""
-    return Path("/etc/machine-id").is_file() and Path("/etc/machine-id").read_text().strip() == known.machine_id
-
-
-def _outermost(paths: Iterable[str]) -> tuple[str, ...]:
-    """Return ``paths`` without those that are below another one."""
-    every = dict.fromkeys(paths)
-    return tuple(path for path in every if every.keys().isdisjoint(map(str, PurePosixPath(path).parents)))
-
-
-def report_leftovers(context: StepContext, name: str, found: Detached, run: HostRun) -> None:
+def report_leftovers(context: StepContext, name: str, found: Detached) -> None:
     """Report what the operator has to delete or stop on host ``name``, the most urgent first."""
     context.retract(name)
     left = found.credentials.others
@@ -196,26 +172,3 @@ def report_leftovers(context: StepContext, name: str, found: Detached, run: Host
     if found.services:
         fix = f"unless something else needs them, run there: systemctl disable --now {' '.join(found.services)}"
         context.postpone(name, Finding.action("services-left", "services of the node still run", fix=fix))
-    reported = [result for result in run.results.values() if "leftovers" in result]
-    output: Mapping[str, Any] = reported[0] if reported else {"leftovers": [], "routes": []}
-    routes = dict.fromkeys(text for text, _ in overlapping(output["routes"], context.cluster.settings))
-    if leftovers := [*output["leftovers"], *(f"route {text}" for text in routes)]:
-        finding = _blocks_return(name, leftovers)
-        context.postpone(name, replace(finding, fix=f"{finding.fix}; then restart its container runtime"))
-
-
-def report_member(context: StepContext, host: Host) -> None:
-    """Report what prevents a removed etcd member from joining again, unless the host has another role."""
-    cluster = context.cluster
-    if host.name in {each.name for each in (*cluster.masters, *cluster.workers)}:
-        return
-    paths = _outermost([*OF_WORKERS, *probe.OF_MEMBERS, *node_parts.inspect(context.ssh, host).stopped])
-    failed = "its remaining files cannot be listed"
-    occupied = host_script.read(context.ssh, host, "paths.read_occupied", {"paths": paths}, _Occupied, failed=failed)
-    if occupied.paths:
-        context.postpone(host.name, _blocks_return(host.name, occupied.paths))
-
-
-def _blocks_return(name: str, leftovers: Iterable[str]) -> Finding:
-    fix = f"before you add {name} again, remove: {', '.join(leftovers)}"
-    return Finding.action("files-left", "another installer's files stay", fix=fix)

@@ -18,6 +18,7 @@ from scaler.steps import send_ahead
 from scaler.steps.base import NoUndo, failures_on, hosts_except, run_playbook
 from scaler.steps.etcd import fence
 from scaler.steps.host_identity import is_detached, other_owner, read_identity, recorded_identity
+from scaler.steps.rejoin import aside
 from scaler.steps.workers import cluster_secrets, detach_host
 from scaler.steps.workers.network import pod_networks
 from scaler.steps.workers.prefetch_hosts import prefetch
@@ -25,7 +26,6 @@ from scaler.steps.workers.prefetch_hosts import prefetch
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.gateways.ansible.playbooks import HostRun
     from scaler.install.installer import Installer
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
@@ -89,6 +89,9 @@ class ResetHosts(NoUndo):
         inspected = on_each(foreign, lambda host: detach_host.prepare(context, host))
         failures |= {name: found.message for name, found in inspected.items() if isinstance(found, ScalerError)}
         detached = {name: found for name, found in inspected.items() if isinstance(found, detach_host.Detached)}
+        # Only a Node or a kubeconfig shows that a worker was of this cluster, and the playbook deletes the latter.
+        were_members = [h for h in of_other_installer if h.name in detached or plan.removes_from != "workers"]
+        failures |= _record_removals(context, hosts_except(were_members, failures))
         if plan.to_standby:
             _fill_caches(context, [host for host in existing if host.name not in failures])
         fence.delete_rules(context, [h for h in existing if h.name not in failures and plan.removes_from != "workers"])
@@ -108,18 +111,13 @@ class ResetHosts(NoUndo):
             left = [host for host in existing if host.name not in failures]
             if group == "loadbalancers":
                 left = _may_have(context, left, _BALANCER_RECEIPT)
-            results: dict[str, HostRun] = {}
-            failures |= (
-                run_playbook(context, _PLAYBOOKS[group], group, left, variables, results=results) if left else {}
-            )
+            failures |= run_playbook(context, _PLAYBOOKS[group], group, left, variables) if left else {}
             for name in detached.keys() - failures.keys() if group == "workers" else ():
-                detach_host.report_leftovers(context, name, detached[name], results[name])
+                detach_host.report_leftovers(context, name, detached[name])
         _delete_last_pods(context, hosts_except(existing, failures))
         _delete_sent_binaries(context, hosts_except(existing, failures))
-        if plan.removes_from == "etcd":
-            for host in hosts_except(of_other_installer, failures):
-                detach_host.report_member(context, host)
-        return failures
+        # Pods may have written files until they ended.
+        return failures | _record_removals(context, hosts_except(were_members, failures))
 
 
 def has_foreign_hosts(chosen: Installer, group: str) -> bool:
@@ -140,6 +138,10 @@ def _delete_secrets(context: StepContext, host: Host) -> None:
     group = context.plan.removes_from
     if group == "etcd" or (group == "masters" and context.has_stacked_etcd):
         cluster_secrets.delete_etcd_data(context, host)
+
+
+def _record_removals(context: StepContext, hosts: Sequence[Host]) -> Failures:
+    return failures_on(hosts, lambda host: aside.record_removal(context, host))
 
 
 def _delete_last_pods(context: StepContext, hosts: Sequence[Host]) -> None:
@@ -188,12 +190,13 @@ def _refusal(context: StepContext, host: Host) -> str:
     """Return why ``host`` must not be reset; empty if it may be."""
     group = context.plan.removes_from or "workers"
     found = read_identity(context.ssh, host, group)
-    known = recorded_identity(context.plan, host.name).machine_id
+    recorded = recorded_identity(context.plan, host.name)
+    known = recorded.machine_id
     if found.machine_id != known:
         return f"it is another machine than was planned for (machine-id {found.machine_id}, not {known})"
     wrong = other_owner(found, host, context.cluster.name)
     is_foreign_member = group != "workers" and context.installer.masters.has_foreign_members
-    if not wrong and found.claim is None and (found.files or is_foreign_member):
+    if not wrong and not recorded.receipt and (found.files or is_foreign_member):
         message = f"scaler did not install it and does not know which files to remove: they stay, with {_HOLDS[group]}"
         fix = "delete them, or reinstall the host; its units are stopped and disabled"
         context.postpone(host.name, Finding.action("foreign-files-left", message, fix=fix))

@@ -82,11 +82,3 @@ def test_installing_a_program_and_removing_a_directory_can_be_repeated(tmp_path:
         sandbox.change("files.install_program", source=str(source), target=str(target))
         sandbox.change("files.remove_directory", path=str(source.parent))
     assert (target.read_text(), target.stat().st_mode & 0o777, source.parent.exists()) == ("program", 0o755, False)
-
-
-def test_files_and_directories_with_content_are_occupied(tmp_path: Path) -> None:
-    sandbox = Sandbox(tmp_path)
-    sandbox.write("full/file")
-    (tmp_path / "empty").mkdir()
-    paths = [str(tmp_path / name) for name in ("full", "full/file", "empty", "absent")]
-    assert sandbox.read("paths.read_occupied", paths=paths) == {"paths": paths[:2]}

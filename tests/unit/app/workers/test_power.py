@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 import pytest
 from typer.testing import CliRunner
 
@@ -10,9 +12,13 @@ from scaler.engine import history
 from scaler.errors import AbortedError
 from scaler.steps.power.standby import POWER_OFF_HOSTS, RUN_PREFLIGHT
 from scaler.steps.power.volumes import OUT_OF_SERVICE
+from tests.fakes.earlier_installation import ForeignHost
 from tests.fakes.session import facts
 from tests.messages import naming
 from tests.unit.app.workers.powered import Site, killed, scaler, site, steps
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 __all__ = ["site"]
 
@@ -153,3 +159,11 @@ def test_pool_list_counts_the_states_and_queries_no_bmc_of_a_ready_node(site: Si
     assert scaler("pool list")[1]["pools"][0]["power"] == {"on": 2, "off": 2, "unknown": 1}
     text = CliRunner().invoke(app, ["pool", "list", "--cluster", "prod"]).output
     assert (text, text) == (naming("2 on", "2 off", "1 unknown"), naming("s3", 401))
+
+
+@pytest.mark.long
+def test_the_files_of_a_host_that_was_off_are_moved_aside_after_its_boot(site: Site, tmp_path: Path) -> None:
+    host = ForeignHost(tmp_path / "s1", site.live.fakes.ssh, "s1")
+    code, data = scaler("add-node s1 --yes")
+    assert (code, data["failed"]) == (9, {"s1": naming("--prepare")})
+    assert (scaler("add-node s1 --prepare --yes")[0], host.tree()) == (0, {})

@@ -15,6 +15,7 @@ import pytest
 from scaler.app import leaving_hosts
 from scaler.gateways import kube
 from scaler.gateways.ansible.playbooks import HostRun
+from scaler.gateways.kube import resources
 from scaler.gateways.ssh import SshResult
 from scaler.install.installer import choose
 from scaler.install.reference import stored
@@ -91,16 +92,13 @@ def _files(fakes: Fakes, host: Host, argv: list[str], stdin: str) -> SshResult |
     return None
 
 
-def played(fakes: Fakes, monkeypatch: pytest.MonkeyPatch, *leftovers: str) -> list[dict[str, Any]]:
-    """Let the playbook report ``leftovers``; return the list of what each host's run was given."""
+def played(fakes: Fakes, monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
+    """Return the list of what each host's run was given."""
     given: list[dict[str, Any]] = []
 
     def run(_playbook: str, hosts: Iterable[Host], _variables: object, **more: Any) -> dict[str, HostRun]:
         given.extend(more["host_variables"][host.name] for host in hosts)
-        return {
-            host.name: HostRun(results={"x": {"leftovers": [*leftovers], "routes": ["default", "10.244.3.0/24"]}})
-            for host in hosts
-        }
+        return {host.name: HostRun() for host in hosts}
 
     monkeypatch.setattr(fakes.playbooks, "run", run)
     return given
@@ -116,20 +114,20 @@ def test_its_own_units_stop_and_start_again(tmp_path: Path) -> None:
 
 def test_what_is_left_is_reported_with_the_next_step(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fakes = foreign(tmp_path)
-    given = played(fakes, monkeypatch, "/etc/kubernetes")
+    given = played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
     assert given[0]["scaler_detach"]["credentials"] == [KUBECONFIG]
     assert fakes.context.measures["credentials_left"] == {"n1": [{"path": LEFT, "gives": "a private key"}]}
     text = later_of(fakes.context.findings)["n1"]
     assert f"{LEFT} (a private key); delete it" in text
-    assert "before you add n1 again, remove: /etc/kubernetes, route 10.244.3.0/24" in text
+    assert "again" not in text
 
 
 def test_keeps_files_if_cluster_membership_is_unverified(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fakes = foreign(tmp_path, uid="")
-    given = played(fakes, monkeypatch)
+    given, records = played(fakes, monkeypatch), recorded(fakes)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
-    assert "scaler_detach" not in given[0]
+    assert ("scaler_detach" in given[0], records) == (False, [])
     assert "did not install it" in later_of(fakes.context.findings)["n1"]
 
 
@@ -188,7 +186,7 @@ def test_the_other_services_of_the_node_are_listed(tmp_path: Path, monkeypatch: 
     fakes.ssh.machines["n1"].running = {"containerd.service", "flanneld.service", "ssh.service"}
     played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
-    assert "--now containerd.service flanneld.service;" in later_of(fakes.context.findings)["n1"]
+    assert "--now containerd.service flanneld.service" in later_of(fakes.context.findings)["n1"]
 
 
 def with_ca_key(fakes: Fakes, copy_on_m1: str | None, *more: str) -> dict[str, str]:
@@ -226,10 +224,10 @@ def test_a_ca_key_is_deleted_only_if_another_copy_is_verified(
         (fakes.context.cluster.settings.pki_dir / "ca.key").write_text(files[LEFT])
     in_plan: list[Finding] = []
     assert (LEFT in planned(fakes, "workers", in_plan.append), not in_plan) == (is_deleted, is_deleted)
-    played(fakes, monkeypatch, "/etc/kubernetes")
+    played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
     assert (LEFT not in files) is is_deleted
-    assert causes(fakes.context.findings) == [*["action: ca-key-left"] * (not is_deleted), "action: files-left"]
+    assert causes(fakes.context.findings) == ["action: ca-key-left"] * (not is_deleted)
 
 
 @pytest.mark.parametrize("etcd", [(), ("etcd",)], ids=["stopped", "running"])
@@ -253,18 +251,6 @@ def test_a_removed_master_loses_its_copied_keys_and_the_data_of_its_member(
     assert ("action: etcd-data-left" in causes(fakes.context.findings)) is (is_stacked and bool(etcd))
 
 
-def test_all_paths_that_keep_a_master_from_joining_again_are_searched(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    fakes = foreign(tmp_path, etcd=())
-    adopted(fakes, tmp_path, removes_from="masters", entries=NodeEntries())
-    given = played(fakes, monkeypatch)
-    assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
-    searched = set(given[0]["scaler_detach"]["leftovers"])
-    assert {"/usr/lib/etcd.service", "/opt/ssl/etcd.pem", "/data/member", "/etc/default/kubelet"} <= searched
-    assert "/data" not in searched
-
-
 @pytest.mark.parametrize(
     ("group", "etcd", "named"), [("workers", None, True), ("workers", ("etcd",), False), ("masters", ("etcd",), True)]
 )
@@ -278,22 +264,35 @@ def test_the_plan_names_the_credentials_that_are_deleted(
     assert (KUBECONFIG in lines, LEFT in lines) == (named, False)
 
 
-def test_what_keeps_an_etcd_member_from_joining_again_is_listed(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    fakes, existing = foreign(tmp_path, etcd=()), {"/etc/etcd", "/opt/ssl/etcd.pem", "/data/member", "/data"}
+def recorded(fakes: Fakes) -> list[dict[str, Any]]:
+    """Return the list of the removals that are recorded on hosts."""
+    records: list[dict[str, Any]] = []
+
+    def record(_host: Host, argv: list[str], stdin: str) -> None:
+        if "node.aside.record_removal" in argv:
+            records.append(request_of(stdin))
+
+    fakes.ssh.programs.append(record)
+    return records
+
+
+def test_a_removal_that_is_repeated_after_its_reset_names_no_other_installer(tmp_path: Path) -> None:
+    fakes = leaving(tmp_path, "n1")
+    fakes.ssh.machines["n1"].files = {"/etc/machine-id": "machine-n1"}
+    fakes.kube.delete(resources.NODES, ["n1"])
+    empty = {"components.read": returned(units=[], machine={}), "credentials.read": returned(files={})}
+    fakes.ssh.programs.append(lambda _host, argv, _: empty.get(argv[-1]))
+    assert "another installer" not in planned(fakes, "workers")
+
+
+def test_the_removal_of_an_etcd_member_is_recorded_on_its_host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    fakes = foreign(tmp_path, etcd=())
     cluster = fakes.context.cluster
     settings = cluster.settings.model_copy(update={"masters_from_reference": True})
     fakes.context.cluster = cluster.model_copy(update={"settings": settings, "workers": (), "etcd": fakes.hosts})
     fakes.context.installer = choose(settings)
     fakes.context.plan = fakes.context.plan.model_copy(update={"removes_from": "etcd"})
-    fakes.ssh.programs.append(
-        lambda _host, argv, stdin: (
-            returned(paths=sorted(existing & {*request_of(stdin)["paths"]})) if "paths.read_occupied" in argv else None
-        )
-    )
+    records = recorded(fakes)
     played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
-    assert later_of(fakes.context.findings)["n1"].endswith(
-        "add n1 again, remove: /data/member, /etc/etcd, /opt/ssl/etcd.pem"
-    )
+    assert records[-1] == {"cluster_uid": kube.cluster_uid(fakes.kube), "machine_id": "machine-n1"}
