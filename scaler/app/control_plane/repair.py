@@ -6,7 +6,15 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses
-from scaler.app.control_plane import addition, balancer_checks, balancer_files, etcd_clients, etcd_watch, master_nodes
+from scaler.app.control_plane import (
+    addition,
+    balancer_checks,
+    balancer_files,
+    etcd_clients,
+    etcd_watch,
+    master_nodes,
+    route_repair,
+)
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.refusals import must_be_possible
 from scaler.errors import PreflightError
@@ -33,7 +41,7 @@ if TYPE_CHECKING:
 def plan_repair(session: Session, group: Group, hosts: Sequence[Host], progress: Callable[[str], None]) -> Plan:
     """Return the plan for ``hosts`` that are in ``group`` already; nothing is changed.
 
-    The plan corrects the backends and ``--etcd-servers`` that differ from the inventory, and the Nodes of masters.
+    The plan corrects the backends and ``--etcd-servers`` that differ from the inventory, and masters' Nodes and routes.
     """
     session.require_local_files()
     cluster = session.cluster
@@ -70,6 +78,7 @@ def _plan(session: Session, group: Group, hosts: Sequence[Host], progress: Calla
     plan = member_lists.plan(change, cluster, hosts, wrong_lists, all_ready=not unready, later=warnings)
     if group == "masters":
         plan = master_nodes.add_to_plan(session, plan, hosts, progress)
+        plan = route_repair.add_to_plan(session, plan, hosts)
     plan = etcd_clients.add_to_plan(session, plan)
     changing = () if plan.empty else tuple(hosts)
     plan = session.with_skipped_balancers(plan.model_copy(update={"hosts": changing}))

@@ -80,7 +80,7 @@ def plan_repair(ssh: Ssh, cluster: Cluster, state: ClusterState, hosts: Sequence
     masters = read_answering(ssh, without_node(cluster, state), cluster.settings)
     routes = _wanted(ssh, cluster, state, masters.values())
     repairs = {}
-    for name in masters.keys() & {host.name for host in hosts}:
+    for name in (host.name for host in hosts if host.name in masters):
         routing = masters[name]
         saved, target = routing.saved, master_routes.into(routes, routing.networks)
         at_boot = {each: new for each, new in master_routes.changes_to(saved, target).items() if each in saved}

@@ -123,7 +123,7 @@ _DELETE_NODE = {
     "entries_removed",
     "network_left",
 }
-_REMOVE_WORKER = {*_REMOVE_HOST, *_DELETE_NODE, "volumes_released", "hosts_powered_off"}
+_REMOVE_WORKER = {*_REMOVE_HOST, *_DELETE_NODE, "routes_moved", "volumes_released", "hosts_powered_off"}
 _REMOVE_MEMBER = {
     *_REMOVE_HOST,
     *_GUARD_ETCD,
@@ -222,7 +222,7 @@ HOST_CHANGES = {
         fields={"allow_even", "entries", "drain", "seen", "marks", "rejoins"},
         group="masters",
         join_steps=_ADD_MASTER,
-        steps={*_REPAIR_LISTS, *_REJOIN_NODE},
+        steps={*_REPAIR_LISTS, *_REJOIN_NODE, "routes_repaired"},
         words={"balancers_added": "set up the load balancer"},
         phases={"balancers_added": "Finish", "worker_backends_deleted": "Drain"},
     ),

@@ -59,6 +59,8 @@ def plan(  # noqa: PLR0913 - all but two are named
     steps = [*pod_start_steps(names, pods, dead=requested.dead), *together(names, "nodes_cordoned")]
     reset = (*service.backend_deletion(cluster), *reset_steps(entries, network=network))
     for batch in batches:
+        if entries and entries.without_node:
+            steps += together(batch, "routes_moved")
         steps += service.take_out(batch, stops=True)
         steps += together([name for name in batch if name in requested.off], "volumes_released")
         steps += together(batch, "kubelet_stopped", "nodes_deleted", *reset, "inventory_pruned")

@@ -20,8 +20,8 @@ from scaler.model.findings import Finding
 from scaler.model.worker_model import NodeValues, fill_placeholders, is_for_peers, peer_values, placeholder
 from scaler.plan.plan import NodeEntries
 from scaler.steps.base import NoUndo, failures_on
+from scaler.steps.control_plane import routed_masters
 from scaler.steps.host_identity import recorded_identity
-from scaler.steps.workers import routed_masters
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence

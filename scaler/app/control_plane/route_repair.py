@@ -1,0 +1,35 @@
+"""Plan the repair of the routes of masters that are no Nodes, and have missed a change of the workers."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.gateways import kube
+from scaler.install.reference import master_routes
+from scaler.model.findings import Finding
+from scaler.plan.plan import NodeEntries
+from scaler.plan.recipes import together
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Host
+    from scaler.plan.plan import Plan
+
+
+def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host]) -> Plan:
+    """Return ``plan`` with the step that repairs the routes of the masters ``hosts``, if they need that."""
+    if not session.cluster.settings.adopted:
+        return plan
+    repairs = master_routes.plan_repair(session.ssh, session.cluster, kube.inspect(session.kube), hosts)
+    if not repairs:
+        return plan
+    warnings = [
+        Finding.impact("routes-repaired", f"its routes change: {master_routes.describe(changes)}", subject=name)
+        for name, changes in repairs.items()
+    ]
+    # The routes come first: an API server gets clients only if it reaches pods.
+    steps = (*together(list(repairs), "routes_repaired"), *plan.steps)
+    entries = NodeEntries(master_routes=repairs)
+    return plan.model_copy(update={"steps": steps, "entries": entries}).with_warnings(*warnings)
