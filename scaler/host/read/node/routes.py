@@ -17,7 +17,8 @@ _NETWORK_MANAGERS = ("systemd-networkd", "NetworkManager")
 def read(daemons: List[str]) -> Json:
     """Return the host's routes, the files that set routes at boot, and those of ``daemons`` that run there."""
     table = output("ip", "-oneline", "-4", "route", required=True) + output("ip", "-oneline", "-6", "route")
-    running = {each.name for each in processes() if each.namespace("net") == link("/proc/self/ns/net")}
+    candidates = processes([*daemons, *_NETWORK_MANAGERS])
+    running = {each.name for each in candidates if each.namespace("net") == link("/proc/self/ns/net")}
     return {
         "kernel": parse_routes(table),
         "links": re.findall(r"(?m)^(\S+/\d+) dev ", table),
