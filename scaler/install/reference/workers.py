@@ -616,7 +616,9 @@ def entries_to_add(
         lacking = on_each(masters, lacks_names)
     routings = reading.result()
     answering = [routing for routing in routings.values() if not isinstance(routing, ScalerError)]
-    routed = model.control_plane.needs_routes or master_routes.route_each_node(answering, settings, state)
+    # Without any node, the masters have no route that could show whether they need one.
+    may_need_routes = model.control_plane.needs_routes or (model.uses("peer_ip") and not state.nodes)
+    routed = bool(without_node) and (may_need_routes or master_routes.route_each_node(answering, settings, state))
     if routed:
         lacking |= {name: error for name, error in routings.items() if isinstance(error, ScalerError)}
     down = [name for name, e in lacking.items() if is_unanswered(e)]

@@ -10,7 +10,7 @@ from scaler.gateways.ssh import on_each
 from scaler.install.reference import master_routes
 from scaler.model.entry_lines import is_pod_cidr
 from scaler.model.findings import Finding
-from scaler.model.master_routes import into, without_gateways
+from scaler.model.master_routes import into, routes_in, to_nodes, without_gateways
 from scaler.plan.plan import NodeEntries
 from scaler.steps.base import NoUndo, failures_on
 
@@ -27,7 +27,9 @@ def add(context: StepContext, master: Host, pod_cidrs: Mapping[str, str]) -> Non
     settings = context.cluster.settings
     routing = master_routes.read(context.ssh, master, settings)
     routes = into({cidr: (address,) for address, cidr in pod_cidrs.items() if cidr}, routing.networks)
-    master_routes.change(context.ssh, master, routing, routes)
+    # A returning node may get another pod CIDR.
+    earlier = to_nodes(routes_in(routing.unit), settings.pod_cidr, [address for (address,) in routes.values()])
+    master_routes.change(context.ssh, master, routing, dict.fromkeys(earlier, ()) | routes)
     for cidr, (address,) in routes.items():
         # A master without any such route relies on its router.
         if routing.routes and not routing.is_neighbor(address):
@@ -49,8 +51,13 @@ def remove(context: StepContext, addresses: Collection[str], *, keep_pods: bool 
         routing = master_routes.read(context.ssh, master, settings)
         routes = routing.routes
         changes = without_gateways(routes, addresses, settings.pod_cidr, list(filter(routing.is_neighbor, others)))
+        wide = {each: via for each, via in changes.items() if not is_pod_cidr(each, settings.pod_cidr)}
         if keep_pods:
-            changes = {each: via for each, via in changes.items() if via and not is_pod_cidr(each, settings.pod_cidr)}
+            changes = {each: via for each, via in wide.items() if via}
+        elif lost := ", ".join(each for each, via in wide.items() if not via):
+            message = f"its route to {lost} is deleted: no Ready node in its subnets can be the gateway"
+            fix = "add that route again via the next worker"
+            context.warn(Finding.action("routes-not-updated", message, fix=fix, subject=master.name))
         if changes:
             context.changed_hosts.add(master.name)
             master_routes.change(context.ssh, master, routing, changes)

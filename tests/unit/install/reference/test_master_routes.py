@@ -219,6 +219,17 @@ def test_all_masters_follow_the_workers_also_where_the_site_has_a_unit(site: Sit
 
 
 @pytest.mark.long
+def test_the_unit_of_an_earlier_release_keeps_its_routes_except_that_of_a_returning_node(site: Site) -> None:
+    saved = (PER_NODE[0], "10.244.9.0/24 via 10.0.0.3")
+    commands = "".join(f"ExecStartPre=/sbin/ip route replace {route}\n" for route in saved)
+    (site.m1.units / UNIT).write_text(route_unit.WITHOUT_ROUTES.replace("ExecStart=", f"{commands}ExecStart="))
+    site.m1.add(*saved)
+    site.add_worker()
+    expected = {"10.244.1.0/24": [N1.address], "10.244.3.0/24": [N3.address]}
+    assert site.m1.routes() == expected == site.m1.routes_after_boot()
+
+
+@pytest.mark.long
 def test_masters_without_routes_to_single_nodes_get_none(site: Site) -> None:
     site.m1.add("10.244.0.0/16 via 10.0.0.1")
     site.add_worker()
