@@ -425,6 +425,10 @@ STEPS = {
     "hosts_wiped": StepEntry(
         "steps.workers.reset_hosts:RESET_HOSTS", "Remove", "reset the host", {"resets", "skips-lost-hosts"}
     ),
+    "routes_moved": StepEntry(
+        "steps.control_plane.routed_masters:MOVE_ROUTES", "Drain", "move the masters' routes", {"acts-elsewhere"}
+    ),
+    "routes_repaired": StepEntry("steps.control_plane.routed_masters:REPAIR_ROUTES", "Finish", "repair the routes"),
     "entries_removed": StepEntry(
         "steps.workers.entries:REMOVE_ENTRIES", "Remove", "delete names and routes", {"removes-entries"}
     ),
