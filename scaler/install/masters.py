@@ -13,7 +13,7 @@ from scaler.facts import running
 from scaler.gateways.etcd import PKI
 from scaler.gateways.kube import node_metadata
 from scaler.gateways.local import user_files
-from scaler.gateways.ssh import host_script, on_each
+from scaler.gateways.ssh import on_each
 from scaler.install import credentials, etcd_servers
 from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
 from scaler.install.transfer import HostFile, from_store
@@ -163,10 +163,6 @@ class MasterInstaller(ABC):
     @abstractmethod
     def readyz_error(self, response: https.HttpResponse) -> str:
         """Return the error in a ``response`` to an anonymous /readyz request; empty if the response is acceptable."""
-
-    @abstractmethod
-    def end_test_start(self, ssh: Ssh, host: Host) -> None:
-        """Stop the API server after its test start, or begin to, unless it is still needed."""
 
     @abstractmethod
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
@@ -322,10 +318,6 @@ class TemplateMasters(MasterInstaller):
     def readyz_error(self, response: https.HttpResponse) -> str:
         """Count a refused anonymous request as an error: scaler's load balancers check /readyz without credentials."""
         return response.error
-
-    def end_test_start(self, ssh: Ssh, host: Host) -> None:
-        """Stop the API server without waiting; if the stop fails, the playbook restarts the unit later."""
-        host_script.run_change(ssh, host, "units.terminate", {"unit": etcd_servers.UNIT, "wait": False})
 
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
         """Do nothing: the playbook restarts a unit whose files it changes."""

@@ -213,8 +213,7 @@ def _inspect_cluster(
     build, preflight_findings = _prepare_build_and_probe(
         session, state, addition, network, lost_names=lost_names, progress=progress
     )
-    if becomes == "masters" and build.late_node:
-        # These nodes join only once their members vote.
+    if becomes == "masters" and build.node and not build.node_source:
         must_have_free_cidrs(cluster, _without_nodes(state, lost_names), joining_names)
         session.installer.workers.check_authentication(network.proxy.without_tokens)
     rejoin_finder = _find_rejoins(session, state, addition)

@@ -389,15 +389,19 @@ class Kube:
     def allows(self, user: str, groups: Iterable[str], **attributes: str) -> bool:
         """Return whether ``user`` is authorized for a request with these ``resourceAttributes``."""
         spec = {"user": user, "groups": list(groups), "resourceAttributes": attributes}
-        return self._review(resources.ACCESS_REVIEWS, spec)
+        return bool(self._review(resources.ACCESS_REVIEWS, spec)["allowed"])
 
     def can_i(self, **attributes: str) -> bool:
         """Return whether the kubeconfig's own user is authorized for a request with these ``resourceAttributes``."""
-        return self._review(resources.OWN_ACCESS_REVIEWS, {"resourceAttributes": attributes})
+        return bool(self._review(resources.OWN_ACCESS_REVIEWS, {"resourceAttributes": attributes})["allowed"])
 
-    def _review(self, review: Resource, spec: JsonObject) -> bool:
+    def why_token_is_refused(self, token: str) -> str:
+        """Return the errors of the server's authenticators for ``token``."""
+        return str(self._review(resources.TOKEN_REVIEWS, {"token": token}).get("error", ""))
+
+    def _review(self, review: Resource, spec: JsonObject) -> JsonObject:
         (result,) = self.create([{"apiVersion": review.api_version, "kind": review.kind, "metadata": {}, "spec": spec}])
-        return bool(result["status"]["allowed"])
+        return dict(result["status"])
 
     def logs(
         self, namespace: str, pod: str, *, container: str = "", previous: bool = False, tail: int | None = None
@@ -427,6 +431,11 @@ class Kube:
         """Probe a kubelet's /healthz once, over the API server's connection for logs and exec."""
         with self._open("GET", NODES.path(name=node, subresource="proxy/healthz"), f"kubelet of {node}", accept="*/*"):
             pass
+
+    def probe_api(self, api_version: str) -> None:
+        """Request the resources of an API group's version; the server forwards that to an aggregated API."""
+        path = f"/apis/{api_version}"
+        self._json("GET", path, path)
 
     def resource_of(self, api_version: str, kind: str) -> Resource:
         """Return the resource of objects with this ``apiVersion`` and ``kind``; raises UnknownResourceError."""

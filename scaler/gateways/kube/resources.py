@@ -59,11 +59,13 @@ CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "clusterroles", "v1", "Clu
 CLUSTER_ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "clusterrolebindings", "v1", "ClusterRoleBinding")
 _ADMISSION = "admissionregistration.k8s.io"
 WEBHOOKS = Resource(_ADMISSION, "validatingwebhookconfigurations", "v1", "ValidatingWebhookConfiguration")
+MUTATING_WEBHOOKS = Resource(_ADMISSION, "mutatingwebhookconfigurations", "v1", "MutatingWebhookConfiguration")
 # From Kubernetes 1.30 on.
 ADMISSION_POLICIES = Resource(_ADMISSION, "validatingadmissionpolicies", "v1", "ValidatingAdmissionPolicy")
 ADMISSION_POLICY_BINDINGS = Resource(
     _ADMISSION, "validatingadmissionpolicybindings", "v1", "ValidatingAdmissionPolicyBinding"
 )
+TOKEN_REVIEWS = Resource("authentication.k8s.io", "tokenreviews", "v1", "TokenReview")
 ACCESS_REVIEWS = Resource("authorization.k8s.io", "subjectaccessreviews", "v1", "SubjectAccessReview")
 OWN_ACCESS_REVIEWS = Resource("authorization.k8s.io", "selfsubjectaccessreviews", "v1", "SelfSubjectAccessReview")
 # The versions of these depend on the version of Kubernetes.

@@ -10,7 +10,7 @@ from scaler.errors import PreflightError
 from scaler.gateways.ssh.addresses import ipv6_addresses, node_ip6
 from scaler.host.unit_files import parse_unit
 from scaler.install.reference.component_files import find
-from scaler.model.endpoints import is_loopback, join_host_port
+from scaler.model.endpoints import join_host_port
 from scaler.model.names import is_address
 from scaler.model.setting_lines import with_address, with_word
 from scaler.model.worker_model import PLACEHOLDER, placeholder
@@ -159,30 +159,19 @@ def read(
     return part
 
 
-def with_own_server(text: str, reference: Host, address: str) -> str:
-    """Return a URL, a kubeconfig or a --master flag with ``address`` in place of the API server of ``reference``."""
+def host_pattern(host: Host) -> str:
+    """Return a regular expression for ``host`` in a URL: its addresses, and its names with any domain."""
     names = (
         re.escape(name) if is_address(name) else rf"{re.escape(name.partition('.')[0])}(?:\.[\w.-]*)?"
-        for name in reference.aliases
+        for name in sorted(host.aliases)
     )
-    server = rf"""(?i)((?:^|\bserver"?:\s*|--master[= ]+)["']?https://)\[?(?:{"|".join(names)})\]?:6443\b"""
+    return rf"\[?(?:{'|'.join(names)})\]?"
+
+
+def with_own_server(text: str, reference: Host, address: str) -> str:
+    """Return a URL, a kubeconfig or a --master flag with ``address`` in place of the API server of ``reference``."""
+    server = rf"""(?i)((?:^|\bserver"?:\s*|--master[= ]+)["']?https://){host_pattern(reference)}:6443\b"""
     return re.sub(server, lambda found: found[1] + join_host_port(address, 6443), text)
-
-
-def may_use_own_server(model: WorkerModel, part: Part, api_endpoint: str) -> bool:
-    """Return whether a master's node may need the API server on its own host, which runs like that of ``part``."""
-    listens_on_loopback = part.setting("bind-address", APISERVER) != part.host.address
-
-    def is_balancer(server: str) -> bool:
-        name, _, port = server.removeprefix("https://").rstrip("/").rpartition(":")
-        if is_loopback(name):
-            return port != "6443" or not listens_on_loopback
-        return f"{name}:{port}" == api_endpoint
-
-    # kube-proxy's flag --master overrides its kubeconfig.
-    overrides = re.findall(r"""--master[= ]+["']?([^\s"']+)""", "\n".join(model.texts.values()))
-    servers = [client.server for client in (model.kubelet, model.kube_proxy) if client]
-    return not all(map(is_balancer, (*servers, *overrides)))
 
 
 def node_with_own_server(model: WorkerModel, reference: Host) -> WorkerModel:

@@ -77,7 +77,6 @@ class ReferenceMasters(MasterInstaller):
     playbooks = dict.fromkeys(("masters", "etcd"), "master_from_reference.yml")
     has_foreign_members = True
     _prepared: Reference | None = None
-    _node_uses_own_server = False
 
     @property
     def _reference(self) -> Reference:
@@ -138,8 +137,6 @@ class ReferenceMasters(MasterInstaller):
             node, warnings = pod_files.complete(session, state, hosts, result.node_source, known)
             result = result._replace(node_source=node, warnings=(*result.warnings, *warnings))
             known += system.copied_paths(node.model, source)
-            endpoint = session.cluster.settings.api_endpoint
-            self._node_uses_own_server = master.may_use_own_server(node.model, reference.part(etcd=False), endpoint)
         leftovers = [path for path in files if path.endswith(".service")]
         leftovers += [path for part in parts for path in (*part.paths_to_reset, *part.certificates)]
         return result._replace(
@@ -217,11 +214,6 @@ class ReferenceMasters(MasterInstaller):
     def readyz_error(self, response: https.HttpResponse) -> str:
         """Accept a refusal: the cluster may allow no anonymous requests."""
         return response.anonymous_error
-
-    def end_test_start(self, ssh: Ssh, host: Host) -> None:
-        """Stop the API server, unless the host's node needs it to join; it would slow down the joins of etcd."""
-        if not self._node_uses_own_server:
-            self.prepare_stop(ssh, host)
 
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
         """Stop the API server if its --etcd-servers differ from ``urls``; the playbook starts it again."""
@@ -320,9 +312,7 @@ def _prepare_node(
         warnings.append(Finding.impact("renewal-binding-added", message))
     source = workers.with_pod_cidrs(source, cluster, state, hosts)
     return MasterBuild(
-        # The controllers may use the node's local load balancer.
-        early_node=NodeBuild(MODEL_STEPS),
-        late_node=None,
+        node=NodeBuild(MODEL_STEPS),
         node_source=source.model_copy(update={"cordoned": node.spec.unschedulable}),
         entries=workers.entries_to_add(session, model.with_nodes(former), state, hosts),
         untouched="on other hosts, every line that names no master; the existing members of etcd are never restarted",

@@ -190,7 +190,7 @@ STEPS = {
         "steps.rejoin.local_balancer:STOP_LOCAL_BALANCER", "Prepare", "stop the local load balancer"
     ),
     "apiserver_rehearsed": StepEntry(
-        "steps.control_plane.validate_apiserver:VALIDATE_APISERVER", "Prepare", "test-start the API server"
+        "steps.control_plane.validate_apiserver:VALIDATE_APISERVER", "Test", "test-start the API server"
     ),
     "hosts_prefetched": StepEntry(
         "steps.workers.prefetch_hosts:PREFETCH_HOSTS", "Prepare", "copy binaries and images", {"prefetches"}
@@ -211,6 +211,7 @@ STEPS = {
         {"sets-backends", "acts-elsewhere"},
         completes_join={"masters"},
     ),
+    "detour_ended": StepEntry("steps.control_plane.detour:END_DETOUR", "Serve", "let the node use its own API server"),
     "nodes_registered": StepEntry(
         "steps.workers.register_nodes:REGISTER_NODES",
         "Join the node",
@@ -233,6 +234,7 @@ STEPS = {
         "steps.workers.install_worker:INSTALL_WORKER", "Join the node", "install", {"installs-worker"}
     ),
     "model_installed": StepEntry("steps.workers.install_worker:INSTALL_MODEL", "Join the node", "install"),
+    "detour_begun": StepEntry("steps.control_plane.detour:BEGIN_DETOUR", "Join the node", "use a running master"),
     "kubelet_joined": StepEntry(
         "steps.workers.join_kubelets:JOIN_KUBELETS", "Join the node", "wait until Ready", {"adds-node"}
     ),

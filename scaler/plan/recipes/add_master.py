@@ -1,5 +1,6 @@
 """Add masters; files, load balancers and API servers are tested first, while all hosts can still be rolled back.
 
+A host's network comes first: no API server starts before its host reaches pods and Services.
 Only etcd's members join one at a time, and nothing else happens between them: two voting members tolerate no failure.
 """
 
@@ -30,13 +31,11 @@ if TYPE_CHECKING:
 class MasterBuild(NamedTuple):
     """The installer's part of a plan that adds masters or etcd members; the defaults are for scaler's templates.
 
-    A master's node joins before its etcd member (``early_node``), after its control plane (``late_node``), or never.
+    ``node`` says how a master's node is installed; it is None if masters are no Nodes.
     ``leftovers`` are paths that a new host must not have yet. The plan records the two sources and the ``entries``.
     """
 
-    before_etcd: tuple[str, ...] = ()
-    early_node: NodeBuild | None = None
-    late_node: NodeBuild | None = add_node.BUILD_FROM_TEMPLATES
+    node: NodeBuild | None = add_node.BUILD_FROM_TEMPLATES
     source: FromMaster | None = None
     node_source: FromModel | None = None
     entries: NodeEntries | None = None
@@ -46,8 +45,7 @@ class MasterBuild(NamedTuple):
 
 
 TEMPLATES = MasterBuild()
-# An adopted master without a kubelet still needs the other hosts in its /etc/hosts.
-WITHOUT_NODE = MasterBuild(before_etcd=("entries_added",), late_node=None)
+WITHOUT_NODE = MasterBuild(node=None)
 JOIN_ETCD = ("learner_added", "learner_started", "learner_caught_up", "member_promoted")
 
 
@@ -70,32 +68,40 @@ def _runbook(
 
     ``targets.masters`` are all hosts to add; ``targets.not_yet_serving`` omits those that an earlier run promoted.
     """
-    # The installer decides whether a master joins as a node before its etcd member, or after its control plane.
-    node_join_before_etcd = _node_steps(targets, build.early_node, rejoins, with_cni_step=with_cni_step)
-    node_join_after_control_plane = _node_steps(targets, build.late_node, rejoins, with_cni_step=with_cni_step)
-    # A join or a drain takes long, so etcd's snapshot is taken after it, with a second check of etcd.
-    postpones_snapshot = bool(node_join_before_etcd or targets.former_workers)
+    # A worker has its network already. It gets a master's files last, since a rollback does not restore its own.
+    new_nodes = [name for name in targets.masters if name not in targets.former_workers]
+    node_steps = together(new_nodes, "entries_added")
+    if build.node:
+        joining = [name for name in new_nodes if name in targets.joining_as_nodes]
+        node_steps = add_node.join_steps(
+            joining,
+            build.node,
+            rejoins=rejoins,
+            with_cni_step=with_cni_step,
+            names_to_verify=new_nodes,
+            with_detour=True,
+        )
+    # A new node stays cordoned until its API server serves, so part 3 uncordons it.
+    opening_steps = [spec for spec in node_steps if spec.has("starts-service", "uncordons-new-node")]
     steps: list[StepSpec] = []
 
     # 1. Install and test the hosts, while all of them can still be rolled back.
-    steps += together(targets.not_yet_serving, "etcd_steady")
-    if cluster.has_stacked_etcd and not postpones_snapshot:
-        steps += together(targets.not_yet_serving, "etcd_snapshot")
-    steps += _install_and_test_steps(cluster, targets)
-    steps += together(targets.masters, *build.before_etcd)
-    # A new node stays cordoned until its etcd member votes, so part 3 uncordons it.
-    steps += [spec for spec in node_join_before_etcd if not spec.has("starts-service", "uncordons-new-node")]
+    steps += together(targets.not_yet_serving, "etcd_steady", "master_staged", "balancers_rehearsed")
+    steps += _drain_steps(cluster, targets)
+    steps += [spec for spec in node_steps if spec not in opening_steps]
+    steps += together(targets.not_yet_serving, "apiserver_rehearsed")
 
     # 2. Join etcd. Nothing is rolled back on a host once its member is promoted from learner to voting member.
     if cluster.has_stacked_etcd:
-        if postpones_snapshot:
-            steps += together(targets.not_yet_serving, "etcd_steady", "etcd_snapshot")
+        steps += together(targets.not_yet_serving, "etcd_steady", "etcd_snapshot")
         steps += member_by_member(targets.not_yet_serving, *JOIN_ETCD)
 
     # 3. Put the masters into service.
-    steps += [spec for spec in node_join_before_etcd if spec.has("starts-service", "uncordons-new-node")]
     steps += together(targets.masters, "control_plane_started", "balancers_updated")
-    steps += node_join_after_control_plane
+    if build.node:
+        steps += together(new_nodes, "detour_ended")
+        steps += opening_steps
+        steps += add_node.join_steps(targets.former_workers, build.node, rejoins=rejoins, with_cni_step=with_cni_step)
     # After a resume, only the inventory shows which hosts were drained as workers.
     drained = {*targets.former_workers, *(host.name for host in cluster.working())}
     steps += hooks.steps_for_action(cluster, "undo-drain", [name for name in targets.masters if name in drained])
@@ -108,33 +114,15 @@ def _runbook(
     return tuple(steps)
 
 
-def _install_and_test_steps(cluster: Cluster, targets: _Targets) -> list[StepSpec]:
-    """Return the steps that install the masters' files, drain former workers, and test-start the API servers."""
-    steps = list(together(targets.not_yet_serving, "master_staged", "balancers_rehearsed"))
-    steps += together(targets.former_workers, "nodes_cordoned")
+def _drain_steps(cluster: Cluster, targets: _Targets) -> list[StepSpec]:
+    """Return the steps that drain the workers which become masters."""
+    steps = list(together(targets.former_workers, "nodes_cordoned"))
     for name in targets.former_workers:
         steps += service.take_out([name])
     steps += together(targets.former_workers, *service.backend_deletion(cluster))
     # A node's local load balancer listens on the port that the API server needs.
     steps += together(targets.with_local_balancer, "local_balancer_stopped")
-    steps += together(targets.not_yet_serving, "apiserver_rehearsed")
     return steps
-
-
-def _node_steps(
-    targets: _Targets, build: NodeBuild | None, rejoins: Mapping[str, Rejoin], *, with_cni_step: bool
-) -> tuple[StepSpec, ...]:
-    """Return the steps by which the new masters join as nodes.
-
-    ``build`` says how a node is installed; it is None if the masters do not join at this point of the plan.
-    ``rejoins`` are the hosts that still have a node installed. All new masters are verified, also those that
-    have joined already.
-    """
-    if build is None:
-        return ()
-    return add_node.join_steps(
-        targets.joining_as_nodes, build, rejoins=rejoins, with_cni_step=with_cni_step, names_to_verify=targets.masters
-    )
 
 
 class MasterState(Enum):

@@ -56,11 +56,13 @@ def join_steps(
     rejoins: Mapping[str, Rejoin] = NO_REJOINS,
     names_to_verify: Sequence[str] = (),
     to_boot: Container[str] = (),
+    with_detour: bool = False,
 ) -> tuple[StepSpec, ...]:
     """Return the steps by which the hosts ``names`` become nodes; ``with_cni_step`` adds the CNI step.
 
     The smoke tests run on ``names_to_verify``, by default on ``names``. The hosts in ``to_boot`` could not be
     inspected and may still have the pod network of an earlier Node, so their pod network is reset.
+    ``with_detour`` is for masters whose API server does not run yet.
     """
     # A host that rejoins was a node before, and still has a kubelet. If it keeps its files, that is only restarted.
     rejoining = [name for name in names if name in rejoins]
@@ -78,7 +80,10 @@ def join_steps(
         step_hosts = names if step == "entries_added" else to_install
         steps += together(step_hosts, step)
     steps += together(with_new_endpoint, "kubelet_moved")
-    steps += together(to_install, install_step, "kubelet_joined")
+    steps += together(to_install, install_step)
+    if with_detour:
+        steps += together(names, "detour_begun")
+    steps += together(to_install, "kubelet_joined")
     steps += together(to_restart, "kubelet_restarted")
     steps += together(rejoining, "daemon_pods_deleted")
     if with_cni_step:

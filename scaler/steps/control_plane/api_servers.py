@@ -51,6 +51,13 @@ def probe_each(context: StepContext, masters: Iterable[Host]) -> dict[str, str]:
     return reasons
 
 
+def other_ready_masters(context: StepContext, host: Host) -> list[Host]:
+    """Return the masters in service, except ``host``, whose API server is ready."""
+    others = [master for master in context.masters if master.name != host.name]
+    reasons = probe_each(context, others)
+    return [master for master in others if not reasons[master.name]]
+
+
 def must_be_ready(context: StepContext, host: Host, *, timeout: float = READY_SECONDS) -> None:
     """Wait until /readyz of ``host``'s API server is ok three times, a second apart; raises StepError with its log."""
     successes_in_a_row = 0

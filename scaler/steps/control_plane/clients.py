@@ -15,6 +15,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import ForbiddenError, resources
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import https
+from scaler.steps.control_plane import abilities
 from scaler.steps.control_plane.api_servers import client_for
 
 if TYPE_CHECKING:
@@ -67,6 +68,7 @@ def passing_probes(context: StepContext, host: Host) -> Probes:
     probes = _access_probes(context, host, node)
     probes[kubelet] = partial(kube.probe_kubelet, node)
     probes["Leases"] = partial(_list_leases, kube)
+    probes["its own calls"] = partial(abilities.why_calls_fail, context, host)
     faults = run_each(probes, lambda client: probes[client]())
     for client, fault in faults.items():
         # Only a kubelet may deny the API server; any other denial means that scaler itself may not probe.

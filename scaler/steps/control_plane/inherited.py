@@ -60,7 +60,9 @@ def read_quota(context: StepContext) -> int:
     return 0 if is_etcd_default else quota
 
 
-def must_equal_the_others(context: StepContext, host: Host, components: Sequence[str]) -> None:
+def must_equal_the_others(
+    context: StepContext, host: Host, components: Sequence[str], may_differ: Sequence[str] = ()
+) -> None:
     """Raise StepError if ``components`` run differently on the new ``host`` than on a running one."""
     running = _other_running_hosts(context, host, components)
     leaving = setups.leaving_hosts(context.cluster, running)
@@ -71,7 +73,7 @@ def must_equal_the_others(context: StepContext, host: Host, components: Sequence
         raise new_setup
     # Skip a running host that cannot be read now: planning has already compared all running hosts.
     other_setups = [result for result in setups_or_errors.values() if not isinstance(result, ScalerError)]
-    comparison = _build_comparison(context, [new_setup, *other_setups])
+    comparison = _build_comparison(context, [new_setup, *other_setups], may_differ)
     for other in other_setups:
         if other.host in leaving:
             continue
@@ -91,10 +93,12 @@ def _other_running_hosts(context: StepContext, host: Host, components: Sequence[
     return [other for other in hosts if other.name != host.name and other.name not in context.plan.dead]
 
 
-def _build_comparison(context: StepContext, running: Sequence[setups.Setup]) -> Comparison:
+def _build_comparison(
+    context: StepContext, running: Sequence[setups.Setup], may_differ: Sequence[str] = ()
+) -> Comparison:
     """Return a comparison of the ``running`` setups that also knows the names and addresses of the plan's hosts."""
     # The comparison must tell a host's own name or address from one that all hosts share, for example in SANs.
     # The plan's hosts are added only for that purpose, so their settings are empty.
     planned = [setups.Setup(host, setups.ControlPlaneSettings()) for host in context.plan.hosts]
-    ignored_settings = context.cluster.settings.control_plane_may_differ
+    ignored_settings = (*context.cluster.settings.control_plane_may_differ, *may_differ)
     return Comparison([*running, *planned], ignored_settings)

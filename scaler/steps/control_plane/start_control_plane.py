@@ -12,9 +12,10 @@ from scaler.gateways.timeouts import limit_text
 from scaler.install.masters import COMPONENTS, CONTROLLER_PORTS
 from scaler.model.frontends import ANY_IPV4, ANY_IPV6
 from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
-from scaler.steps.control_plane import inherited
+from scaler.steps.control_plane import abilities, inherited
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
+from scaler.steps.control_plane.validate_apiserver import end_test
 from scaler.steps.etcd.health import client_urls
 from scaler.steps.load_balancers.backends import disable, enable, read_backends
 from scaler.steps.units import log_excerpt
@@ -82,6 +83,7 @@ def _start(context: StepContext, hosts: Sequence[Host], balancers_to_reenable: S
     def verify(host: Host) -> None:
         """Wait for the API server, enable it, wait for the controllers, and compare the host with other masters."""
         must_be_ready(context, host)
+        abilities.must_make_calls(context, host)
         enable(context, balancers_to_reenable, host)
         for unit in CONTROLLERS:
             must_be_healthy(context, host, unit)
@@ -90,7 +92,9 @@ def _start(context: StepContext, hosts: Sequence[Host], balancers_to_reenable: S
     installer = context.installer.masters
 
     def prepare_restart(host: Host) -> None:
-        # The API server may still run from its test start, with other --etcd-servers. The installer stops it
+        abilities.must_reach_network(context, host)
+        end_test(context, host)
+        # An earlier run may have started the API server with other --etcd-servers. The installer stops it
         # if install_hosts would not restart it.
         installer.prepare_restart(context.ssh, host, etcd_servers[host.name])
 

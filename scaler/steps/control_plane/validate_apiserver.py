@@ -1,7 +1,7 @@
 """Start the new API server against the existing voting members of etcd, and test it before anything else changes.
 
-It is not a load balancer backend yet, and the etcd member on its host does not vote yet. So any error is found while
-everything can still be undone.
+No load balancer and no Service leads to it, and the etcd member on its host does not vote yet. So any error is found
+while it harms no client, and while everything can still be undone.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts import running
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import host_script, https, is_unanswered, on_each
-from scaler.steps import send_ahead
+from scaler.host.change.api_start import HIDDEN_FLAG
 from scaler.steps.base import FixedDescription, failures_on, hosts_except
-from scaler.steps.control_plane import inherited
+from scaler.steps.control_plane import abilities, inherited
 from scaler.steps.control_plane.api_servers import client_for, must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, install_hosts, other_member_urls
 from scaler.steps.load_balancers.backends import ca_of, serving_balancers
@@ -35,51 +35,50 @@ class ApiserverValidated(FixedDescription):
     title = "Test-start the API server"
     commits = ""
     description = (
-        "Start the API server with etcd's voting members, and wait until it is ready. No load balancer uses it yet.",
+        "Wait until the host reaches the pods and Services that the running masters reach.",
+        "Start the API server with etcd's voting members. No load balancer and no Service leads to it.",
         "Compare its flags, environment, files and certificate names with those of the running masters.",
         "Test TLS to the API server under each of its names, and from each master and load balancer.",
+        "Verify that it reaches the aggregated APIs, and has loaded its OIDC issuers.",
         "Create a ConfigMap through the new API server, read it through the API endpoint, and delete it.",
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start the API servers and test them, in parallel."""
-        # In the background, send a node's binaries and images to the masters that will also be nodes.
-        new_nodes = [host for host in hosts if _becomes_node(context, host)]
-        send_ahead.start_for_nodes(context, new_nodes)
-        # Each API server gets the client URLs of the etcd members on the other hosts.
-        etcd_servers = {host.name: other_member_urls(context, host) for host in hosts}
-        failures = install_hosts(context, hosts, [APISERVER], etcd_servers=etcd_servers)
+
+        def prepare(host: Host) -> None:
+            abilities.must_reach_network(context, host)
+            failed = f"{host.name}: its API server cannot be kept out of the Service 'kubernetes'"
+            host_script.must_change(context.ssh, host, "api_start.begin_test", {}, failed=failed)
 
         def test(host: Host) -> None:
             must_be_ready(context, host)
-            inherited.must_equal_the_others(context, host, [running.APISERVER])
+            inherited.must_equal_the_others(context, host, [running.APISERVER], may_differ=[HIDDEN_FLAG])
             _must_answer_under_every_name(context, host)
             new_masters = hosts_except(context.plan.joining, failures)
             _must_be_reachable(context, host, new_masters)
+            abilities.must_make_calls(context, host)
             must_read_and_write(context, host)
-            if context.has_stacked_etcd:
-                # The API server was started only for this test, so the installer may stop it. A later step starts it
-                # with the host's own etcd member in --etcd-servers.
-                context.installer.masters.end_test_start(context.ssh, host)
+            end_test(context, host)
 
-        started_hosts = hosts_except(hosts, failures)
-        failures |= failures_on(started_hosts, test)
-        # During the transfers, new hosts serve files to each other. That must end before they join etcd.
-        send_ahead.wait_for_transfers(context, hosts)
-        return failures
+        failures = failures_on(hosts, prepare)
+        prepared_hosts = hosts_except(hosts, failures)
+        # Each API server gets the client URLs of the etcd members on the other hosts.
+        etcd_servers = {host.name: other_member_urls(context, host) for host in prepared_hosts}
+        failures |= install_hosts(context, prepared_hosts, [APISERVER], etcd_servers=etcd_servers)
+        return failures | failures_on(hosts_except(hosts, failures), test)
 
     def undo(self, context: StepContext, host: Host) -> None:
-        """Stop the API server with SIGTERM, so that it removes its address from the Service ``kubernetes`` itself."""
+        """Stop and disable the API server."""
+        end_test(context, host)
         failed = f"{host.name}: its API server does not stop"
         host_script.must_change(context.ssh, host, "units.stop", {"units": [APISERVER]}, failed=failed, timeout=120)
-        if _becomes_node(context, host):
-            send_ahead.undo(context, host)
 
 
-def _becomes_node(context: StepContext, host: Host) -> bool:
-    """Return whether the plan has a step that makes ``host`` a Kubernetes node."""
-    # hosts_of returns the names of the hosts that get a step with this tag.
-    return host.name in context.plan.hosts_of("adds-node")
+def end_test(context: StepContext, host: Host) -> None:
+    """Stop the API server of ``host`` if it runs for its test; its next start is an ordinary one."""
+    failed = f"{host.name}: its API server does not stop after its test"
+    host_script.must_change(context.ssh, host, "api_start.end_test", {}, failed=failed)
 
 
 def _must_answer_under_every_name(context: StepContext, host: Host) -> None:

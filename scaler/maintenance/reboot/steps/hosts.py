@@ -16,12 +16,13 @@ from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.host.change.power import BOOT_ID, LOG
 from scaler.install import etc_hosts
 from scaler.maintenance.reboot.recipe import REPAIRED_ANNOTATION
-from scaler.maintenance.reboot.steps.service import must_be_spared
+from scaler.maintenance.reboot.steps.service import hold_api_server, must_be_spared, release_api_server
 from scaler.model.base import Value
 from scaler.model.journal_facts import RebootIntent
 from scaler.model.run_state import RunState
 from scaler.plan.plan import Reboots
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.control_plane import detour
 from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.units import failing_units
 
@@ -148,10 +149,12 @@ def _reboot(context: StepContext, host: Host) -> None:
     must_be_spared(context, host)
     old = context[_BOOT_IDS][host.name] = how.boot_ids.get(host.name) or _boot_id(context, host)
     context.note(RebootIntent(host=host.name, boot_id=old))
+    hold_api_server(context, host)
     # The connection may end before the response; the next step finds out what happened.
     with suppress(UnreachableError):
         result = host_script.run_change(context.ssh, host, "power.reboot", {"boot_id": old}, timeout=30)
         if result.status != 0:
+            release_api_server(context, host)
             why = host_script.cause(result)
             raise StepError(f"it does not reboot: {why}", hint=f"run systemd-inhibit --list on {host.name}")
 
@@ -205,6 +208,8 @@ def _wait(context: StepContext, host: Host) -> None:
         lost = f"; if it is lost: scaler replace-node {host.name} --dead" if is_worker else ""
         raise StepError(f"it has not booted after {how.boot_timeout} s: {why}", hint="check its console" + lost)
     context.answered.add(host.name)
+    if context.is_master(host):
+        detour.begin(context, host)
     if host.name in context.plan.identities and (
         why := retry_until_done(context.clock, not_ready, timeout=READY_SECONDS, every=1.0)
     ):

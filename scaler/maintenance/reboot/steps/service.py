@@ -6,10 +6,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
-from scaler.gateways.timeouts import limit_text
+from scaler.gateways.ssh import host_script
+from scaler.gateways.timeouts import limit_text, scaled_int
 from scaler.model.findings import Finding
 from scaler.plan import may_stop
 from scaler.steps.base import NoUndo
+from scaler.steps.control_plane import abilities, detour
+from scaler.steps.control_plane.api_servers import other_ready_masters
 from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.load_balancers import backends
@@ -23,6 +26,8 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 BACK_SECONDS = 300.0
+# If scaler was killed meanwhile, the API server starts by itself this long after the boot.
+HOLD_SECONDS = 240
 
 
 class _Reboot(HostRestart):
@@ -63,6 +68,36 @@ def must_be_spared(context: StepContext, host: Host) -> None:
     _Reboot(context, host).wait_until_safe_to_stop()
 
 
+def hold_api_server(context: StepContext, host: Host) -> None:
+    """Let a master's API server wait after the next boot. An only master cannot wait: its network needs the API."""
+    if context.is_master(host) and other_ready_masters(context, host):
+        request = {"seconds": scaled_int(HOLD_SECONDS)}
+        host_script.must_change(context.ssh, host, "api_start.hold", request, failed="its API server cannot be held")
+
+
+def release_api_server(context: StepContext, host: Host) -> None:
+    """Let a master's API server start."""
+    if context.is_master(host):
+        host_script.must_change(context.ssh, host, "api_start.release", {}, failed="its API server cannot start")
+
+
+def _verify(context: StepContext, reboot: _Reboot) -> None:
+    """Verify the host's roles; a master's network comes before its API server."""
+    host = reboot.host
+    if not reboot.is_master:
+        reboot.verify()
+        return
+    abilities.must_reach_network(context, host)
+    reboot.wait_for_member()
+    release_api_server(context, host)
+    reboot.verify()
+    if other_ready_masters(context, host):
+        abilities.must_make_calls(context, host)
+    detour.end(context, host)
+    if host.name in context.plan.identities:
+        detour.wait_for_kubelet(context, host)
+
+
 class TakeOutOfService:
     """Ensure that the others can serve, and that the host gets no new connection."""
 
@@ -101,13 +136,17 @@ class PutInService(NoUndo):
         """Describe what the step will do."""
         del plan
         vip = ["Start Keepalived on a load balancer that serves; the VIP may return to it."] * bool(settings.vip)
-        return ["Wait until its etcd member and its API server are healthy, and enable it as a backend.", *vip]
+        return [
+            "Start a master's API server once the host reaches the pods and Services that the other masters reach.",
+            "Wait until its etcd member and its API server are healthy, and enable it as a backend.",
+            *vip,
+        ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait for each of its roles."""
         for host in hosts:
             reboot = _Reboot(context, host, may_have_disabled_masters=True)
-            reboot.verify()
+            _verify(context, reboot)
             if why := retry_until_done(context.clock, partial(_put_back, reboot), timeout=BACK_SECONDS, every=1.0):
                 why = f"it does not serve after {limit_text(BACK_SECONDS)}: {why}"
                 raise StepError(why, hint=f"run systemctl --failed on {host.name}")
