@@ -27,6 +27,7 @@ from scaler.plan.quorum import quorum
 from scaler.preflight.parity import planned
 from scaler.steps.cluster.pki import CREATE_PKI
 from tests.fakes import api_clients, context
+from tests.fakes.api_starts import ApiStarts
 from tests.fakes.balancer_hosts import BalancerHosts
 from tests.fakes.etcd import FakeEtcd, FakeMember
 from tests.fakes.kubelets import FakeKubelets
@@ -192,6 +193,7 @@ class FakeControlPlane:
         self.balancers: dict[str, FakeBalancer] = {}
         self.holder = "m1" if on_masters else "lb1"
         self.lb_hosts = BalancerHosts(self)
+        self.starts = ApiStarts(self)
         self.blocked: set[tuple[str, str, int]] = set()
         self.sick: set[tuple[str, str]] = set()
         self.taken: set[str] = set()
@@ -292,7 +294,7 @@ class FakeControlPlane:
         fakes = self.fakes
         for name, machine in self.machines.items():
             fakes.ssh.machines[name] = FakeMachine(facts(machine.host), files=machine.files)
-        fakes.ssh.programs += [self._answer, self.lb_hosts.answer]
+        fakes.ssh.programs += [self._answer, self.lb_hosts.answer, self.starts.answer]
         fakes.kube.unreached = self._unreached
         fakes.playbooks.programs |= {
             "master_install.yml": self._install,
@@ -529,7 +531,8 @@ class FakeControlPlane:
 
     def _endpoints(self, without: str = "") -> None:
         """Let the Service ``kubernetes`` name the API servers that run."""
-        up = [m.host.address for m in self.machines.values() if APISERVER in m.units and m.host.address != without]
+        shown = [m for name, m in self.machines.items() if name not in self.starts.hidden]
+        up = [m.host.address for m in shown if APISERVER in m.units and m.host.address != without]
         subsets = [{"addresses": [{"ip": address} for address in up]}]
         endpoints = {
             "kind": "Endpoints",

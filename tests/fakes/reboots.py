@@ -88,7 +88,7 @@ class FakeReboots:
                 self._down.pop(name, None)
                 self._reports_at[name] = now + KUBELET_SECONDS
                 machine = self.plane.machines[name]
-                machine.units |= units
+                machine.units |= units - ({APISERVER} if name in self.plane.starts.held else set())
                 if ETCD in units:
                     self.plane.etcd.start(name, machine.host.address)
         for name, at in list(self._reports_at.items()):

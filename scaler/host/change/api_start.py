@@ -9,9 +9,11 @@ from scaler.host.change.node.detour import stop_relay
 from scaler.host.change.units import APISERVER, run_job
 from scaler.host.programs import exit_on, systemctl
 from scaler.host.read.components import unit_files
+from scaler.host.read.units import properties
 from scaler.host.unit_files import parse_unit
 
 HIDDEN_FLAG = "endpoint-reconciler-type"
+_NODE_UNITS = ("kubelet.service", "kube-proxy.service")
 # The last drop-in counts, and the last flag.
 _TEST = "/run/systemd/system/%s.d/zz-scaler-test.conf" % APISERVER
 _HOLD = "/etc/systemd/system/%s.d/zz-scaler-hold.conf" % APISERVER
@@ -42,7 +44,9 @@ def end_test() -> None:
 
 def hold(seconds: int) -> None:
     """Let the API server wait for ``release`` after the next boot, but at most ``seconds``."""
-    _write(_HOLD, _HOLD_TEXT.format(path=_HOLD, seconds=seconds, start_seconds=seconds + 90))
+    # A node that starts only after the API server cannot set up the network before it.
+    if set(_NODE_UNITS).isdisjoint(properties(APISERVER, "Before")["Before"].split()):
+        _write(_HOLD, _HOLD_TEXT.format(path=_HOLD, seconds=seconds, start_seconds=seconds + 90))
 
 
 def release() -> None:

@@ -33,7 +33,7 @@ _NETWORK_SECONDS = 60.0
 # An API server tries every 10 seconds to load an issuer.
 _CALL_SECONDS = 25.0
 _PROBE_SECONDS = 5.0
-# Only this error of a TokenReview shows an issuer that is not loaded; tests/contract/test_issuers.py holds it to Kubernetes.
+# Nothing but this error of a TokenReview shows that an issuer is not loaded.
 _NOT_LOADED = "authenticator not initialized"
 
 
@@ -51,7 +51,7 @@ def must_reach_network(context: StepContext, host: Host) -> None:
     if why := wait_while(context.clock, probe, timeout=_NETWORK_SECONDS, every=0.5):
         raise StepError(
             f"{host.name}: {why}; {others[0].name} does; waited {limit_text(_NETWORK_SECONDS)}",
-            hint=f"compare the routes, the firewall and kube-proxy of the two; NetworkPolicies must admit {host.address}",
+            hint=f"compare their routes, firewalls and kube-proxy; NetworkPolicies must admit {host.address}",
         )
 
 

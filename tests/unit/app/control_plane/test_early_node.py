@@ -10,8 +10,6 @@ from scaler.app.control_plane import add
 from scaler.app.runs import resume, rollback
 from scaler.engine import history
 from scaler.errors import AbortedError
-from scaler.install.masters import TemplateMasters
-from scaler.plan.recipes import add_master, add_node
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
 
 if TYPE_CHECKING:
@@ -24,9 +22,6 @@ if TYPE_CHECKING:
 @pytest.fixture
 def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
-    build = add_master.MasterBuild(early_node=add_node.BUILD_FROM_TEMPLATES, late_node=None)
-    monkeypatch.setattr(TemplateMasters, "prepare_build", lambda *_: build)
-    monkeypatch.setattr(TemplateMasters, "end_test_start", lambda *_: None)
     return FakeControlPlane(tmp_path, "m2", "m3")
 
 

@@ -1,0 +1,52 @@
+"""What decides when a fake API server starts, and who reaches it: its test, its hold, and its node's detour."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from tests.fakes.ssh import request_of, returned
+
+if TYPE_CHECKING:
+    from scaler.gateways.ssh import SshResult
+    from scaler.model.inventory import Host
+    from tests.fakes.control_plane import FakeControlPlane
+
+APISERVER = "kube-apiserver.service"
+
+
+@dataclass
+class ApiStarts:
+    """``hidden`` API servers are no endpoints, and ``held`` ones do not start at boot.
+
+    ``detours`` has the server that a master's node uses instead of its own.
+    """
+
+    plane: FakeControlPlane
+    hidden: set[str] = field(default_factory=set)
+    held: set[str] = field(default_factory=set)
+    detours: dict[str, str] = field(default_factory=dict)
+
+    def answer(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:
+        name, machine = host.name, self.plane.machines[host.name]
+        match argv:
+            case [_, "-", "api_start.begin_test"]:
+                self.plane._stop_units(machine, [APISERVER])
+                self.hidden.add(name)
+            case [_, "-", "api_start.end_test"] if name in self.hidden:
+                self.plane._stop_units(machine, [APISERVER])
+                self.hidden.remove(name)
+            case [_, "-", "api_start.hold"]:
+                self.held.add(name)
+            case [_, "-", "api_start.release"] if name in self.held:
+                self.held.remove(name)
+                self.plane._start_units(machine, [APISERVER])
+            case [_, "-", "node.detour.begin"]:
+                self.detours[name] = request_of(stdin)["other_server"]
+            case [_, "-", "node.detour.end"]:
+                self.detours.pop(name, None)
+            case [_, "-", "api_start.end_test" | "api_start.release"]:
+                pass
+            case _:
+                return None
+        return returned()
