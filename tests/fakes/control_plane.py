@@ -39,10 +39,14 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host, Settings
 
-# The steps of add-master on a cluster that scaler built, before and after those of the node.
-REHEARSAL = ("etcd_steady", "etcd_snapshot", "master_staged", "balancers_rehearsed", "apiserver_rehearsed")
+# The steps of add-master on a cluster that scaler built.
+STAGED = ("etcd_steady", "master_staged", "balancers_rehearsed")
+NODE = ("nodes_registered", "credentials_issued", "worker_installed", "detour_begun", "kubelet_joined", "join_verified")
+TESTED = ("apiserver_rehearsed", "etcd_steady", "etcd_snapshot")
+REHEARSAL = (*STAGED, *NODE, *TESTED)
 MEMBER = ("learner_added", "learner_started", "learner_caught_up", "member_promoted")
 SERVICE = ("control_plane_started", "balancers_updated")
+OPENED = ("detour_ended", "daemon_pods_started", "traffic_started", "nodes_opened")
 END = ("etcd_lists_rolled", "sets_equal", "inventory_written")
 ETCD, APISERVER = "etcd.service", "kube-apiserver.service"
 KEEPALIVED = "keepalived.service"

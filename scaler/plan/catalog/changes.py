@@ -102,6 +102,8 @@ _ADD_MASTER = {
     *_ADD_MEMBER,
     "balancers_rehearsed",
     "apiserver_rehearsed",
+    "detour_begun",
+    "detour_ended",
     "control_plane_started",
     *_DNS,
     "nodes_cordoned",

@@ -11,8 +11,7 @@ from scaler.app.control_plane import add as add_master
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.engine.journal import read_facts
 from scaler.errors import StepError
-from tests.declared_plans import ADD_NODE_STEPS
-from tests.fakes.control_plane import END, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
+from tests.fakes.control_plane import END, MEMBER, OPENED, REHEARSAL, SERVICE, FakeControlPlane
 from tests.unit.engine.faults import break_step
 
 if TYPE_CHECKING:
@@ -23,8 +22,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
-BEFORE = (*REHEARSAL, *MEMBER)
-AFTER = (*SERVICE, *(name for name in ADD_NODE_STEPS if name != "inventory_written"), *END)
+BEFORE = tuple(dict.fromkeys((*REHEARSAL, *MEMBER)))
+AFTER = (*SERVICE, *OPENED, *END)
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from scaler.plan.plan import Plan
 from scaler.plan.recipes import add_etcd, add_master, add_node, init, remove_master
 from scaler.plan.recipes.add_node import RUN_ANNOTATION, NodeState
 from tests.declared_plans import ADD_NODE_STEPS
-from tests.fakes.control_plane import END, MEMBER, REHEARSAL, SERVICE
+from tests.fakes.control_plane import END, MEMBER, NODE, OPENED, SERVICE, STAGED, TESTED
 from tests.unit.examples import M1, N1, N2, W1, cluster, host, node, settings, state
 
 if TYPE_CHECKING:
@@ -126,29 +126,22 @@ def add_one_master(build: add_master.MasterBuild, *nodes: Node) -> Plan:
     return add_master.plan(cluster(), state(*OLD, *nodes), [N1], states, voters=["m1"], allow_even=True, build=build)
 
 
-COPY = add_master.MasterBuild(early_node=add_node.NodeBuild(add_node.MODEL_STEPS), late_node=None)
-COPIED = ("nodes_registered", "certificates_issued", "entries_added", "model_installed", "kubelet_joined")
-STAGED = ("etcd_steady", "master_staged", "balancers_rehearsed", "apiserver_rehearsed")
-TESTED = ("join_verified", "etcd_steady", "etcd_snapshot", *MEMBER)
-OPENED = ("daemon_pods_started", "traffic_started", "nodes_opened")
-JOIN = ("nodes_registered", "credentials_issued", "worker_installed", "kubelet_joined", "join_verified", *OPENED)
+COPY = add_master.MasterBuild(node=add_node.NodeBuild(add_node.MODEL_STEPS))
+COPIED = ("nodes_registered", *add_node.MODEL_STEPS, "detour_begun", "kubelet_joined", "join_verified")
+SERVED = (*TESTED, *MEMBER, *SERVICE)
 
 
 @pytest.mark.parametrize(
     ("build", "nodes", "expected"),
     [
-        (add_master.TEMPLATES, (), (*REHEARSAL, *MEMBER, *SERVICE, *JOIN)),
-        (COPY, (), (*STAGED, *COPIED, *TESTED, *OPENED, *SERVICE)),
-        (COPY, (node("n1", N1.address),), (*STAGED, *TESTED, *SERVICE)),
-        (
-            add_master.WITHOUT_NODE,
-            (),
-            (*REHEARSAL, "entries_added", *MEMBER, *SERVICE),
-        ),
+        (add_master.TEMPLATES, (), (*STAGED, *NODE, *SERVED, *OPENED)),
+        (COPY, (), (*STAGED, *COPIED, *SERVED, *OPENED)),
+        (COPY, (node("n1", N1.address),), (*STAGED, "join_verified", *SERVED, "detour_ended")),
+        (add_master.WITHOUT_NODE, (), (*STAGED, "entries_added", *SERVED)),
     ],
     ids=["templates", "reference", "reference, a node already", "reference that is no node"],
 )
-def test_the_installer_decides_how_and_when_a_masters_node_joins(
+def test_a_masters_network_comes_before_its_api_server_with_each_installer(
     build: add_master.MasterBuild, nodes: tuple[Node, ...], expected: tuple[str, ...]
 ) -> None:
     assert [spec.step for spec in add_one_master(build, *nodes).steps] == [*expected, *END]

@@ -13,7 +13,7 @@ from scaler.install.credentials import apiserver_subject, check_extra_files, rea
 from scaler.model.etcd import Alarm, HashKv
 from scaler.pki.certificates import SERVER, CertificateSubject, issue, new_ca
 from tests.fakes.clock import BEGIN
-from tests.fakes.control_plane import APISERVER, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
+from tests.fakes.control_plane import APISERVER, MEMBER, NODE, REHEARSAL, SERVICE, STAGED, TESTED, FakeControlPlane
 from tests.fakes.etcd import FakeMember
 from tests.fakes.session import VerifiedStore, facts
 from tests.messages import texts
@@ -298,8 +298,8 @@ def test_the_plan_for_a_voting_member_starts_after_the_promotion(plane: FakeCont
     plane.machines["m2"].units.add("etcd.service")
     plane._inspect(plane.machines["m2"])
     names = [spec.step for spec in prepared(plane).steps if "m2" in spec.hosts]
-    assert names[: len(SERVICE)] == list(SERVICE)
-    assert not {*REHEARSAL, *MEMBER} & set(names)
+    assert names[: len(NODE) + len(SERVICE)] == [*NODE, *SERVICE]
+    assert not {*STAGED, *TESTED, *MEMBER} & set(names)
 
 
 def test_existing_masters_need_no_steps(tmp_path: Path) -> None:

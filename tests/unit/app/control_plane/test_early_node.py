@@ -1,4 +1,4 @@
-"""A master's node that joins before its etcd member, as on adopted clusters."""
+"""A master's node that joins before its etcd member."""
 
 from __future__ import annotations
 

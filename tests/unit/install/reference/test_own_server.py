@@ -66,28 +66,6 @@ def test_the_node_of_a_master_uses_its_own_server(old: str, new: str) -> None:
     assert (values.fill(model.kubelet.server), model.rendered(values, {})[OTHER]) == (new, f"--master={new}")
 
 
-@pytest.mark.parametrize(
-    ("server", "flag", "bound", "needed"),
-    [
-        (VIP, VIP, "::", False),
-        ("https://127.0.0.1:8443", VIP, "::", False),
-        ("https://127.0.0.1:6443", VIP, M1.address, False),
-        ("https://127.0.0.1:6443", VIP, "::", True),
-        ("https://10.0.0.1:6443", VIP, M1.address, True),
-        (VIP, "https://10.0.0.1:6443", M1.address, True),
-    ],
-)
-def test_only_a_node_behind_a_load_balancer_joins_without_its_own_server(
-    server: str, flag: str, bound: str, *, needed: bool
-) -> None:
-    original = worker(1, f"--master='{flag}'", name="m1")
-    original.setup.kubeconfigs["/k/kubeconfig"] = FoundKubeconfig(server=server)
-    commands = {"kube-apiserver": ("kube-apiserver", f"--bind-address={bound}")}
-    part = master.Part(M1, ComponentFiles(units=(), commands=commands, files={}, kubeconfigs={}))
-    model = master.node_with_own_server(model_of(original), M1)
-    assert master.may_use_own_server(model, part, "10.0.0.100:8443") is needed
-
-
 def test_only_the_load_balancer_that_the_kubelet_uses_is_copied(monkeypatch: pytest.MonkeyPatch) -> None:
     places = {"kube-nginx": ("127.0.0.1", 8443), "haproxy": (M1.address, 8443), "other": ("::", 9443)}
     listeners = {
