@@ -23,7 +23,7 @@ from scaler.model.findings import Finding
 from scaler.pki import bundles
 from scaler.pki.certificates import LEAF_LIFE
 from scaler.plan.recipes.add_master import MasterBuild
-from scaler.preflight.parity import planned
+from scaler.preflight.parity import planned, sources
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -238,7 +238,8 @@ class TemplateMasters(MasterInstaller):
     def predict_setup(self, session: PlanningSession, addition: Addition, host: Host, others: Sequence[Setup]) -> Setup:
         """Render the roles' templates, with credentials that are issued in memory."""
         cluster, now = session.cluster, session.clock.now()
-        files = credentials.issue_files(cluster, host, now, etcd_only=addition.group == "etcd", names=addition.names)
+        names = sources.add_to(addition.names, sources.read(session.ssh, cluster, host, addition.hosts))
+        files = credentials.issue_files(cluster, host, now, etcd_only=addition.group == "etcd", names=names)
         return planned.from_roles(session.ssh, cluster, host, others, files)
 
     def configured_quota(self, cluster: Cluster, host: Host) -> int:

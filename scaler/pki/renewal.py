@@ -45,7 +45,7 @@ class Signer:
         self._cas, self._leaves, self._find_keys, self._now = set(cas), set(leaves), find_keys, now
         self.due: set[x509.Certificate] = set()
         self._keys: dict[x509.Certificate, Key | None] = {}
-        self._renewed: dict[x509.Certificate, x509.Certificate] = {}
+        self._renewed: dict[tuple[x509.Certificate, str], x509.Certificate] = {}
         self._guard = threading.RLock()
 
     def newest(self, ca: x509.Certificate) -> x509.Certificate:
@@ -116,8 +116,8 @@ class Signer:
         self, old: x509.Certificate, life: timedelta, *, keep_serial: bool = False, name: str = ""
     ) -> x509.Certificate:
         with self._guard:
-            if old in self._renewed:
-                return self._renewed[old]
+            if (old, name) in self._renewed:
+                return self._renewed[old, name]
             issuer = self.issuer(old)
             key = self._key(issuer) if issuer else None
             if key is None:
@@ -134,8 +134,8 @@ class Signer:
             if old in self._cas and not old.extensions:
                 # It was of version 1, and the new one is of version 3.
                 builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
-            self._renewed[old] = builder.sign(key, hashes.SHA256())
-            return self._renewed[old]
+            self._renewed[old, name] = builder.sign(key, hashes.SHA256())
+            return self._renewed[old, name]
 
 
 def _extensions(certificate: x509.Certificate, name: str = "") -> list[tuple[x509.ExtensionType, bool]]:

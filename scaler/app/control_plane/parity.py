@@ -10,7 +10,7 @@ from scaler.facts.running import APISERVER, ETCD
 from scaler.install import credentials
 from scaler.install.masters import COMPONENTS, Addition, Group
 from scaler.model.findings import Finding
-from scaler.preflight.parity import compare, setups
+from scaler.preflight.parity import compare, setups, sources
 from scaler.preflight.parity.compare import Comparison
 from scaler.preflight.parity.remedies import Remedies
 from scaler.steps.etcd import health as etcd_health
@@ -37,10 +37,10 @@ class RunningHosts:
         cluster = session.cluster
         self._session = session
         self._group = becomes
-        runs_etcd = becomes == "etcd" or cluster.has_stacked_etcd
+        self._runs_etcd = becomes == "etcd" or cluster.has_stacked_etcd
         master_components = tuple(COMPONENTS)
         components: tuple[str, ...] = master_components if becomes == "masters" else ()
-        if runs_etcd:
+        if self._runs_etcd:
             components += (ETCD,)
         running_hosts = cluster.masters if becomes == "masters" else cluster.etcd
         leaving = setups.leaving_hosts(cluster, running_hosts)
@@ -52,7 +52,7 @@ class RunningHosts:
         lost_setups = [setups.Setup(host, setups.ControlPlaneSettings()) for host in (*lost, *leaving)]
         self._running_and_lost_setups = [*self._running_setups, *lost_setups]
         self._comparison = Comparison(self._running_and_lost_setups, cluster.settings.control_plane_may_differ)
-        self._etcd_quotas = etcd_health.read_quotas(session.etcd) if runs_etcd else {}
+        self._etcd_quotas = etcd_health.read_quotas(session.etcd) if self._runs_etcd else {}
 
     def addition_of(self, new: Sequence[Host]) -> Addition:
         """Return an Addition: the ``new`` hosts, and the settings that they inherit from the running hosts.
@@ -88,6 +88,10 @@ class RunningHosts:
             return [Finding.action("control-plane-differs", line, fix=fix) for line in differences]
         if differences:
             raise _parity_error(differences, remedies, settings_to_keep)
+        if self._runs_etcd:
+            sources.must_be_accepted(
+                self._session.ssh, self._session.cluster, [*self._running_setups, *predicted_setups]
+            )
         return [*self._missing_san_warnings(), *self._quota_warnings(addition.hosts)]
 
     def _describe_differences(self, planned: Sequence[Setup]) -> tuple[list[str], Remedies, list[str]]:

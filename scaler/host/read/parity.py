@@ -6,12 +6,13 @@ the same way.
 """
 
 import base64
+import contextlib
 import glob
 import hashlib
 import os
 import re
 import socket
-from typing import Callable, Dict, Iterable, List, Optional
+from typing import Callable, Dict, Iterable, List, Optional, Sequence
 
 from scaler.host.common import (
     MAX_CONFIG_BYTES,
@@ -26,6 +27,7 @@ Reader = Callable[[str], Optional[bytes]]
 Lister = Callable[[str], List[str]]
 
 HASHED_BYTES = 1 << 26
+PEER_PORT = 2380
 PATH = re.compile(r"(?:^|[=,])(/[^,:=]+)")
 FIELD = re.compile(r"([\w.-]+)[\"']?[ \t]*[:=][ \t]*[\"']?([\w./@+-]+)")
 # Only fields with these endings can hold a relative path, which starts at the directory of their file.
@@ -133,11 +135,28 @@ def own_names() -> List[str]:
     """Return the host's name and fixed addresses; an address that can move, like a VIP, is left out."""
     lines = [line for line in output("ip", "-o", "address", "show", "scope", "global").split("\n") if line]
     fixed = [line for line in lines if not re.search(r"secondary|inet \S+/32 |/128 ", line)]
-    return [socket.gethostname(), *re.findall(r"inet6? (\S+)/", "\n".join(fixed))]
+    chosen = re.findall(r" src (\S+)", output("ip", "route") + output("ip", "-6", "route"))
+    return [socket.gethostname(), *sorted({*re.findall(r"inet6? (\S+)/", "\n".join(fixed)), *chosen})]
 
 
-def read(names: List[str], paths: List[str], own: List[str]) -> Json:
-    """Read the components called ``names``, the files that they refer to, and the files at ``paths``."""
+def sources(address: str, peers: Sequence[str]) -> Dict[str, str]:
+    """Return the address from which the host connects to each of ``peers``, and to the subnet of its ``address``."""
+    routes = output("ip", "route", "show", "match", address)
+    found = dict(re.findall(r"(?m)^([\d.]+/\d+) dev .* src (\S+)", routes))
+    for peer in peers:
+        family = socket.AF_INET6 if ":" in peer else socket.AF_INET
+        # Connecting a UDP socket sends nothing.
+        with contextlib.suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
+            probe.connect((peer, PEER_PORT))
+            found[peer] = probe.getsockname()[0]
+    return found
+
+
+def read(names: List[str], paths: List[str], own: List[str], peers: Optional[List[str]] = None) -> Json:
+    """Read the components called ``names``, the files that they refer to, and the files at ``paths``.
+
+    ``own`` begins with the host's address. With ``peers``, also read its ``sources``.
+    """
     running = {}
     for name, each in components(processes(names)).items():
         command = each.unit() and output("systemctl", "show", "-p", "ExecStart", each.unit(), seconds=30)
@@ -149,4 +168,10 @@ def read(names: List[str], paths: List[str], own: List[str]) -> Json:
         file["modified"] = os.path.getmtime(path)
     lines = output("systemctl", "show-environment", seconds=30).split("\n")
     environment = dict(line.split("=", 1) for line in lines if "=" in line)
-    return {"processes": running, "files": files, "own": own_names(), "environment": environment}
+    return {
+        "processes": running,
+        "files": files,
+        "own": own_names(),
+        "environment": environment,
+        "sources": {} if peers is None else sources(own[0], peers),
+    }

@@ -42,7 +42,7 @@ from scaler.pki.alike import identity
 from scaler.plan.plan import FromMaster, NodeEntries
 from scaler.plan.recipes.add_master import WITHOUT_NODE, MasterBuild
 from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
-from scaler.preflight.parity import planned
+from scaler.preflight.parity import planned, sources
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -273,9 +273,10 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
     ca_data = kubeconfig.read(settings.admin_kubeconfig).ca_data
     # The reference lacks the endpoint's name if it was off during set-endpoint.
     names = {**addition.names, "--tls-cert-file": (*addition.names.get("--tls-cert-file", ()), settings.api_host)}
-    issued = {
-        host.name: master_credentials.issue(parts, cas, host, ca_data, now, names=names) for host in addition.hosts
-    }
+    issued = {}
+    for host in addition.hosts:
+        own_names = sources.add_to(names, sources.read(session.ssh, session.cluster, host, addition.hosts))
+        issued[host.name] = master_credentials.issue(parts, cas, host, ca_data, now, names=own_names)
     return master_bundle.Reference(parts, issued, addition.quota)
 
 

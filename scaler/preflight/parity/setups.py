@@ -47,11 +47,15 @@ class Invocation(Value):
 
 
 class ControlPlaneSettings(Value):
-    """The output of ``scripts/parity.py``; ``environment`` is what systemd gives to all units."""
+    """The output of ``scripts/parity.py``; ``environment`` is what systemd gives to all units.
+
+    ``sources`` has the address from which the host connects to each requested peer, and to its subnet.
+    """
 
     processes: dict[str, Invocation] = Field(default={})
     files: dict[str, FileDigests] = Field(default={})
     own: tuple[str, ...] = ()
+    sources: dict[str, str] = Field(default={})
     environment: dict[str, str] = Field(default={}, repr=False)
 
 
@@ -130,9 +134,11 @@ def own_words(host: Host) -> list[str]:
     return [host.address, host.name]
 
 
-def read(ssh: Ssh, host: Host, components: Sequence[str], paths: Iterable[str] = ()) -> Setup:
+def read(
+    ssh: Ssh, host: Host, components: Sequence[str], paths: Iterable[str] = (), *, peers: Sequence[str] | None = None
+) -> Setup:
     """Read those of ``components`` that run on ``host``, with their files and those at ``paths``."""
-    request = {"names": components, "paths": list(paths), "own": own_words(host)}
+    request = {"names": components, "paths": list(paths), "own": own_words(host), "peers": peers}
     found = host_script.read(
         ssh, host, "parity.read", request, ControlPlaneSettings, failed="its settings could not be read"
     )

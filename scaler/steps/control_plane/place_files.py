@@ -9,6 +9,7 @@ from scaler.errors import StepError
 from scaler.gateways.local.files import sha256
 from scaler.install.masters import Group, Installation, TemplateMasters
 from scaler.model.run_state import RunState
+from scaler.preflight.parity import sources
 from scaler.steps import send_ahead
 from scaler.steps.base import failures_on, hosts_except, run_playbook
 from scaler.steps.control_plane import inherited
@@ -104,11 +105,10 @@ def _plan_installation(
 ) -> Installation:
     """Return the installer's input for ``host``; the ``first`` host of a cluster inherits nothing from others."""
 
-    def read_certificate_names() -> dict[str, tuple[str, ...]]:
-        """Return the names that the certificates of the running hosts share."""
-        if first:
-            return {}
-        return inherited.read_names(context, host, etcd_only=group == "etcd")
+    def read_certificate_names() -> dict[str, Sequence[str]]:
+        """Return the names that the certificates of the running hosts share, and the host's source addresses."""
+        shared = {} if first else inherited.read_names(context, host, etcd_only=group == "etcd")
+        return sources.add_to(shared, sources.read(context.ssh, context.cluster, host, context.plan.joining))
 
     credentials_directory = context.secrets(f"{host.name}-{group}")
     return Installation(

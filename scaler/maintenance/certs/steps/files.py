@@ -14,6 +14,7 @@ from scaler.model.base import Value
 from scaler.model.certificates import HERE
 from scaler.model.run_state import RunState
 from scaler.pki import bundles, names
+from scaler.preflight.parity import sources
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -62,6 +63,10 @@ def replace(context: StepContext, host: Host | None) -> HostCertificates:
     due, signer, renewed, paths = due_on(context, found.host), signer_of(context), {}, set()
     settings = context.cluster.settings
     extra_sans = {} if settings.adopted else extra_sans_by_path(settings)
+    if host and host.name in {member.name for member in context.cluster.etcd}:
+        member = sources.read(context.ssh, context.cluster, host)
+        path = sources.peer_certificate(member)
+        extra_sans[path] = (*extra_sans.get(path, ()), *sources.addresses(member))
     for entry, old in found.certificates:
         if entry.source == "file" and entry.fingerprint in due:
             new = signer.renew_ca(old) if entry.kind == "ca" else signer.renew(old)

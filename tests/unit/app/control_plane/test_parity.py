@@ -15,16 +15,19 @@ import yaml
 from scaler.app.control_plane import add
 from scaler.errors import GuardError, PreflightError, StepError
 from scaler.gateways.local.files import write_atomically
-from scaler.install.credentials import apiserver_subject, read_pair
+from scaler.gateways.ssh import SshResult
+from scaler.install.credentials import apiserver_subject, etcd_subject, read_pair
 from scaler.model import profiles
 from scaler.model.inventory import Settings
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, issue, new_ca
 from scaler.pki.names import names_in
+from scaler.preflight.parity import setups, sources
 from scaler.steps.control_plane import stage_master, start_control_plane, validate_apiserver
 from scaler.steps.etcd import learner, promote
 from tests.fakes.clock import BEGIN
-from tests.fakes.control_plane import FakeControlPlane
+from tests.fakes.control_plane import FakeControlPlane, Machine
 from tests.messages import causes, naming
+from tests.namespaces import NEEDS_NAMESPACES, namespace
 
 if TYPE_CHECKING:
     from scaler.plan.plan import Plan
@@ -352,3 +355,65 @@ def test_a_master_that_is_older_than_a_load_balancer_causes_no_warning(tmp_path:
     pair = issue(read_pair(plane.settings.pki_dir, "ca"), subject, [SERVER], BEGIN)
     plane.machines["m1"].files[CERTIFICATE] = pair.certificate.decode()
     assert naming("m1", "--tls-cert-file") not in plan(plane).warnings
+
+
+PEER, SOURCE = "/etc/etcd/pki/peer.crt", "10.0.0.200"
+
+
+class TwoAddresses(FakeControlPlane):
+    """The host ``sender`` connects from another address than its own."""
+
+    sender = "m2"
+
+    def _settings(self, machine: Machine, wanted: dict[str, Any]) -> dict[str, Any]:
+        source = SOURCE if machine.host.name == self.sender else machine.host.address
+        return super()._settings(machine, wanted) | {"sources": dict.fromkeys(wanted["peers"] or (), source)}
+
+
+@pytest.fixture
+def routed(tmp_path: Path) -> TwoAddresses:
+    routed = TwoAddresses(tmp_path, "m2")
+    resolves(routed, "")
+    return routed
+
+
+def resolves(plane: FakeControlPlane, address: str) -> None:
+    answer = SshResult(0, f"{address} STREAM", "")
+    plane.fakes.ssh.programs.insert(0, lambda _, argv, __: answer if argv[0] == "getent" else None)
+
+
+def test_a_new_member_gets_its_source_into_its_peer_certificate(routed: TwoAddresses) -> None:
+    assert not plan(routed).empty
+    assert stage_master.STAGE_MASTER.apply(routed.context, routed.new) == {}
+    assert SOURCE in names_in(routed.machines["m2"].files[PEER].encode())
+
+
+def test_a_prepared_certificate_without_the_source_is_refused(routed: TwoAddresses) -> None:
+    directory = routed.settings.pki_dir / "hosts" / "m2"
+    directory.mkdir(parents=True)
+    pair = issue(read_pair(routed.settings.pki_dir, "etcd-ca"), etcd_subject(M2), [SERVER, CLIENT], BEGIN)
+    (directory / "etcd-peer.crt").write_bytes(pair.certificate)
+    (directory / "etcd-peer.key").write_bytes(pair.key)
+    (directory / "etcd-peer.key").chmod(0o600)
+    message = f"m2 connects to m1 from {SOURCE}, which its peer certificate {directory}/etcd-peer.crt lacks"
+    assert message in refusal(routed).message
+
+
+def test_a_running_member_without_its_source_is_refused_unless_its_name_resolves_to_it(routed: TwoAddresses) -> None:
+    routed.sender = "m1"
+    certificate(routed, "m1", PEER, ca="etcd-ca")
+    assert refusal(routed).hint.endswith("scaler certs renew --all m1")
+    resolves(routed, SOURCE)
+    assert not plan(routed).empty
+
+
+@NEEDS_NAMESPACES
+def test_the_sources_are_those_that_the_kernel_chooses() -> None:
+    with namespace() as host, namespace() as other:
+        host.link("eth0", f"{SOURCE}/24", other, "10.0.0.1/24")
+        host.run(f"ip address add {M2.address}/24 dev eth0; ip address add 10.9.0.2/32 dev eth0")
+        host.run("ip route add 10.8.0.0/16 via 10.0.0.1 src 10.9.0.2")
+        setup = setups.read(host.ssh(), M2, (), peers=["10.0.0.1", "10.8.0.1", "10.7.0.1"])
+        assert setup.found.sources == {"10.0.0.0/24": SOURCE, "10.0.0.1": SOURCE, "10.8.0.1": "10.9.0.2"}
+        assert {SOURCE, "10.9.0.2"} <= setup.own
+        assert sources.addresses(setups.read(host.ssh(), M2, (), peers=[])) == [SOURCE]

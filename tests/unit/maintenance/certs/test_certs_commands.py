@@ -419,6 +419,21 @@ def test_a_renewed_certificate_gets_the_new_names_of_the_inventory(
     assert names_in(path.read_bytes()) == {*before, *added}
 
 
+def test_a_peer_certificate_gets_the_source_of_its_member_and_keeps_it(
+    build: Build, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster = build(masters=1)
+    path = cluster.place("m1") / "etcd-peer.crt"
+    found = {
+        "processes": {"etcd": {"argv": ["etcd", f"--peer-cert-file={path}"]}},
+        "files": {str(path): {"digests": ["", ""]}},
+    }
+    for sources in ({"10.0.0.0/24": "10.0.0.200"}, {}):
+        monkeypatch.setattr(cluster, "_settings", lambda *_, sources=sources: found | {"sources": sources})
+        renew("--all", "m1")
+        assert "10.0.0.200" in names_in(path.read_bytes())
+
+
 def test_a_node_on_standby_is_named(build: Build) -> None:
     move(build(masters=1), w2="standby")
     assert invoke_cli("certs", "renew", "--yes").output == naming("standby", "w2")
