@@ -26,6 +26,19 @@ _RUNTIME = ("plugins", "io.containerd.cri.v1.runtime")
 _RUNTIMES = (*CRI, "containerd", "runtimes")
 _RUNC_SHIM = "io.containerd.runc.v2"
 _DEFAULT_ROOT = "/var/lib/containerd"
+ROOT: KeyPath = ("root",)
+STATE: KeyPath = ("state",)
+ADDRESS: KeyPath = ("grpc", "address")
+_ADDRESS_IN_VERSION_4 = ("plugins", "io.containerd.server.v1.grpc", "address")
+_SNAPSHOTTER = (*CRI, "containerd", "snapshotter")
+_STORAGE_DEFAULTS = {
+    ROOT: _DEFAULT_ROOT,
+    STATE: "/run/containerd",
+    ADDRESS: "/run/containerd/containerd.sock",
+    _SNAPSHOTTER: "overlayfs",
+}
+# The settings without which a snapshotter does not find its snapshots.
+_SNAPSHOTTER_KEYS = {"root_path", "pool_name", "base_image_size"}
 
 # The settings of version 2 that version 3 has in the plugin for images, as in containerd's own migration.
 _IMAGE_KEYS: dict[KeyPath, KeyPath] = {
@@ -64,8 +77,8 @@ _TOP_LEVEL_TYPES = {
     **dict.fromkeys(("grpc", "ttrpc", "debug", "metrics", "cgroup"), (dict, "a mapping")),
 }
 _REFUSED = {
-    ("state",): "scaler needs containerd's state in /run/containerd",
-    ("grpc", "address"): "the kubelet and scaler need containerd's usual socket",
+    STATE: "scaler needs containerd's state in /run/containerd",
+    ADDRESS: "the kubelet and scaler need containerd's usual socket",
     (*CRI, "sandbox_image"): "set pause_image",
     (*CRI, "systemd_cgroup"): "set cgroup_driver",
     (*CRI, "restrict_oom_score_adj"): "set containerd_restrict_oom_score_adj",
@@ -84,17 +97,28 @@ def root_of(variables: Mapping[str, Any]) -> str:
     return variables.get("containerd_config", {}).get("root") or _DEFAULT_ROOT
 
 
+def storage_settings(*configs: Mapping[str, Any]) -> dict[KeyPath, str]:
+    """Return the settings by which containerd finds its containers and images; a later configuration overrides."""
+    settings = dict(_STORAGE_DEFAULTS)
+    for config in configs:
+        for written, value in _as_version_2(config).items():
+            path = ADDRESS if written == _ADDRESS_IN_VERSION_4 else written
+            is_of_snapshotter = "snapshotter" in "".join(path[1:2]) and path[-1] in _SNAPSHOTTER_KEYS
+            is_of_proxy = path[0] == "proxy_plugins" and path[-1] in {"type", "address"}
+            if value and (path in _STORAGE_DEFAULTS or is_of_snapshotter or is_of_proxy):
+                settings[path] = str(value).rstrip("/")
+    return settings
+
+
 def storage_change(old_text: str, new_text: str) -> str:
     """Return why a running node cannot change from one config.toml to the other; empty if it can."""
     try:
-        old = _as_version_2(tomllib.loads(old_text))
-        new = _as_version_2(tomllib.loads(new_text))
+        old = storage_settings(tomllib.loads(old_text))
+        new = storage_settings(tomllib.loads(new_text))
     except tomllib.TOMLDecodeError:
         return ""
-    defaults: dict[KeyPath, str] = {("root",): _DEFAULT_ROOT, (*CRI, "containerd", "snapshotter"): "overlayfs"}
-    for path, default in defaults.items():
-        before = str(old.get(path, default)).rstrip("/")
-        after = str(new.get(path, default)).rstrip("/")
+    for path in (ROOT, _SNAPSHOTTER):
+        before, after = old[path], new[path]
         if before != after:
             return f"containerd would lose its containers and images if its {path[-1]} changed from {before} to {after}"
     return ""
@@ -127,7 +151,7 @@ def _set_once(settings: dict[KeyPath, Any], path: KeyPath, value: object) -> Non
         overlaps = _is_within(path, other) or _is_within(other, path)
         if overlaps and (other, present) != (path, value):
             instead = "; set cgroup_driver instead" if path[-1] == "SystemdCgroup" else ""
-            raise ValueError(f"{_dotted(other)} must keep the value that scaler sets{instead}")
+            raise ValueError(f"{dotted(other)} must keep the value that scaler sets{instead}")
     settings[path] = value
 
 
@@ -163,7 +187,7 @@ def _in_version(path: KeyPath, version: int) -> KeyPath:
     if is_split:
         return _move(path, _TO_VERSION_3)
     if _is_within(path, IMAGES):
-        raise ValueError(f"{_dotted(path)} needs a containerd_version of 2.0 or newer")
+        raise ValueError(f"{dotted(path)} needs a containerd_version of 2.0 or newer")
     return path
 
 
@@ -186,7 +210,8 @@ def _is_within(path: KeyPath, table: KeyPath) -> bool:
     return path[: len(table)] == table
 
 
-def _dotted(path: KeyPath) -> str:
+def dotted(path: KeyPath) -> str:
+    """Return the name of a setting as TOML writes it."""
     return ".".join(f'"{key}"' if "." in key else key for key in path)
 
 
@@ -194,7 +219,7 @@ def _validate(config: dict[str, Any]) -> dict[str, Any]:
     """Return ``config``; raises ValueError for a setting that is wrong on every host."""
     for path, value in _flatten(config):
         if problem := _problem(_move(path, _TO_VERSION_2), value):
-            raise ValueError(f"{_dotted(path)} {problem}")
+            raise ValueError(f"{dotted(path)} {problem}")
     for key, (wanted, description) in _TOP_LEVEL_TYPES.items():
         if config.get(key) is not None and not isinstance(config[key], wanted):
             raise ValueError(f"{key} must be {description}")

@@ -8,6 +8,7 @@ from pydantic import Field
 
 from scaler.model.base import Value
 from scaler.model.firewalld import Firewalld
+from scaler.model.nftables import Table
 
 
 class Listener(Value):
@@ -92,10 +93,17 @@ class Boot(Value):
 
 
 class Firewall(Value):
-    """iptables' ``rules`` by their source; nftables' chains ``dropping`` what is forwarded, and if they have rules."""
+    """The packet filter: iptables' tables filter (``rules``) and ``nat``, and ``nftables``, each by its source.
+
+    ``incompatible`` has the tables that iptables cannot list, and whether it fails on a built-in chain too.
+    ``containers`` are the IDs of those that run.
+    """
 
     rules: dict[str, str] = Field(default={})
-    dropping: dict[str, bool] = Field(default={})
+    nat: dict[str, str] = Field(default={})
+    nftables: dict[str, tuple[Table, ...]] = Field(default={})
+    incompatible: dict[str, bool] = Field(default={})
+    containers: tuple[str, ...] = ()
 
 
 class NetworkManager(Value):
@@ -146,6 +154,21 @@ class DockerFacts(Value):
     containers: int = 0
 
 
+class ContainerdFacts(Value):
+    """The containerd that a host has already: its flags, and its ``configs``, which may contain secrets.
+
+    ``identities`` is equal for paths that lead to the same place. ``imported`` has the host's files that the new
+    configuration imports.
+    """
+
+    flags: dict[str, str] = Field(default={})
+    configs: tuple[str, ...] = Field(default=(), exclude=True, repr=False)
+    has_images: bool = False
+    has_containers: bool = False
+    identities: dict[str, str] = Field(default={})
+    imported: tuple[str, ...] = Field(default=(), exclude=True, repr=False)
+
+
 class NodeSetup(Value):
     """What pods may need from a host; each mapping is by path, and ``files`` has the digests of files for registries.
 
@@ -186,6 +209,7 @@ class HostFacts(SystemFacts):
     ca_digest: str
     receipt: dict[str, str]
     containerd: str
+    containerd_in_place: ContainerdFacts | None = None
     docker: DockerFacts = DockerFacts()
     routes: tuple[str, ...]
     reach: tuple[Reach, ...]

@@ -10,8 +10,8 @@ from typing import NamedTuple
 _OPTION = re.compile(r"(! )?(?<!\S)(--?[a-z][\w-]*)(?: ([^-!\s]\S*))?")
 _QUOTED = re.compile(r'"(?:\\.|[^"\\])*"')
 _NO_CONDITION = {"-m", "--comment", "-j", "-g", "--reject-with"}
-_OF_OTHERS = ("docker", "br-", "virbr", "lo")
-TCP, VRRP = ("tcp", "6"), ("vrrp", "112")
+OF_OTHERS = ("docker", "br-", "virbr", "lo")
+TCP, UDP, VRRP, IPIP = ("tcp", "6"), ("udp", "17"), ("vrrp", "112"), ("ipencap", "4")
 
 
 class Packet(NamedTuple):
@@ -55,12 +55,12 @@ def _holds(name: str, value: str, packet: Packet, *, negated: bool) -> bool | No
     """Return whether a condition holds; None if that is not known."""
     matches: bool | None = None
     if name in {"-s", "-d"}:
-        matches = _within(packet.source if name == "-s" else packet.destination, value)
+        matches = within(packet.source if name == "-s" else packet.destination, value)
     elif name == "-p":
         matches = value in {*packet.protocol, "all"}
     elif name == "-i":
         matches = fnmatchcase(packet.interface, value.replace("+", "*"))
-    elif name == "-o" and value.startswith(_OF_OTHERS):
+    elif name == "-o" and value.startswith(OF_OTHERS):
         matches = False
     elif name in {"--state", "--ctstate"}:
         matches = "NEW" in value.split(",")
@@ -71,9 +71,14 @@ def _holds(name: str, value: str, packet: Packet, *, negated: bool) -> bool | No
     return None if matches is None else matches != negated
 
 
-def _within(part: str, whole: str) -> bool | None:
+def within(part: str, whole: str) -> bool | None:
+    """Return whether ``part`` is in the network or the range FIRST-LAST; None if only partly, or if not known."""
+    first, _, last = whole.partition("-")
     try:
-        inner, outer = ip_network(part), ip_network(whole, strict=False)
+        inner = ip_network(part)
+        lowest, highest = ip_network(first, strict=False)[0], ip_network(last or first, strict=False)[-1]
     except ValueError:
         return None
-    return inner.overlaps(outer) and (inner.prefixlen >= outer.prefixlen or None)
+    if inner.version != lowest.version or int(inner[-1]) < int(lowest) or int(inner[0]) > int(highest):
+        return False
+    return (int(lowest) <= int(inner[0]) and int(inner[-1]) <= int(highest)) or None

@@ -1,12 +1,14 @@
-"""Check that iptables, nftables, ufw and firewalld on the host let the cluster's packets pass."""
+"""Check that iptables, ufw and firewalld on the host let the cluster's packets pass."""
 
 from __future__ import annotations
 
+from functools import partial
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.iptables import Packet, dropped_by
+from scaler.model.proxy import DEFAULT_MODE
 from scaler.preflight import Check, NewHost, unmet_unless
 
 if TYPE_CHECKING:
@@ -16,25 +18,20 @@ if TYPE_CHECKING:
 
 _KUBELET_PORT = 10250
 _UFW = ":ufw-user-input "
+_FIREWALLD = ":INPUT_ZONES "
 # The default ports of tunnels, by their kernel module.
 _TUNNELS = {"ipip": "4", "vxlan": "8472/udp", "geneve": "6081/udp", "wireguard": "51820/udp"}
 _OWN_TUNNELS = {"calico": {"vxlan": "4789/udp"}, "cilium": {"wireguard": "51871/udp"}}
 
 
 def _check_firewall(subject: NewHost) -> Iterator[Finding]:
+    if subject.is_node:
+        yield from _of_node(subject)
+    yield from _check_ports(subject, of_ufw=False)
+
+
+def _of_node(subject: NewHost) -> Iterator[Finding]:
     """Check that the host's own packet filter lets pods talk to each other, and API servers to the kubelet."""
-    firewall, pods = subject.facts.firewall, " and ".join(subject.cluster.settings.pod_networks)
-    yield from _iptables(subject)
-    for chain, has_rules in firewall.dropping.items():
-        yield Finding(
-            unmet_unless(has_rules, FindingKind.action),
-            "forwarding-dropped",
-            f"nftables drops forwarded packets, like those of pods: chain {chain} has the policy drop",
-            f"accept packets from and to {pods} in that chain",
-        )
-
-
-def _iptables(subject: NewHost) -> Iterator[Finding]:
     settings, host, model = subject.cluster.settings, subject.host, subject.model
     link, pods = subject.facts.link_of(host.address), settings.pod_networks[0]
     if link is None or ":" in host.address:
@@ -43,7 +40,7 @@ def _iptables(subject: NewHost) -> Iterator[Finding]:
     # Daemons of networks add their own rules that accept the packets of pods.
     bridged = settings.cni == "routed" or (model is not None and model.uses("peer_ip"))
     for source, rules in subject.facts.firewall.rules.items():
-        if ":INPUT_ZONES " in rules:
+        if _FIREWALLD in rules:
             # firewalld wrote these, and its own check has the remedies that last.
             continue
         who = f"{source}, which is loaded at boot," if source.startswith("/") else source
@@ -88,19 +85,33 @@ def closed_ports(firewalld: Firewalld, interface: str, ports: Mapping[str, Seque
         )
 
 
-def _check_ufw(subject: NewHost) -> Iterator[Finding]:
-    """Check that ufw lets other hosts reach the ports that the check ``firewall`` does not cover."""
+def _check_ports(subject: NewHost, *, of_ufw: bool) -> Iterator[Finding]:
+    """Check that ufw, or else iptables, lets other hosts reach the ports other than the kubelet's."""
     address, link = subject.host.address, subject.facts.link_of(subject.host.address)
-    rules = next((each for each in subject.facts.firewall.rules.values() if _UFW in each), "")
-    if not rules or link is None or ":" in address:
+    if link is None or ":" in address:
         return
-    for name, clients in _clients_by_port(subject).items():
-        port = int(name.removesuffix("/tcp"))
-        others = (each for each in dict.fromkeys(clients) if each != address and port != _KUBELET_PORT)
-        if dropped := [each for each in others if dropped_by(rules, "INPUT", Packet(each, address, link.name, port))]:
-            yield Finding.unmet(
-                "port-closed", f"ufw drops connections of the cluster to port {port}", fix=_ufw_allow(dropped, port)
-            )
+    for source, rules in subject.facts.firewall.rules.items():
+        if (_UFW in rules) != of_ufw or _FIREWALLD in rules:
+            continue
+        for name, clients in clients_by_port(subject).items():
+            port = int(name.removesuffix("/tcp"))
+            others = (each for each in dict.fromkeys(clients) if each != address and port != _KUBELET_PORT)
+            dropped = [each for each in others if dropped_by(rules, "INPUT", Packet(each, address, link.name, port))]
+            if dropped:
+                yield _closed_port("ufw" if of_ufw else source, dropped, port)
+
+
+def _closed_port(source: str, clients: Sequence[str], port: int) -> Finding:
+    rules = [f"INPUT -s {client} -p tcp --dport {port} -j ACCEPT" for client in clients]
+    if source == "ufw":
+        fix = _ufw_allow(clients, port)
+    elif source.startswith("/"):
+        # The lines of the built-in chains come before all rules.
+        after_chains = "/^[*]filter/,/^COMMIT/s|^:OUTPUT .*|&"
+        fix = " && ".join(f"sed -i '{after_chains}\\n-A {rule}|' {source}" for rule in rules)
+    else:
+        fix = " && ".join(f"{source} -I {rule}" for rule in rules)
+    return Finding.unmet("port-closed", f"{source} drops connections of the cluster to port {port}", fix=fix)
 
 
 def _ufw_allow(clients: Iterable[str], port: int) -> str:
@@ -119,20 +130,19 @@ def _check_firewalld(subject: NewHost) -> Iterator[Finding]:
             fix="check them there: firewall-cmd --list-all-zones",
         )
         return
-    interface, cluster = link.name if link else "", subject.cluster
-    yield from closed_ports(firewalld, interface, _clients_by_port(subject))
+    interface = link.name if link else ""
+    yield from closed_ports(firewalld, interface, clients_by_port(subject))
     if subject.is_node:
-        nodes = _addresses((host.address for host in (*cluster.masters, *cluster.workers)), subject.host.address)
-        yield from _of_pods(subject, firewalld, interface, nodes)
+        yield from _of_pods(subject, firewalld, interface, _nodes(subject))
 
 
-def _clients_by_port(subject: NewHost) -> dict[str, Sequence[str]]:
+def clients_by_port(subject: NewHost) -> dict[str, Sequence[str]]:
     """Return the TCP ports of the host's components, each with the addresses of the hosts that connect to it."""
     cluster, own = subject.cluster, subject.host.address
     everyone = _addresses((host.address for host in cluster.hosts().values()), own)
     masters = _addresses((host.address for host in cluster.masters), own)
     members = _addresses((host.address for host in cluster.etcd), own)
-    nodes = _addresses((host.address for host in (*cluster.masters, *cluster.workers)), own)
+    nodes = _nodes(subject)
     balancers = _addresses((host.address for host in cluster.loadbalancers), own)
     ports: dict[str, Sequence[str]] = {}
     if subject.becomes == "masters":
@@ -142,6 +152,22 @@ def _clients_by_port(subject: NewHost) -> dict[str, Sequence[str]]:
     if subject.is_node:
         ports |= {"10250/tcp": masters} | {f"{port}/tcp": nodes for port in subject.network.needs.ports}
     return ports
+
+
+def proxy_mode(subject: NewHost) -> str:
+    """Return the mode of the kube-proxy that the host gets."""
+    return subject.cluster.settings.kube_proxy_mode or subject.existing.mode or DEFAULT_MODE
+
+
+def tunnels(subject: NewHost) -> dict[str, Sequence[str]]:
+    """Return the default ports or protocols of the network's tunnels, each with the addresses of the other nodes."""
+    known = _TUNNELS | _OWN_TUNNELS.get(subject.cluster.settings.cni, {})
+    return {known[module]: _nodes(subject) for module in subject.network.needs.modules if module in known}
+
+
+def _nodes(subject: NewHost) -> list[str]:
+    cluster = subject.cluster
+    return _addresses((host.address for host in (*cluster.masters, *cluster.workers)), subject.host.address)
 
 
 def _addresses(addresses: Iterable[str], own: str) -> list[str]:
@@ -163,10 +189,8 @@ def _of_pods(subject: NewHost, firewalld: Firewalld, interface: str, nodes: Sequ
                 f"firewalld's zone {zone.name} rejects the packets of pods ({pods})",
                 firewalld.command("trusted", f"--change-source={pods}"),
             )
-    known = _TUNNELS | _OWN_TUNNELS.get(settings.cni, {})
-    tunnels = {known[module]: nodes for module in network.needs.modules if module in known}
     # Their ports can be configured.
-    for each in closed_ports(firewalld, interface, tunnels):
+    for each in closed_ports(firewalld, interface, tunnels(subject)):
         yield Finding.action("tunnel-port-closed", f"{each.message} for tunnels", fix=each.fix)
     rejected = any(not zone.accepts for node in nodes for zone in firewalld.zones_of(node, interface))
     if rejected and network.tunnels != "always" and not overruled:
@@ -179,7 +203,7 @@ def _of_pods(subject: NewHost, firewalld: Firewalld, interface: str, nodes: Sequ
 
 
 CHECKS = [
-    Check("firewall", _check_firewall, of_nodes=True),
+    Check("firewall", _check_firewall),
     Check("firewalld", _check_firewalld),
-    Check("ufw", _check_ufw),
+    Check("ufw", partial(_check_ports, of_ufw=True)),
 ]

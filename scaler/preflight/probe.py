@@ -21,7 +21,7 @@ from scaler.model.network import MODULES, PROGRAMS, UNITS
 from scaler.model.registries import server_of
 from scaler.model.runtime import proxy_environment
 from scaler.model.worker_model import NodeValues
-from scaler.preflight import cni_plugins, components, disk, kernel, resolv_conf, runtime
+from scaler.preflight import cni_plugins, components, containerd_data, disk, kernel, resolv_conf, runtime
 from scaler.preflight.leftovers import OF_WORKERS
 
 if TYPE_CHECKING:
@@ -96,6 +96,7 @@ def request(
         "balancers": components.balancer_programs(cluster, host, worker=True) if becomes == "workers" else [],
         "mirrors": variables.get("registry_mirrors", settings.registry_mirrors),
         "registries": {} if becomes == "etcd" else registries(cluster, host, master=is_master),
+        "containerd": containerd_data.request(variables, model),
         "containerd_root": containerd_config.root_of(variables),
         "environments": {"containerd.service": _proxy(settings, host)},
         "api_clients": [name for name in services if name.startswith(("kube", "etcd")) and not local],

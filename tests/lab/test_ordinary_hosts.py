@@ -67,7 +67,7 @@ REPORTED = {
         + drop_in("kubelet.service.d/proxy.conf", "EnvironmentFile=/etc/default/proxy"): "3128 (/etc/default/proxy)",
         drop_in("kubelet.service.d/docker.conf", "[Unit]", "Requires=docker.service"): "need docker.service",
         "nft 'add table inet site; add chain inet site forward "
-        "{ type filter hook forward priority 0; policy drop; }'": "chain inet site forward has the policy drop",
+        "{ type filter hook forward priority 0; policy drop; }'": "in chain inet site forward",
         file("/etc/iptables/rules.v4", "*filter", ":FORWARD DROP [0:0]", "COMMIT")
         + file(
             "/etc/systemd/system/multi-user.target.wants/netfilter-persistent.service"

@@ -10,7 +10,7 @@ import time
 from typing import Dict, List
 
 from scaler.host.common import ESTABLISHED, RECORDS, Json, listeners, read_text, sockets
-from scaler.host.read.boot import rules
+from scaler.host.read.network.packet_filter import dumps, filter_rules
 from scaler.host.read.probe import links
 from scaler.host.read.system import read as read_system
 from scaler.host.read.system import state
@@ -43,7 +43,7 @@ def read(*, programs: List[str], files: Dict[str, str]) -> Json:
         "connections": sorted({(each.port, each.peer) for each in sockets(ESTABLISHED) if each.port in ports}),
         "open_files": open_files(),
         "links": links(),
-        "rules": rules(),
+        "rules": filter_rules(dumps()),
     }
 
 

@@ -1,4 +1,4 @@
-"""Read a host's packet filter, its current boot, and the settings that a reboot applies."""
+"""Read a host's current boot, and the settings that a reboot applies."""
 
 import glob
 import json
@@ -20,8 +20,6 @@ from scaler.host.unit_files import parse_unit
 
 RUNTIMES = ("containerd", "crio", "dockerd", "cri-dockerd")
 STARTED_BY = ("WantedBy", "RequiredBy", "BoundBy", "TriggeredBy")
-# The file of saved iptables rules that each unit loads at boot.
-SAVED_RULES = {"netfilter-persistent": "/etc/iptables/rules.v4", "iptables": "/etc/sysconfig/iptables"}
 # The type of a swap partition in a GPT, and the flag with which systemd leaves a partition alone.
 GPT_SWAP = "0657fd6d-a4ab-43c4-84e5-0933c84b4f4f"
 GPT_NO_AUTO = 1 << 63
@@ -159,30 +157,6 @@ def blocked_modules() -> Dict[str, str]:
     return {each.group(1) or each.group(2): path for each, path in found if each}
 
 
-def rules() -> Dict[str, str]:
-    """Return the rules of iptables' filter table, by the backend or the saved file that has them.
-
-    iptables-save runs without ``-t``, so that it loads no kernel module.
-    """
-    dumps = {"iptables": output("iptables-save"), "iptables-legacy": output("iptables-legacy-save")}
-    dumps.update({path: "\n".join(lines(path)) for unit, path in SAVED_RULES.items() if enabled(unit + ".service")})
-    tables = {name: re.findall(r"(?ms)^\*filter$(.*?)^COMMIT", content) for name, content in dumps.items()}
-    return {name: table[0] for name, table in tables.items() if table}
-
-
-def dropping_chains() -> Dict[str, bool]:
-    """Return the chains of nftables that drop forwarded packets by policy, and whether they have rules."""
-    chains = re.findall(r"(?ms)^table (\w+ \S+) \{(.*?)^\}", output("nft", "list", "ruleset"))
-    return {
-        "%s %s" % (table, name): bool(rest.strip())
-        for table, body in chains
-        for name, rest in re.findall(
-            r"(?ms)chain (\S+) \{\s*type filter hook forward [^\n]*policy drop;(.*?)^\t\}", body
-        )
-        if name != "FORWARD" and not table.startswith("ip6")
-    }
-
-
 def read(names_of_sysctls: Iterable[str]) -> Json:
     return {
         "boot": {
@@ -192,7 +166,6 @@ def read(names_of_sysctls: Iterable[str]) -> Json:
             "modules": blocked_modules(),
             "has_br_netfilter": has_br_netfilter(),
         },
-        "firewall": {"rules": rules(), "dropping": dropping_chains()},
     }
 
 

@@ -26,6 +26,8 @@ from scaler.host.common import (
 from scaler.host.disk import NO_DATA, STAGED
 from scaler.host.interfaces import SERVICE_INTERFACES
 from scaler.host.read.boot import read as read_boot
+from scaler.host.read.network.packet_filter import read as read_packet_filter
+from scaler.host.read.node.containerd import read as read_containerd
 from scaler.host.read.node.setup import read_new as read_setup
 from scaler.host.read.services import read as read_services
 from scaler.host.read.system import read as read_system
@@ -218,7 +220,9 @@ def read(**request: Any) -> Json:
         "ca_digest": digest(request["ca_file"]),
         "receipt": next(filter(None, map(receipts.get, ("worker", "master", "etcd"))), {}),
         "containerd": (output(containerd, "--version") + " ? ? ?").split()[2] if containerd else "",
+        "containerd_in_place": read_containerd(**request["containerd"]),
         "docker": docker(),
+        "firewall": read_packet_filter(),
         "routes": [
             # Calico leaves "blackhole 10.244.1.0/26".
             re.sub("^(blackhole|unreachable|prohibit) ", "", line).split()[0]

@@ -64,11 +64,16 @@ OLD_RUNC = cluster(settings=settings(**{**STORE, "containerd_version": "1.6.20",
 STORE_TOO_NEW = cluster(settings=settings(**STORE))
 RESERVING = cluster(settings=settings(reserve_resources=True))
 TRUSTED = {"name": "trusted", "accepts": True, "sources": ["192.0.2.0/24"]}
+LINK = {"name": "e0", "mtu": 1500, "addresses": [f"{N1.address}/24"]}
+DROPPING_TABLE = {"family": "inet", "name": "site", "chains": {"forward": {"hook": "forward", "drops": True}}}
 FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("memory", {"memory_bytes": 900 << 20, "cluster": RESERVING}, "has 900Mi of memory"),
     ("disk", space(free=70 << 30, size=500 << 30), "has 14% of its space free"),
     ("disk", space(inodes=10**6, free_inodes=40_000), "has 4% of its inodes free"),
-    ("firewall", {"firewall": {"dropping": {"inet site forward": False}}}, "has the policy drop"),
+    ("firewall", {"firewall": {"rules": {"iptables": ":FORWARD DROP"}}, "links": [LINK]}, "-P FORWARD DROP"),
+    ("nftables", {"firewall": {"nftables": {"nftables": [DROPPING_TABLE]}}}, "in chain inet site forward"),
+    ("nat_rules", {"firewall": {"nat": {"iptables": "-A CNI-HOSTPORT-DNAT -j DNAT"}}}, "in CNI-HOSTPORT-DNAT"),
+    ("containerd", {"containerd_in_place": {"configs": ['root="/data"'], "has_images": True}}, "from /data to"),
     ("images", {"pulls": [{"target": "pause:1", "error": "timed out"}]}, "cannot pull pause:1: timed out"),
     ("model", {"model": model_of(worker(1)), "files": ()}, "/usr/sbin/nginx is missing"),
     ("model", {"model": model_of(worker(1, flags="")), "hostname": "web"}, "its host name is web"),

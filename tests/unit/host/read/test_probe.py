@@ -35,6 +35,7 @@ def probe(**changes: Any) -> HostFacts:
         "balancers": [],
         "services": {},
         "environments": {},
+        "containerd": {"paths": [], "imports": []},
         "containerd_root": "/var/lib/containerd",
         "images": [],
         **changes,
