@@ -8,7 +8,7 @@ from scaler.gateways import kube
 from scaler.install.reference import master_routes
 from scaler.model.findings import Finding
 from scaler.plan.plan import NodeEntries
-from scaler.plan.recipes import together
+from scaler.plan.recipes import member_lists
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -29,7 +29,4 @@ def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host]) -> Plan:
         Finding.impact("routes-repaired", f"its routes change: {master_routes.describe(changes)}", subject=name)
         for name, changes in repairs.items()
     ]
-    # The routes come first: an API server gets clients only if it reaches pods.
-    steps = (*together(list(repairs), "routes_repaired"), *plan.steps)
-    entries = NodeEntries(master_routes=repairs)
-    return plan.model_copy(update={"steps": steps, "entries": entries}).with_warnings(*warnings)
+    return member_lists.with_routes(plan, NodeEntries(master_routes=repairs)).with_warnings(*warnings)

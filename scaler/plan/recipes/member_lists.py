@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from scaler.errors import ScalerError
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.membership import MembershipRow
+    from scaler.plan.plan import NodeEntries
 
 KINDS = {RowKind.BACKENDS: "balancers_updated", RowKind.ETCD_LIST: "etcd_lists_rolled"}
 _SHOWN = 10
@@ -103,3 +104,9 @@ def plan(
         on_failure="stop",
         adds_to="",
     )
+
+
+def with_routes(repair: Plan, entries: NodeEntries) -> Plan:
+    """Return ``repair`` with the masters' routes in ``entries`` first: an API server must reach pods to get clients."""
+    step = StepSpec(step="routes_repaired", hosts=tuple(entries.master_routes))
+    return repair.model_copy(update={"steps": (step, *repair.steps), "entries": entries})

@@ -108,7 +108,6 @@ class Site:
         adopted = {"masters_from_reference": True, "masters_are_nodes": False}
         self.fakes = Fakes(directory, [M1, M2, N1, N2, N3], masters=(M1,), workers=(N1, N2), **networks, **adopted)
         self.context: Any = self.fakes.context
-        self.context.ssh = self.fakes.ssh
         self.fakes.ssh.programs.append(self._run)
         self.state = examples.state(*map(self._node, (1, 2)))
         monkeypatch.setattr(kube, "inspect", lambda _: self.state)
@@ -120,7 +119,7 @@ class Site:
 
     def _run(self, on: Host, argv: list[str], stdin: str) -> SshResult | None:
         master = {"m1": self.m1, "m2": self.m2}.get(on.name)
-        return master and master.run(on, argv, stdin)
+        return master.run(on, argv, stdin) if master else None
 
     def apply(self, step: str, *hosts: Host) -> None:
         assert steps.find(step).apply(self.context, hosts) == {}
