@@ -16,7 +16,9 @@ from scaler.gateways.ssh import SshResult
 from scaler.gateways.ssh.known_hosts import keys_of
 from scaler.install.masters import Addition
 from scaler.install.reference import binaries
+from scaler.install.reference.master_installer import ReferenceMasters
 from scaler.model.inventory import Connection, Host
+from scaler.pki.names import names_in
 from tests.fakes.ssh import request_of
 from tests.unit.adopt.commands import KUBEASZ, adopt, start
 from tests.unit.adopt.guides import M1, N3, Hosts
@@ -76,6 +78,8 @@ class WithPrograms(Hosts):
             return SshResult(0, json.dumps({"programs": {path: {} for path in request_of(stdin)["paths"]}}), "")
         if argv[-1] == "running.commands":
             return SshResult(0, json.dumps({"components": self._commands(host.name)}), "")
+        if argv[-1] == "parity.read":
+            return SshResult(0, json.dumps({"sources": {"192.0.2.0/24": "192.0.2.200"}}), "")
         return super()._answer(host, argv, stdin)
 
 
@@ -97,3 +101,18 @@ def test_a_masters_program_is_copied_only_when_the_run_needs_it(
         files = masters.binaries(live.context_for_planning("add-master"), new, "masters")
         next(file for file in files if file.dest == "/bin/etcd").fetch()
     assert copied_programs() == {"/bin/etcd"}
+
+
+def test_a_new_members_source_is_in_its_peer_certificate(
+    start: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    start(KUBEASZ)
+    adopt()
+    monkeypatch.setattr(session, "ParamikoSsh", lambda *_: WithPrograms(KUBEASZ))
+    new = Host(name="n3", connection=Connection(address=N3))
+    with session.opened(inventory.read(tmp_path / "prod")) as live:
+        masters, addition = live.installer.masters, Addition([new], "masters", {}, defaultdict(frozenset), 0)
+        masters.prepare_build(live, kube.inspect(live.kube), addition, print)
+    assert isinstance(masters, ReferenceMasters)
+    certificate = masters._reference.credentials["n3"][masters.etcd_tls(peer=True)["certificate"]]
+    assert "192.0.2.200" in names_in(certificate)
