@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal
 
 from scaler import preflight
 from scaler.app import addresses, host_checks, returned_hosts
-from scaler.app.joining import earlier_installations, node_samples
+from scaler.app.joining import earlier_installations, node_samples, reachability
 from scaler.app.load_balancers import former
 from scaler.app.networks import NetworkSnapshot
 from scaler.errors import ScalerError
@@ -31,6 +31,7 @@ from scaler.preflight import (
     resolv_conf,
     routes,
 )
+from scaler.preflight.reachability import name_servers
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -47,6 +48,8 @@ if TYPE_CHECKING:
 
 # So many workers, and as many masters, show which routes the running nodes have.
 _SAMPLED_PER_GROUP = 2
+# These checks resolve names, so they decide only after a preparation has added its lines to /etc/hosts.
+_NEED_NAMES = frozenset({"reach", "images"})
 
 
 def system_findings(errors: Mapping[str, ScalerError]) -> list[HostFinding]:
@@ -58,6 +61,7 @@ def system_findings(errors: Mapping[str, ScalerError]) -> list[HostFinding]:
 IGNORED_ON_RUNNING_HOSTS = frozenset(
     {"leftovers", "ports", "routes", "network", "proxy", "units", "model", "images", "firewall", "reboot"}
     | {"balancer", "container", "firewalld", "ufw", "network_manager", "ipv6", "name_servers", "running_nodes"}
+    | {"destinations", "dns_answers", "nftables", "nat_rules", "containerd"}
 )
 
 
@@ -80,11 +84,19 @@ def inspect(  # noqa: PLR0913 - all but three are named
     ``model`` is the setup of an existing worker, which new workers of an adopted cluster copy.
     ``leftovers`` are further paths at which to search for the files of an earlier installation.
     """
+    comparisons = reachability.Comparisons(session, state, hosts, becomes, model)
 
     def probe_host(host: Host) -> probe.Probed:
         addresses.must_be_known([host])
         request = probe.request(session.cluster, host, becomes, ca, endpoints, model, leftovers)
-        return probe.read(session.ssh, host, request)
+        probed = probe.read(session.ssh, host, request, logged_in=partial(comparisons.start, host))
+        # A comparison that fails is an error of this host alone.
+        comparisons.result(host)
+        return probed
+
+    def probe_again(new_host: NewHost) -> NewHost:
+        facts, clock = probe_host(new_host.host)
+        return new_host._replace(facts=facts, clock=clock, reachability=comparisons.result(new_host.host))
 
     with _sampling_running_nodes(session, state, hosts, becomes, model) as samples:
         results = on_each(hosts, probe_host)
@@ -116,8 +128,9 @@ def inspect(  # noqa: PLR0913 - all but three are named
             glibc=_required_glibc(session, host, becomes, model),
             site_routes=routes_of_running_nodes,
             running=running_nodes,
+            reachability=comparisons.result(host),
         )
-        findings += _check_and_record(session, new_host, probe_host, is_fenced=host.address in fenced_addresses)
+        findings += _check_and_record(session, new_host, probe_again, is_fenced=host.address in fenced_addresses)
         findings += sample_warnings
     return findings
 
@@ -145,7 +158,7 @@ def _sampling_running_nodes(
 
 
 def _check_and_record(
-    session: Session, new_host: NewHost, probe_host: Callable[[Host], probe.Probed], *, is_fenced: bool
+    session: Session, new_host: NewHost, probe_again: Callable[[NewHost], NewHost], *, is_fenced: bool
 ) -> list[HostFinding]:
     """Run all checks on ``new_host``, record the results for the plan, and return the findings.
 
@@ -156,7 +169,11 @@ def _check_and_record(
     session.planning.record_machine_ids({new_host.host.name: new_host.facts.machine_id})
     if _may_have_node_installed(new_host):
         session.planning.record_node_files(new_host.host.name)
-    _schedule_rechecks(session, new_host, findings, probe_host)
+    if any(finding.cause == name_servers.UNVERIFIED for finding in findings):
+        session.planning.keep_dns_off(new_host.host.name)
+    _schedule_rechecks(session, new_host, findings, probe_again)
+    if _gets_names(findings):
+        findings = [finding for finding in findings if not (finding.fails and finding.check in _NEED_NAMES)]
     if is_fenced:
         # The host cannot reach the masters yet, but a step of the plan will lift the fence.
         return [finding for finding in findings if finding.check != "reach"]
@@ -189,25 +206,31 @@ def _may_have_node_installed(new_host: NewHost) -> bool:
     return new_host.cluster.settings.adopted and has_node_files and not new_host.facts.receipt
 
 
+def _gets_names(findings: Sequence[HostFinding]) -> bool:
+    """Return whether a preparation for ``findings`` adds lines to /etc/hosts."""
+    return any(finding.preparation and finding.preparation.hosts for finding in findings)
+
+
 def _schedule_rechecks(
-    session: Session, new_host: NewHost, findings: Sequence[HostFinding], probe_host: Callable[[Host], probe.Probed]
+    session: Session, new_host: NewHost, findings: Sequence[HostFinding], probe_again: Callable[[NewHost], NewHost]
 ) -> None:
     """If scaler will prepare the host to fix some ``findings``, record the checks to repeat afterwards."""
     checks_to_repeat = {finding.check for finding in findings if finding.preparation}
+    if _gets_names(findings):
+        checks_to_repeat |= _NEED_NAMES
     if checks_to_repeat:
         # Two checks are always repeated: "reboot" verifies that the host's setup survives a reboot,
         # and "runtime" verifies the container runtime, which the preparation may have installed.
         checks_to_repeat |= {"reboot", "runtime"}
-        recheck = partial(_repeat_checks, new_host, checks_to_repeat, probe_host)
+        recheck = partial(_repeat_checks, new_host, checks_to_repeat, probe_again)
         session.planning.set_recheck(new_host.host.name, recheck)
 
 
 def _repeat_checks(
-    new_host: NewHost, checks: Collection[str], probe_host: Callable[[Host], probe.Probed]
+    new_host: NewHost, checks: Collection[str], probe_again: Callable[[NewHost], NewHost]
 ) -> list[HostFinding]:
     """Probe the host of ``new_host`` again, and return the findings of ``checks``."""
-    facts, clock = probe_host(new_host.host)
-    findings = preflight.examine(new_host._replace(facts=facts, clock=clock), prepare=True)
+    findings = preflight.examine(probe_again(new_host), prepare=True)
     return [finding for finding in findings if finding.check in checks]
 
 

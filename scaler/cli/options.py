@@ -106,7 +106,7 @@ class ChangeFlags:
     allow_untested: AllowUntested = False
     prepare: Annotated[
         bool,
-        typer.Option("--prepare", help="On new hosts, turn swap off, install packages, and move leftovers aside."),
+        typer.Option("--prepare", help="On new hosts, fix swap, packages and /etc/hosts, and move leftovers aside."),
     ] = False
     plan: PlanOnly = False
     expect: Annotated[

@@ -11,6 +11,7 @@ from scaler.discovery import find_modules
 from scaler.errors import PreflightError, ScalerError
 from scaler.model import systems
 from scaler.model.aside import Aside
+from scaler.model.destinations import Reachability
 from scaler.model.facts import HostFacts, NodeSetup
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.inventory import Cluster, Host
@@ -90,6 +91,7 @@ class NewHost(NamedTuple):
     glibc: Mapping[str, str] = {}
     site_routes: Mapping[str, str] = {}
     running: Mapping[str, NodeSetup] = {}
+    reachability: Reachability = Reachability()
 
     @property
     def reserves(self) -> bool:

@@ -25,7 +25,7 @@ from scaler.preflight import cni_plugins, components, containerd_data, disk, ker
 from scaler.preflight.leftovers import OF_WORKERS
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host, Settings
@@ -98,7 +98,7 @@ def request(
         "registries": {} if becomes == "etcd" else registries(cluster, host, master=is_master),
         "containerd": containerd_data.request(variables, model),
         "containerd_root": containerd_config.root_of(variables),
-        "environments": {"containerd.service": _proxy(settings, host)},
+        "environments": {"containerd.service": containerd_proxy(settings, host)},
         "api_clients": [name for name in services if name.startswith(("kube", "etcd")) and not local],
         "images": [] if model or leftovers or becomes == "etcd" else _images_to_pull(settings),
     }
@@ -137,7 +137,7 @@ def registries(cluster: Cluster, host: Host, *, master: bool) -> dict[str, dict[
     return {name: {"ca": access.get("pem", ""), "login": logins.get(name, "")} for name, access in by_server.items()}
 
 
-def _proxy(settings: Settings, host: Host) -> dict[str, str]:
+def containerd_proxy(settings: Settings, host: Host) -> dict[str, str]:
     """Return the environment that scaler gives containerd."""
     if not settings.containerd_proxy:
         return {}
@@ -171,10 +171,11 @@ def _services(cluster: Cluster, host: Host, becomes: str, model: WorkerModel | N
     return {unit: f"Environment={' '.join(exceptions.findall(text))}" for unit, text in texts.items()}
 
 
-def read(ssh: Ssh, host: Host, wanted: dict[str, Any]) -> Probed:
-    """Run the probe on ``host``; raises PreflightError if it does not run."""
+def read(ssh: Ssh, host: Host, wanted: dict[str, Any], logged_in: Callable[[], None] = lambda: None) -> Probed:
+    """Run the probe on ``host``, after a call of ``logged_in``; raises PreflightError if it does not run."""
     # The login must not count as an error of the host's clock.
     ssh.run(host, ["true"])
+    logged_in()
     before = time.time()
     result = host_script.run(ssh, host, "probe.read", wanted)
     after = time.time()

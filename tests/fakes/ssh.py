@@ -194,6 +194,8 @@ class FakeSsh:
                 return returned(connections=machine.connect(request_of(stdin)["targets"]))
             case [_, "-", "network.destinations.read_api_server"]:
                 return returned(**machine.api_server)
+            case [_, "-", "network.destinations.read_running" | "network.destinations.read_new"]:
+                return returned(api_server=machine.api_server)
             case [_, "--version"]:
                 return self._probe(machine) if machine.probe_status else SshResult(0, "Python 3.11.2\n", "")
             case [_, "-", "probe.read" | "system.read"]:

@@ -381,7 +381,7 @@ runc_version: "1.4.5"
 # nginx_user: www-data
 # nginx_modules: /etc/nginx/modules-enabled/*.conf
 
-# Turn swap off and install missing packages on new hosts, like --prepare. Otherwise preflight refuses such a host.
+# Fix swap, missing packages and /etc/hosts on new hosts, like --prepare. Otherwise preflight refuses such a host.
 # prepare_hosts: false
 
 # Kernel modules loaded at boot on workers. Use [] if modules cannot be loaded, as on a host that is a container.

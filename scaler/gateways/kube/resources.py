@@ -51,6 +51,8 @@ REPLICA_SETS = Resource("apps", "replicasets", "v1", "ReplicaSet", namespaced=Tr
 JOBS = Resource("batch", "jobs", "v1", "Job", namespaced=True)
 LEASES = Resource("coordination.k8s.io", "leases", "v1", "Lease", namespaced=True)
 NETWORK_POLICIES = Resource("networking.k8s.io", "networkpolicies", "v1", "NetworkPolicy", namespaced=True)
+INGRESSES = Resource("networking.k8s.io", "ingresses", "v1", "Ingress", namespaced=True)
+CRDS = Resource("apiextensions.k8s.io", "customresourcedefinitions", "v1", "CustomResourceDefinition")
 CSRS = Resource("certificates.k8s.io", "certificatesigningrequests", "v1", "CertificateSigningRequest")
 STORAGE_CLASSES = Resource("storage.k8s.io", "storageclasses", "v1", "StorageClass")
 VOLUME_ATTACHMENTS = Resource("storage.k8s.io", "volumeattachments", "v1", "VolumeAttachment")

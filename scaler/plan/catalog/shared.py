@@ -51,7 +51,7 @@ SHARED_KEYS = {
     },
     "plan.hosts.connection": {"address"},
     "plan.steps": {"step", "hosts", "hooks", "preparations"},
-    "plan.steps.preparations.*": {"packages", "swap_off"},
+    "plan.steps.preparations.*": {"packages", "swap_off", "hosts"},
     "plan.drain": {each.metadata.get("alias", each.name) for each in fields(Drain)},
     "plan.seen.*": {"uid", "machine_id", "receipt"},
     "plan.sizing": {"pool", "before", "wanted", "short", "passed_over", "chosen"},

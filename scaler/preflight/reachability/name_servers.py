@@ -35,6 +35,10 @@ def check(subject: NewHost) -> Iterator[Finding]:
     if failure := _failure(compared):
         yield Finding.unmet("name-servers-differ", f"{own} {failure}, unlike {others}", fix=fix)
         return
+    node = subject.state.node(subject.host.name)
+    if node and node.ready and not node.spec.unschedulable:
+        # It is in service already, and may have DNS pods.
+        return
     yield Finding.action(
         UNVERIFIED,
         f"{own} may lack names that {others} have, so it gets no DNS pod: "
