@@ -11,10 +11,11 @@ from scaler.drivers import cni, lb
 from scaler.engine import history
 from scaler.engine.lease import UNLOCK
 from scaler.errors import GuardError, LockedError, PreflightError, ScalerError
+from scaler.facts import connections
 from scaler.facts.running import APISERVER
 from scaler.gateways.inventory import fenced
 from scaler.gateways.local.scaler_process import runs_as_job
-from scaler.gateways.ssh import host_files
+from scaler.gateways.ssh import host_files, on_each
 from scaler.maintenance.restore import checks, earlier, encryption, nodes, recipe, replacement, source, standby, survey
 from scaler.maintenance.restore.steps.data import etcdutl_for
 from scaler.maintenance.restore.steps.fence import ETCD_SERVERS, leave_out_stopped_balancers
@@ -41,6 +42,8 @@ if TYPE_CHECKING:
     from scaler.maintenance.restore.survey import HostSurvey
     from scaler.model.etcd_data import DataSummary
     from scaler.model.inventory import Cluster, Host
+
+_DNS_PORT = 53
 
 
 class RestoreRequest(NamedTuple):
@@ -239,7 +242,10 @@ def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warn
     lost = [host for host in found.lost if host.address in restore.fenced]
     # A run that continues another finishes its removals, also without --dead-hosts.
     lost += [fenced.host_at(name, at) for at, name in restore.fenced.items() if all(h.address != at for h in lost)]
-    names, direct = [host.name for host in lost], cluster.settings.endpoint_for(serving[0], master=True)
+    names = [host.name for host in lost]
+    early = _masters_with_network(session, [host for host in serving if host.name in restore.masters])
+    early_names = [host.name for host in early]
+    direct = cluster.settings.endpoint_for(early[0], master=True)
     moves = endpoint.moves_from_lost(cluster, lost, direct)
     # The endpoint may be lost, or lead to the old data.
     session.use_server(direct)
@@ -258,7 +264,7 @@ def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warn
         hosts=(*serving, *lost),
         steps=(
             *recipe.data_steps(restore, done, fences=bool(restore.fenced) or returned),
-            *recipe.service_steps(cluster, restore, names, moves=bool(moves), network=network),
+            *recipe.service_steps(cluster, restore, names, early_names, moves=bool(moves), network=network),
         ),
         warnings=(*warnings, *_risks(session, restore, lost)),
         on_failure="stop",
@@ -271,6 +277,18 @@ def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warn
         inherited_variables=inherited,
         restore=restore,
     )
+
+
+def _masters_with_network(session: Session, masters: Sequence[Host]) -> Sequence[Host]:
+    """Return the masters that reach the cluster's DNS, which takes routes and kube-proxy's rules; all if none does."""
+
+    def reaches_dns(host: Host) -> bool:
+        (connection,) = connections.probe(session.ssh, host, [(session.cluster.settings.cluster_dns, _DNS_PORT)])
+        return not connection.error
+
+    # Each result is True, False, or the error of a host that could not be asked.
+    results = on_each(masters, reaches_dns)
+    return [host for host in masters if results[host.name] is True] or masters
 
 
 def _with_balancers(session: Session, plan: Plan) -> Plan:

@@ -55,9 +55,13 @@ def data_steps(restore: Restore, done: str, *, fences: bool) -> tuple[StepSpec, 
 
 
 def service_steps(
-    cluster: Cluster, restore: Restore, lost: Sequence[str], *, moves: bool, network: bool
+    cluster: Cluster, restore: Restore, lost: Sequence[str], early: Sequence[str], *, moves: bool, network: bool
 ) -> tuple[StepSpec, ...]:
-    """Return the steps from the start of etcd; the ``lost`` hosts leave the inventory as soon as the API is back."""
+    """Return the steps from the start of etcd; the ``lost`` hosts leave the inventory as soon as the API is back.
+
+    The API servers of the ``early`` masters start first. Another master has booted during the outage, and needs one of
+    them to set up its pod network, without which it could call no webhook.
+    """
     first = restore.masters[:1]
     nodes = [name for name in restore.rebuilt if name in restore.masters]
     from_file = restore.way == "snapshot"
@@ -66,7 +70,7 @@ def service_steps(
     has_calico = cluster.settings.cni == "calico"
     return (
         *together(restore.members, "members_started"),
-        *together(restore.masters, "api_servers_started"),
+        *together(early, "api_servers_started"),
         *together(first, "lease_taken_over", *only_if(from_file, "old_journals_deleted")),
         *together(first, *only_if(replaces, "nodes_repaired", *only_if(has_calico, "pod_addresses_renewed"))),
         *together(restore.masters, "masters_started"),

@@ -11,6 +11,7 @@ from scaler.gateways.timeouts import scaled
 from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.control_plane import api_endpoints
 from scaler.steps.control_plane.api_servers import must_be_ready
+from scaler.steps.control_plane.network_first import bring_up_network
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS
 from scaler.steps.units import start, stop
 
@@ -57,7 +58,8 @@ class ControlPlaneStopped:
         return failures | failures_on(stopped, lambda host: _must_leave_endpoints(context, host, flags))
 
     def undo(self, context: StepContext, host: Host) -> None:
-        """Start the API server, and the controllers when it is ready."""
+        """Start the API server once the host has its network, and the controllers when it is ready."""
+        bring_up_network(context, host)
         start(context, host, APISERVER)
         must_be_ready(context, host)
         for unit in CONTROLLERS:

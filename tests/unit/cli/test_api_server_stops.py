@@ -10,6 +10,7 @@ from tests.fakes.api_service import FakeApiService
 from tests.fakes.control_plane import APISERVER
 from tests.fakes.controllers import Controllers, before
 from tests.fakes.daemonsets import FakeDaemonSets
+from tests.fakes.late_network import LateNetwork
 from tests.fakes.upgrades import UpgradingCluster
 from tests.fakes.whole_cluster import WholeCluster
 from tests.messages import naming
@@ -121,3 +122,11 @@ def test_the_api_server_of_a_leaving_master_never_runs_without_its_network(clust
     with machines.observing(record):
         machines.scaler(*line.split(), "--yes")
     assert networks_while_running == {(True, True)}
+
+
+def test_a_rollback_waits_for_a_network_that_has_changed_meanwhile(cluster, machines):
+    run = machines.kill(before("leader_moved"), *REMOVE)
+    machines.take_over("first")
+    network = LateNetwork(cluster, "m3")
+    machines.scaler("runs", "rollback", run, "--yes")
+    assert (network.at_starts, cluster.starts.detours) == ([True], {})

@@ -193,7 +193,7 @@ def _restore(cluster: Cluster, way: Literal["survivor", "snapshot"], name: str) 
     )
     steps = (
         *restore.data_steps(how, "", fences=True),
-        *restore.service_steps(cluster, how, list(how.fenced.values()), moves=False, network=False),
+        *restore.service_steps(cluster, how, list(how.fenced.values()), how.masters, moves=False, network=False),
     )
     return Plan(change=restore.CHANGE, cluster=cluster.name, hosts=(*_hosts(name), *lost), steps=steps, restore=how)
 

@@ -8,6 +8,7 @@ from scaler.errors import StepError
 from scaler.maintenance.restore.steps.unverified_settings import start_or_revert
 from scaler.steps import units
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.control_plane import detour
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER
 
@@ -39,8 +40,14 @@ class StartApiServers(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start all API servers at once."""
+
+        def start(host: Host) -> None:
+            # An interrupted run may have left a relay on the API server's port.
+            detour.end(context, host)
+            start_api_server(context, host)
+
         context.masters[:] = hosts
-        return failures_on(hosts, lambda host: start_api_server(context, host))
+        return failures_on(hosts, start)
 
 
 START_API_SERVERS = StartApiServers()

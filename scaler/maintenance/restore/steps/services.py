@@ -25,6 +25,8 @@ from scaler.model.findings import Finding
 from scaler.plan.quorum import quorum
 from scaler.steps import units
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.control_plane.api_servers import is_ready
+from scaler.steps.control_plane.network_first import bring_up_network
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
 from scaler.steps.etcd.health import client_url, data_difference, retry_until_done
 
@@ -172,17 +174,26 @@ class StartMasters(FixedDescription, NoUndo):
     """Ensure that the API servers are ready, and that the controllers run."""
 
     title = "Start the controllers"
-    description = ("Start each master's controller manager and scheduler, once its API server is ready.",)
+    description = (
+        "Start each master's controller manager and scheduler, once its API server is ready.",
+        "Start the API server of a master that lacked its pod network, once it reaches what the others reach.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Start the units that do not run."""
+        """Start the units that do not run; the network of a late master may need the controllers of the others."""
 
         def start(host: Host) -> None:
             start_api_server(context, host)
             units.start(context, host, *CONTROLLERS)
 
+        def start_after_network(host: Host) -> None:
+            bring_up_network(context, host)
+            start(host)
+
         context.masters[:] = hosts
-        return failures_on(hosts, start)
+        late = [host for host in hosts if not is_ready(context, host)]
+        failures = failures_on([host for host in hosts if host not in late], start)
+        return failures | failures_on(late, start_after_network)
 
 
 INSTALL_CONTROL_PLANE, HALT_CONTROL_PLANE = InstallControlPlane(), HaltControlPlane()

@@ -1,0 +1,38 @@
+"""Bring up a master's network before its API server starts again, in a rollback or a restore."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError
+from scaler.model.findings import Finding
+from scaler.steps.control_plane import abilities, detour, reach
+from scaler.steps.control_plane.api_servers import other_ready_masters
+
+if TYPE_CHECKING:
+    from scaler.model.inventory import Host
+    from scaler.steps.base import StepContext
+
+
+def bring_up_network(context: StepContext, host: Host) -> None:
+    """Let ``host`` reach the pods and Services that the other masters reach.
+
+    A failure is only a note: the run repairs the cluster, and later steps may need this API server for the network.
+    """
+    try:
+        if _lacks_network(context, host):
+            detour.begin(context, host)
+            abilities.must_reach_network(context, host)
+    except ScalerError as error:
+        message = f"its API server starts before its network, so calls of webhooks may fail: {error.message}"
+        context.warn(Finding.note("api-server-before-network", message, subject=host.name))
+    # The kernel keeps the routes and the rules until the node reaches its own API server.
+    detour.end(context, host)
+
+
+def _lacks_network(context: StepContext, host: Host) -> bool:
+    others = other_ready_masters(context, host)
+    if not others:
+        return False
+    targets = reach.read_targets(context.kube, {host.name, *(master.name for master in context.masters)})
+    return bool(reach.why_unreached(context.ssh, host, others, targets))
