@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import random
 import subprocess
+import sys
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
@@ -15,7 +16,8 @@ from scaler.app.control_plane import route_repair
 from scaler.errors import PreflightError
 from scaler.gateways import kube
 from scaler.host.static_routes import UNIT
-from scaler.install.reference import master_installer, route_unit, workers
+from scaler.host.unit_files import parse_unit
+from scaler.install.reference import master_installer, route_keeper, route_unit, workers
 from scaler.install.reference.component_files import ComponentFiles
 from scaler.install.reference.master import Part
 from scaler.install.workers import POD_CIDRS
@@ -184,6 +186,22 @@ def test_a_new_master_has_the_routes_of_the_others_until_a_rollback(site: Site) 
     )
     steps.find("entries_added").undo(site.context, M2)
     assert site.m2.routes() == {} == site.m2.routes_after_boot()
+
+
+@pytest.mark.long
+def test_routes_that_a_network_manager_deletes_return(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    script = site.m2.units.with_name("keep-routes")
+    monkeypatch.setattr(route_keeper, "_SCRIPT_PATH", str(script))
+    site.m2.start_daemon("systemd-networkd")
+    site.m1.add(*PER_NODE, f"{SERVICES} nexthop via 10.0.0.1 nexthop via 10.0.0.2")
+    site.add_master()
+    site.m2.shell("ip route flush scope global")
+    assert site.m2.routes() == {}
+    environment = parse_unit((site.m2.units / route_keeper.UNIT).read_text()).words("Environment")
+    unit, path, networks = (each.partition("=")[2] for each in environment)
+    restore = f'runpy.run_path("{script}")["restore"]("{unit}", "{path}", "{networks}".split(","))'
+    site.m2.shell(f"PATH={script.parent}:$PATH {sys.executable} -c 'import runpy; {restore}'")
+    assert site.m2.routes() == site.m1.routes()
 
 
 @pytest.mark.long
