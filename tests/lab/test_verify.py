@@ -225,6 +225,7 @@ def test_a_stopped_kube_proxy_is_reported(workers: Workers) -> None:
         "node-port-here",
         "service-answers",
         "service-from-host",
+        "service-hairpin",
         "service-on-same-node",
         "session-affinity",
     }

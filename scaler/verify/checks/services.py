@@ -70,6 +70,13 @@ def _session_affinity(target: CheckTarget) -> str | Absent:
     )
 
 
+def _hairpin(target: CheckTarget) -> str:
+    address = target.own.service_ip
+    advice = "; if other Services answer, set hairpinMode: true for the bridge in the CNI configuration"
+    download = fetch(address, f"the Service at {address}, whose pod is the client,")
+    return f'why=$({download}) || {{ echo "$why{advice}"; exit 1; }}'
+
+
 def _dns_statefulset(context: CheckContext) -> str | Absent:
     if not context.target.facts.dns:
         return NO_DNS
@@ -186,8 +193,10 @@ CHECKS = (
         ),
         group="services",
     ),
-    # A Service with session affinity sends all requests of a client to the same pod.
-    ShellCheck("session-affinity", "node", _session_affinity, group="services", needs=("affine",)),
+    # A pod reaches itself through its Service. On a bridge, this requires hairpin mode.
+    ShellCheck("service-hairpin", "node", _hairpin, group="services"),
+    # A Service with session affinity sends all requests of a client to the same pod. The client is none of its pods.
+    ShellCheck("session-affinity", "ready", _session_affinity, group="services", needs=("affine",)),
     # The name of a headless Service resolves to the addresses of its pods.
     ShellCheck(
         "dns-headless",

@@ -132,6 +132,22 @@ def test_dns_checks_do_not_apply_without_dns() -> None:
             assert line == checks.NO_DNS
 
 
+def test_the_client_of_the_affinity_check_is_no_backend_of_its_service() -> None:
+    (check,) = checks.choose_checks(["session-affinity"])
+    assert isinstance(check, ShellCheck)
+    assert checks.SIDES[check.side] == ("ready", False)
+
+
+@pytest.mark.parametrize(("sent", "status"), [(checks.BODY_BYTES, 0), (0, 1)])
+def test_a_missing_hairpin_mode_is_named(sent: int, status: int) -> None:
+    (check,) = checks.shell_checks_for(checks.choose_checks(["service-hairpin"]), "node")
+    # Each reading of the clock is a minute later.
+    clock = "F=$(mktemp); date() { echo >> $F; echo $(($(wc -l < $F) * 60)); }"
+    script = f"{clock}; nc() {{ head -c {sent} /dev/zero; }}; {check.line(TARGET)}"
+    done = subprocess.run(["sh", "-c", script], capture_output=True, check=False, text=True)
+    assert (done.returncode, "hairpinMode" in done.stdout) == (status, bool(status))
+
+
 def test_session_affinity_fails_if_one_client_reaches_two_pods() -> None:
     (check,) = checks.choose_checks(["session-affinity"])
     assert isinstance(check, ShellCheck)
