@@ -59,6 +59,7 @@ class AdoptionFacts(Value):
     # The gateway of each static route, by its destination.
     gateways: dict[str, str] = Field(default={})
     proxy_mode: str = ""
+    sandbox_image: str = ""
     # What installers left there.
     markers: tuple[str, ...] = ()
     administrators: tuple[Administrator, ...] = ()

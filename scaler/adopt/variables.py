@@ -243,6 +243,8 @@ def _runtime(snapshot: ClusterReading) -> Iterator[Variable]:
             if field:
                 value = field.value.strip("[]").split(",")[0].strip(" \"'")
                 yield Variable(name=name, value=value, source=f"{field.place.file} on {host.name}")
+            elif name == "pause_image" and (image := host.facts.sandbox_image):
+                yield Variable(name=name, value=image, source=f"containerd config dump on {host.name}")
         break
     if image := _busybox(snapshot):
         yield Variable(name="verify_image", value=image, source="an image that is on every Node; for smoke tests")

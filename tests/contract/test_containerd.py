@@ -13,7 +13,8 @@ import pytest
 
 from scaler.gateways.local.places import cache_dir
 from scaler.gateways.local.process import run
-from scaler.host.read import services
+from scaler.host.common import Process
+from scaler.host.read import adopt, services
 from scaler.lab.components.store import architecture_here
 from scaler.lab.images import TarEntry, docker_archive
 from scaler.lab.tools import within
@@ -66,6 +67,14 @@ def containerd(request: pytest.FixtureRequest) -> Containerd:
     if not programs:
         pytest.skip("no lab has put containerd 2 into the store")
     return Containerd(programs[-1], programs[-1].parents[1].name.removeprefix("v"))
+
+
+def test_adopt_reads_the_default_sandbox_image(containerd: Containerd, tmp_path: Path) -> None:
+    (tmp_path / "exe").symlink_to(containerd.program)
+    (tmp_path / "config.toml").write_text("version = 2\n")
+    process = Process(str(os.getpid()))
+    process.path, process.argv = str(tmp_path), ["containerd", f"--config={tmp_path}/config.toml"]
+    assert adopt.sandbox_image(process).startswith("registry.k8s.io/pause:3.")
 
 
 @pytest.fixture(scope="module", params=["basic", "token"])

@@ -18,8 +18,11 @@ from scaler.host.common import (
     Process,
     components,
     digest,
+    flag,
+    last,
     link,
     listeners,
+    output,
     pods,
     processes,
     read_text,
@@ -43,6 +46,7 @@ ADMIN_KUBECONFIGS = (
 )
 CREDENTIAL_PATH = re.compile(r"(?:certificate-authority|client-certificate|client-key):\s*[\"']?([^\s\"']+)")
 TAG = re.compile(r"image: \S*:v?(\d+\.\d+\.\d+)")
+SANDBOX_IMAGE = re.compile(r"^\s*sandbox(?:_image)? = [\"']([^\"']+)", re.MULTILINE)
 ETCD_VARIABLE = re.compile(r"ETCD_[A-Z_]*(?:URLS|NAME|CLUSTER|CLUSTER_STATE|CLUSTER_TOKEN|FILE|DIR|BYTES|AUTH)$")
 
 
@@ -82,6 +86,13 @@ def admin_kubeconfigs() -> Iterator[Json]:
             yield {"path": path, "text": text, "files": {k: base64.b64encode(v).decode() for k, v in files.items()}}
 
 
+def sandbox_image(containerd: Process) -> str:
+    """Return the sandbox image of the running containerd, whose default changes with its releases."""
+    config = flag(containerd.argv, "config")
+    dump = output(containerd.path + "/exe", *(["--config", config] if config else []), "config", "dump")
+    return last(SANDBOX_IMAGE.findall(dump))
+
+
 def has_marker(marker: str) -> bool:
     """Return whether the host has an installer's ``marker``: a path, or PATH:TEXT for a file that contains TEXT."""
     path, _, text = marker.partition(":")
@@ -115,6 +126,7 @@ def read(*, markers: List[str], digests: bool, administrators: bool) -> Json:
         "networks": sorted(os.path.basename(path) for path in glob.glob("/etc/cni/net.d/*.conf*")),
         "gateways": read_gateways(),
         "proxy_mode": proxy_mode(),
+        "sandbox_image": sandbox_image(running["containerd"]) if "containerd" in running else "",
         "markers": list(filter(has_marker, markers)),
         "administrators": list(admin_kubeconfigs()) if administrators else [],
     }

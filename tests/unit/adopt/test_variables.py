@@ -15,6 +15,11 @@ from tests.unit.adopt import readings
 from tests.unit.adopt.readings import found, value
 
 
+def test_the_sandbox_image_is_containerds_own_if_no_file_sets_it() -> None:
+    worker = readings.host("n1", 2, readings.KUBELET, "/bin/containerd", sandbox_image="registry.k8s.io/pause:3.10")
+    assert value(readings.cluster().model_copy(update={"workers": (worker,)}), "pause_image").endswith(":3.10")
+
+
 def test_the_values_are_those_of_the_running_cluster() -> None:
     values = {name: each.value for name, each in found(readings.cluster()).items()}
     assert values == {
