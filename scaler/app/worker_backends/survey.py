@@ -95,15 +95,19 @@ class SectionSurvey:
                 raise PreflightError(error.message, hint=error.hint) from error
 
     def describe_unnamed(self, cluster: Cluster, hosts: Sequence[Host]) -> Iterator[tuple[str, str]]:
-        """Yield a message and the next step for each ``unnamed`` section; load balancers that agree share them."""
+        """Yield a message for each ``unnamed`` section, with the one next step for all of them.
+
+        Load balancers that agree share a message.
+        """
+        unnamed = self.unnamed(hosts)
         alike: dict[tuple[str, str], list[ServerSection]] = {}
-        for section in self.unnamed(hosts):
+        for section in unnamed:
             listed = shown(host_list(host.name for host in section.listed(hosts)))
             alike.setdefault((section.name, listed), []).append(section)
         for (name, listed), found in alike.items():
             balancers = ", ".join(dict.fromkeys(section.balancer.name for section in found))
             message = f"section {name} on {balancers} lists {listed}, and scaler does not update it"
-            yield message, self.advice(cluster, found)
+            yield message, self.advice(cluster, unnamed)
 
     def advice(self, cluster: Cluster, unnamed: Sequence[ServerSection]) -> str:
         """Return how the ``unnamed`` sections can follow the workers."""
@@ -113,10 +117,10 @@ class SectionSurvey:
             is_on_all = having.union(self.down) == {host.name for host in cluster.loadbalancers}
             hosts = "" if is_on_all else f", hosts: [{', '.join(sorted(having))}]"
             entries.append(f"{{section: {name}{hosts}}}")
-        advice = (
-            f"put into group_vars/all.yml: worker_backends: [{', '.join(entries)}]; "
-            "add managed: false to an entry if you or a hook keep its lines"
-        )
+        edit = f"put into group_vars/all.yml: worker_backends: [{', '.join(entries)}]"
+        if cluster.settings.worker_backends:
+            edit = f"add to the list worker_backends in the inventory: {', '.join(entries)}"
+        advice = f"{edit}; add managed: false to an entry if you or a hook keep its lines"
         tool = installer.tool_of(cluster)
         command = tool.backends_command({section.path for section in unnamed}, cluster.settings) if tool else ""
         return f"{advice}, for example with: {command}" if command else advice

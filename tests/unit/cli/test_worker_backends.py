@@ -291,6 +291,21 @@ def test_an_invalid_file_is_refused_in_the_plan(build: Build) -> None:
     assert run("remove-node w1", 4)["message"] == naming("lb2", "invalid upstream")
 
 
+@pytest.mark.parametrize(
+    ("is_named", "edit"),
+    [
+        (False, "worker_backends: [{section: ingress}, {section: ingress-tls}]"),
+        (True, "add to the list worker_backends in the inventory: {section: ingress-tls}"),
+    ],
+)
+def test_all_unnamed_sections_share_one_edit(build: Build, edit: str, *, is_named: bool) -> None:
+    site = build(*ALL, is_named=is_named)
+    for name, text in site.texts.items():
+        site.texts[name] += text.replace("ingress", "ingress-tls").replace("30080", "30443")
+    (advice,) = {problem["next"] for problem in problems()}
+    assert edit in advice
+
+
 def test_an_unnamed_section_is_reported_and_never_emptied(build: Build) -> None:
     site = build("w2", "w3", is_named=False, installer="kubeasz")
     assert problems()[0]["next"] == naming("worker_backends: [{section: ingress}]", "ex-lb -t restart_lb")
