@@ -92,6 +92,11 @@ def why_even(final: int) -> str:
     return "" if final % 2 else f"{final} voting members tolerate no more failures than {final - 1}"
 
 
+def even_option(final: int) -> str:
+    """Return the end of a command line that leaves ``final`` voting members: the option that an even number needs."""
+    return " --allow-even" if why_even(final) else ""
+
+
 def _refuse_add(voters: list[MemberHealth], healthy: list[MemberHealth]) -> str:
     if len(healthy) == len(voters):
         return ""

@@ -9,6 +9,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import on_each
 from scaler.plan.catalog.changes import REMOVE_COMMANDS
+from scaler.plan.quorum import even_option
 from scaler.steps.etcd.health import Reason, UnstableError
 
 if TYPE_CHECKING:
@@ -49,8 +50,7 @@ def with_down_host_hints(
 def removal_command(group: str, lost: Sequence[str], group_size: int) -> str:
     """Return the command that removes the permanently ``lost`` hosts from ``group``, which is masters or etcd."""
     command = f"scaler {REMOVE_COMMANDS[group]} {' '.join(lost)} --dead"
-    remaining = group_size - len(lost)
-    return f"{command} --allow-even" if remaining % 2 == 0 else command
+    return command + even_option(group_size - len(lost))
 
 
 def _down_host_advice(session: Session, named: Collection[str]) -> str:

@@ -7,9 +7,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.errors import StepError, UnreachableError
 from scaler.gateways.kube import nodes, pods
+from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
+from scaler.plan.quorum import even_option
 from scaler.steps import units
 from scaler.steps.workers import stop_kubelets
 
@@ -42,7 +45,7 @@ class BrokenNode:
         if not self._stopped:
             context.say(f"{host.name} is not Ready: stopping its kubelet and terminating its pods over SSH")
             # A kubelet that cannot reach the API would start the containers again.
-            units.stop(context, host, *stop_kubelets.units_of(context, host))
+            self._stop_kubelet()
             self._stopped = True
         signals = {pod.metadata.uid: self._next_signal(pod) for pod in evicted}
         failed = "its pods cannot be terminated"
@@ -56,6 +59,26 @@ class BrokenNode:
         """Start what was stopped, since the node stays."""
         if self._stopped:
             stop_kubelets.STOP_KUBELETS.undo(self._context, self._host)
+
+    def _stop_kubelet(self) -> None:
+        """Stop the kubelet; raises StepError if the host is down, since nothing can terminate its pods then."""
+        context, host = self._context, self._host
+        try:
+            units.stop(context, host, *stop_kubelets.units_of(context, host))
+        except UnreachableError as e:
+            if not is_silent(e):
+                raise
+            raise StepError(
+                f"it is not Ready and does not answer over SSH, so its pods cannot be terminated: {e.message}; "
+                f"power it on; or, if it is permanently lost: {self._removal_command()}"
+            ) from e
+
+    def _removal_command(self) -> str:
+        cluster, name = self._context.cluster, self._host.name
+        if all(master.name != name for master in cluster.masters):
+            return f"scaler remove-node {name} --dead"
+        option = even_option(len(cluster.etcd) - 1) if cluster.has_stacked_etcd else ""
+        return f"scaler remove-master {name} --dead{option}"
 
     def _is_broken(self, evicted: Sequence[Pod]) -> bool:
         """Return whether the kubelet has stopped reporting, or reports NotReady and has let a grace period pass."""

@@ -263,6 +263,17 @@ def test_a_dead_nodes_pods_start_elsewhere_at_once(tmp_path: Path) -> None:
     assert "db-0" in on(fakes, "n2") | on(fakes, "w1")
 
 
+def test_a_node_that_loses_power_ends_its_drain_and_names_its_removal(tmp_path: Path) -> None:
+    fakes = leaving(tmp_path, "n1")
+    fakes.kube.add_pod("db-0", "n1", "StatefulSet/db")
+    fakes.kube.pod_ends = lambda _: False
+    fakes.kube.of("Node")["n1"]["status"]["conditions"][0]["status"] = "Unknown"
+    fakes.ssh.machines["n1"].unreachable = True
+    failure = drained(fakes)["n1"]
+    assert "scaler remove-node n1 --dead" in failure
+    assert "not drained after" not in failure
+
+
 def test_a_dead_node_that_reports_again_is_left_alone(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1", dead=("n1",))
     fakes.kube.add_pod("db-0", "n1", "StatefulSet/db")
