@@ -11,6 +11,7 @@ from scaler.engine.earlier_runs import EarlierRuns
 from scaler.engine.journal import Reader, copies_dir, is_open, journal_paths
 from scaler.engine.open_runs import OpenRunTracker, with_same_goal
 from scaler.engine.run_summary import RUN_AGAIN, Run
+from scaler.engine.run_traces import traces_of
 from scaler.engine.shared import index
 from scaler.engine.shared.copies import merge_copies
 from scaler.engine.undo import commit_reason
@@ -18,7 +19,7 @@ from scaler.errors import InputError
 from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.migrations.journals import add_continued_runs
 from scaler.model.findings import Finding
-from scaler.model.status import RunSnapshot
+from scaler.model.status import RunSnapshot, RunTraces
 from scaler.plan.plan import AnyPlan, Plan
 
 if TYPE_CHECKING:
@@ -179,6 +180,11 @@ class History:
         """Return whether any of the runs that left ``host`` incomplete has changed it."""
         return any(run.has_changed(host) for run in self._open_runs_by_host[host])
 
+    def traces(self, run: Run) -> RunTraces:
+        """Return what ``run``, and the runs that it continued, may have left in the cluster."""
+        open_runs = {host: self._open_runs_by_host.get(host, ()) for host in self.incomplete_hosts(run)}
+        return traces_of(run, open_runs, self._followers_by_run_name.get(run.name, ()))
+
     def is_unfinished(self, run: Run) -> bool:
         """Return whether ``run`` left hosts incomplete.
 
@@ -282,6 +288,7 @@ def summarize(all_runs: Sequence[Run]) -> tuple[RunSnapshot, ...]:
             began=run.began,
             running=run.running,
             next=history.next_step(run),
+            traces=history.traces(run),
         )
         for run in history.runs.values()
         if run.running or history.is_unfinished(run)

@@ -26,6 +26,8 @@ class Unknown(Value):
     next: str = ""
     host: str = Field(default="", exclude=True)
     down_host: str = Field(default="", exclude=True)
+    # The name or address of the host that has the part.
+    part_of: str = Field(default="", exclude=True)
     has_jump_fault: bool = Field(default=False, exclude=True)
     # The kind of the error, if a running host has refused the login or sudo, or has another host key.
     refusal: str = Field(default="", exclude=True)
@@ -228,9 +230,31 @@ class LeaseSnapshot(Value):
     renewed: datetime | None = None
     seconds: int = 0
 
+    @property
+    def run(self) -> str:
+        """The run of the holder, which is the last part of its identity."""
+        return self.holder.rpartition("/")[2]
+
     def expired(self, now: datetime) -> bool:
         """Return whether it has expired, because its holder did not renew it in time."""
         return self.renewed is not None and now > self.renewed + timedelta(seconds=self.seconds)
+
+
+class RunTraces(Value):
+    """What an unfinished run may have left in the cluster; hosts are listed by name and by address."""
+
+    # The hosts that it has begun to change, and has not finished.
+    changed: frozenset[str] = frozenset()
+    # Those among them whose services it has not started yet, or may have stopped.
+    absent: frozenset[str] = frozenset()
+    # Those among them that join or leave the control plane.
+    members: frozenset[str] = frozenset()
+    # Whether it has stopped the whole control plane.
+    is_halted: bool = False
+    # All steps of its plan.
+    steps: frozenset[str] = frozenset()
+    # The run and its rollbacks, each with whether it ran on another machine.
+    lease_holders: dict[str, bool] = Field(default={})
 
 
 class RunSnapshot(Value):
@@ -242,6 +266,7 @@ class RunSnapshot(Value):
     began: datetime | None = None
     running: bool = False
     next: str = ""
+    traces: RunTraces = Field(default=RunTraces(), exclude=True)
 
 
 class Behind(Value):
@@ -350,6 +375,8 @@ class Status(AliasedValue):
     # The workers that were neither queried now, nor read earlier.
     unchecked_workers: tuple[str, ...] = Field(default=(), exclude=True)
     differences: tuple[str, ...] = ()
+    # Those of the differences that unfinished runs explain.
+    differences_of_runs: tuple[str, ...] = Field(default=(), exclude=True)
     repairs: dict[str, str] = Field(default={}, exclude=True)
     api_clients: tuple[ApiClient, ...] = ()
     installer_mismatch: Finding | None = Field(default=None, exclude=True)

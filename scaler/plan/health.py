@@ -14,9 +14,10 @@ from scaler.model.pods import RELEASED_PODS
 from scaler.model.state import MASTER_ROLES, Meta, Node
 from scaler.model.status import APPLY_ADVICE, MemberState
 from scaler.model.summaries import FEW, host_list, shown
+from scaler.plan import run_effects
 from scaler.plan.drain import cordons
 from scaler.plan.drain.fates import describe_finalizers
-from scaler.plan.quorum import quorum, tolerance
+from scaler.plan.quorum import even_option, quorum, tolerance
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator
@@ -36,25 +37,37 @@ WARN, URGENT = timedelta(days=30), timedelta(days=7)
 # Log entries that a member may be behind: one or two writes of every active client.
 LAG = 1000
 FULL = 0.8
+_UNLOCK = "check that the holder's run has ended, then: scaler unlock --i-checked"
 _AGAIN = "fix the cause, then check again: scaler status"
 
 
 # The causes of findings that say that a host is down, and of those that this explains.
 _OF_HOST_DOWN = ("host-down", "node-not-ready")
-_EFFECTS_OF_HOST_DOWN = ("api-server-down", "backend-down", "pods-not-ready", "part-unknown")
+_EFFECTS_OF_HOST_DOWN = ("api-server-down", "backend-down", "backend-disabled", "pods-not-ready", "part-unknown")
 
 
 def problems(status: Status) -> tuple[Finding, ...]:
     """Return every problem. Those that are unmet make the cluster unhealthy, and come first.
 
-    Among them, unfinished runs, certificates and hosts come first, as causes.
+    Among them, unfinished runs, certificates and hosts come first, as causes. The effects of an unfinished run are
+    left out.
     """
     is_cut_off = status.jump_faults and not status.answered
     of_cluster: Iterable[Finding] = _cut_off(status) if is_cut_off else _cluster(status)
     if any(run.running for run in status.runs):
         of_cluster = map(_during_change, of_cluster)
-    found = [*_runs(status), *_certificates(status), *of_cluster]
+    found = [*_runs(status), *_certificates(status), *_without_effects_of_runs(status, list(of_cluster))]
     return tuple(sorted(found, key=lambda problem: problem.kind is not FindingKind.unmet))
+
+
+def _without_effects_of_runs(status: Status, found: Collection[Finding]) -> Iterator[Finding]:
+    """Yield the problems that no unfinished run explains. A host that is down has a fault of its own."""
+    unfinished = [run.traces for run in status.runs if not run.running]
+    down = {problem.subject for problem in found if problem.cause == "host-down"}
+    for problem in found:
+        is_explained = any(run_effects.explains(traces, problem) for traces in unfinished)
+        if not is_explained or (problem.subject in down and problem.kind is FindingKind.unmet):
+            yield problem
 
 
 def _during_change(problem: Finding) -> Finding:
@@ -324,7 +337,7 @@ def _balancer(status: Status, balancer: BalancerSnapshot) -> Iterator[Finding]:
                 why = ", and gets no new connections"
                 advice = _if_disabled(status, backend.name)
             yield Finding.unmet(
-                "backend-down",
+                "backend-disabled" if backend.disabled else "backend-down",
                 f"load balancer {balancer.name}: {backend.name} {state}{why}",
                 fix=advice,
                 subject=backend.name,
@@ -336,7 +349,7 @@ def _if_disabled(status: Status, master: str) -> str:
     if run := status.disabling_run:
         then = "wait until it ends" if run.running else run.next
         return f"run {run.run} disables each master while it changes it, and has not finished; {then}"
-    return f"if it needs no more maintenance, enable it: scaler add-master {master}"
+    return _if_changeable(status, f"if it needs no more maintenance, enable it: scaler add-master {master}")
 
 
 def _nodes(status: Status) -> Iterator[Finding]:
@@ -348,8 +361,8 @@ def _nodes(status: Status) -> Iterator[Finding]:
                 "node-deleting", f"node {node.name} is being deleted", fix=held or _AGAIN, subject=node.name
             )
             continue
-        yield from _addresses(node, master=node.name in masters)
-        yield from _stray_pods(node, master=node.name in masters)
+        yield from _addresses(status, node)
+        yield from _stray_pods(status, node, master=node.name in masters)
         if not node.ready:
             advice = "run there: journalctl -u kubelet -n 50"
             if node.name in status.not_moved:
@@ -436,28 +449,36 @@ def _node_version(status: Status, node: NodeSnapshot) -> Iterator[Finding]:
         yield Finding.action("node-behind", message, fix=advice, subject=node.name)
 
 
-def _addresses(node: NodeSnapshot, *, master: bool) -> Iterator[Finding]:
+def _removal(status: Status, name: str) -> str:
+    """Return the command that removes the worker or master ``name``."""
+    if all(master.name != name for master in status.masters):
+        return f"scaler remove-node {name}"
+    voters = {member.name for member in status.etcd.voting_members}
+    return f"scaler remove-master {name}" + (even_option(len(voters) - 1) if name in voters else "")
+
+
+def _addresses(status: Status, node: NodeSnapshot) -> Iterator[Finding]:
     if node.address and node.inventory_address not in {"", node.address}:
-        again = f"scaler remove-master {node.name}" if master else f"scaler remove-node {node.name}"
         yield Finding.unmet(
             "node-address-differs",
             f"node {node.name} has the address {node.address}, the inventory has {node.inventory_address}",
             fix=f"if the host has {node.address}, correct node_ip or ansible_host in the inventory; otherwise add it "
-            f"again after: {again}",
+            f"again after: {_removal(status, node.name)}",
             subject=node.name,
         )
 
 
-def _stray_pods(node: NodeSnapshot, *, master: bool) -> Iterator[Finding]:
+def _stray_pods(status: Status, node: NodeSnapshot, *, master: bool) -> Iterator[Finding]:
     if node.stray_pods:
         (pod, address), *others = node.stray_pods.items()
         more = f" and {len(others)} more" if others else ""
         command = f"scaler add-master {node.name}" if master else _add_node(node)
+        advice = f"repair it: {command}"
         yield Finding.unmet(
             "pods-outside-cidr",
             f"node {node.name} has pods outside its pod CIDR {node.pod_cidr}, which other nodes cannot reach: "
             f"{pod} ({address}){more}",
-            fix=f"repair it: {command}",
+            fix=_if_changeable(status, advice) if master else advice,
             subject=node.name,
         )
 
@@ -517,15 +538,15 @@ def _inventory(status: Status) -> Iterator[Finding]:
     members = {member.name for member in status.etcd.members}
     for name in status.missing_nodes:
         add = f"scaler add-master {name}" if name in masters else f"scaler add-node {name}"
-        remove = f"scaler remove-master {name}" if name in masters else f"scaler remove-node {name}"
         ways_to_add = "add all missing hosts: scaler apply --plan"
         # add-master refuses a listed master that a stacked etcd does not have.
         if name not in masters or name in members or members.isdisjoint(masters):
             ways_to_add = f"{add}, or {ways_to_add}"
+        advice = f"{ways_to_add}; or remove it: {_removal(status, name)}"
         yield Finding.unmet(
             "node-missing",
             f"{name} is in the inventory, and there is no such Node",
-            fix=f"{ways_to_add}; or remove it: {remove}",
+            fix=_if_changeable(status, advice) if name in masters else advice,
             subject=name,
         )
     for node in status.nodes or ():
@@ -602,11 +623,12 @@ def _services(status: Status) -> Iterator[Finding]:
             fix="see why its pods are not ready: scaler kubectl -- -n kube-system get pods -o wide",
         )
     not_ready = [node.name for node in status.nodes or () if not node.ready and not node.deleting]
+    without_pods = not_ready + [node.name for node in status.nodes or () if node.ready and node.out_of_service]
     for each in status.workloads:
         if each.ready < each.wanted:
-            # Each NotReady node explains one pod of a DaemonSet. The nodes of a Deployment's pods are not read.
-            is_explained = each.kind == "DaemonSet" and each.wanted - each.ready <= len(not_ready)
-            down_node = not_ready[0] if is_explained else ""
+            # Each of these nodes explains one pod of a DaemonSet. The nodes of a Deployment's pods are not read.
+            is_explained = each.kind == "DaemonSet" and each.wanted - each.ready <= len(without_pods)
+            down_node = without_pods[0] if is_explained else ""
             yield Finding.unmet(
                 "pods-not-ready",
                 f"{each.kind} {each.name}: {each.ready} of {each.wanted} pods are ready",
@@ -616,16 +638,30 @@ def _services(status: Status) -> Iterator[Finding]:
 
 
 def _membership(status: Status) -> Iterator[Finding]:
+    otherwise = (
+        "finish an unfinished run (scaler runs list), or correct the inventory or the cluster; "
+        "if you have edited the inventory to add or remove hosts: scaler apply --prune --plan"
+    )
     for difference in status.differences:
-        otherwise = (
-            "finish an unfinished run (scaler runs list), or correct the inventory or the cluster; "
-            "if you have edited the inventory to add or remove hosts: scaler apply --prune --plan"
-        )
-        yield Finding.unmet(
-            "membership-inconsistent",
-            f"control-plane membership is inconsistent: {difference}",
-            fix=status.repairs.get(difference, otherwise),
-        )
+        if difference not in status.differences_of_runs:
+            yield Finding.unmet(
+                "membership-inconsistent",
+                f"control-plane membership is inconsistent: {difference}",
+                fix=_if_changeable(status, status.repairs.get(difference, otherwise)),
+            )
+
+
+def _if_changeable(status: Status, advice: str) -> str:
+    """Return ``advice`` to change the control plane; or what must come first, since the command would be refused."""
+    for run in status.runs:
+        if run.traces.members:
+            return f"finish run {run.run} first, then check again: scaler status"
+    down = {member.name for member in status.etcd.voting_members if member.healthy is False}
+    down |= {each.down_host for each in status.unknown if each.down_host in status.hosts}
+    down &= {each.name for each in (*status.masters, *status.etcd.members)}
+    if down:
+        return f"repair or remove {', '.join(sorted(down))} first, then check again: scaler status"
+    return advice
 
 
 def _clients(status: Status) -> Iterator[Finding]:
@@ -667,21 +703,24 @@ def _certificates(status: Status) -> Iterator[Finding]:
 
 def _runs(status: Status) -> Iterator[Finding]:
     for run in status.runs:
-        if not run.running:
-            yield Finding.unmet(
-                "run-unfinished",
-                f"run {run.run} ({run.change} {' '.join(run.hosts)}) is unfinished",
-                fix=f"scaler runs show {run.run}; then {run.next}",
-            )
+        if run.running:
+            continue
+        message = f"run {run.run} ({run.change} {' '.join(run.hosts)}) is unfinished"
+        if run.traces.is_halted and not status.api:
+            message += ", and the API is down"
+        # Only the machine of a killed run knows that it has ended, and takes its Lease over.
+        is_locked_elsewhere = status.lease is not None and run.traces.lease_holders.get(status.lease.run, False)
+        unlock = f"{_UNLOCK}; " if is_locked_elsewhere else ""
+        yield Finding.unmet("run-unfinished", message, fix=f"scaler runs show {run.run}; {unlock}then {run.next}")
 
 
 def _lease(status: Status) -> Iterator[Finding]:
-    if status.lease is not None and status.lease.holder and status.lease.expired(status.at):
-        yield Finding.unmet(
-            "lease-expired",
-            f"Lease kube-system/scaler of {status.lease.holder} is expired and was not released",
-            fix="check that the holder's run has ended, then: scaler unlock --i-checked",
-        )
+    lease = status.lease
+    if lease is None or not lease.holder or not lease.expired(status.at):
+        return
+    if not any(lease.run in run.traces.lease_holders for run in status.runs if not run.running):
+        message = f"Lease kube-system/scaler of {lease.holder} is expired and was not released"
+        yield Finding.unmet("lease-expired", message, fix=_UNLOCK)
 
 
 def _power(status: Status) -> Iterator[Finding]:
@@ -734,4 +773,6 @@ def _host_error(unknown: Unknown) -> str:
 
 def _unread_part(unknown: Unknown) -> Finding:
     message = f"cannot check {unknown.what}: {unknown.why}"
-    return Finding.unmet("part-unknown", message, fix=unknown.next or _AGAIN, subject=unknown.down_host)
+    return Finding.unmet(
+        "part-unknown", message, fix=unknown.next or _AGAIN, subject=unknown.down_host or unknown.part_of
+    )

@@ -78,16 +78,22 @@ class MembershipTable(Value):
 
         The masters in ``optional_nodes`` may lack their Nodes.
         """
-        lines = [f"etcd has {self.learners} learner{'s' * (self.learners > 1)}"] if self.learners else []
+        return list(self.hosts_by_difference(optional_nodes))
+
+    def hosts_by_difference(self, optional_nodes: Collection[str] = ()) -> dict[str, set[str]]:
+        """Return the hosts that each sentence of ``differences`` names."""
+        found: dict[str, set[str]] = {}
+        if self.learners:
+            found[f"etcd has {self.learners} learner{'s' * (self.learners > 1)}"] = set()
         for of_etcd in (True, False):
             rows = [row for row in self.rows if row.of_etcd is of_etcd]
             for row in rows[1:]:
                 optional = optional_nodes if row.kind is RowKind.NODES else ()
-                lacks = _list(set(rows[0].hosts) - set(row.hosts) - set(optional))
-                more = _list(set(row.hosts) - set(rows[0].hosts))
-                lines += [f"{lacks}: in {rows[0].title}, but not in {row.title}"] if lacks else []
-                lines += [f"{more}: in {row.title}, but not in {rows[0].title}"] if more else []
-        return lines
+                if lacks := set(rows[0].hosts) - set(row.hosts) - set(optional):
+                    found[f"{_list(lacks)}: in {rows[0].title}, but not in {row.title}"] = lacks
+                if more := set(row.hosts) - set(rows[0].hosts):
+                    found[f"{_list(more)}: in {row.title}, but not in {rows[0].title}"] = more
+        return found
 
 
 def table(
@@ -125,13 +131,13 @@ def table(
     return MembershipTable(rows=tuple(rows), learners=sum(m.learner for m in members))
 
 
-def removal_advice(names: Sequence[str], *, on_masters: bool) -> str:
-    """Return the advice for members that only the inventory has: they have left, or are yet to join."""
+def removal_advice(names: Sequence[str], *, on_masters: bool, may_be_new: bool = True) -> str:
+    """Return the advice for members that only the inventory has: they have left, or ``may_be_new`` and yet to join."""
     command = "remove-master" if on_masters else "remove-etcd"
-    return (
-        f"etcd does not have {_list(names)}; to finish a removal: scaler {command} {' '.join(names)} --allow-even; "
-        "or, to add the hosts that you have listed in the inventory: scaler apply --plan"
-    )
+    advice = f"etcd does not have {_list(names)}; to finish a removal: scaler {command} {' '.join(names)} --allow-even"
+    if may_be_new:
+        advice += "; or, to add the hosts that you have listed in the inventory: scaler apply --plan"
+    return advice
 
 
 def _unique(names: Iterable[str]) -> tuple[str, ...]:

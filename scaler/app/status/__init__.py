@@ -12,9 +12,9 @@ from scaler.app.control_plane import api_clients
 from scaler.app.control_plane.endpoint import resolve_names
 from scaler.app.load_balancers.moves import left_out_hosts
 from scaler.app.status import api as status_api
+from scaler.app.status import differences, installer, masquerade, pools, versions, worker_backends
 from scaler.app.status import etcd as status_etcd
 from scaler.app.status import hosts as status_hosts
-from scaler.app.status import installer, masquerade, pools, versions, worker_backends
 from scaler.app.status import workers as status_workers
 from scaler.app.status.hosts import SECONDS, HostSnapshot
 from scaler.engine import history, lock
@@ -79,6 +79,8 @@ def collect(session: Session) -> Status:
     work["backends"] = partial(worker_backends.find_problems, session)
     work["returned"] = partial(returned_hosts.find, session, lost)
     end = clock.monotonic() + scaled(_CLIENTS_SECONDS)
+    # The unfinished runs of other machines explain problems too.
+    work["journals"] = session.download_journals
     results = run_each(work, lambda name: work[name](), seconds=SECONDS)
     if isinstance(failed := results["api"], ScalerError) and api.nodes is None:
         api.why = api.why if api.version else failed.message
@@ -146,7 +148,9 @@ def _combine(
     ]
     balancers = [_balancer(cluster, b, snapshots, results) for b in queried]
     unknown += [
-        Unknown(what=f"load balancer {b.name}", why=b.why, next=_unread_balancer_advice(cluster, b.name))
+        Unknown(
+            what=f"load balancer {b.name}", why=b.why, next=_unread_balancer_advice(cluster, b.name), part_of=b.name
+        )
         for b in balancers
         if b.why and not (b.name in snapshots and snapshots[b.name].ssh_error)
     ]
@@ -224,7 +228,8 @@ def _combine(
         workloads=() if system is None else status_api.workloads(system),
         certificates=certificates,
         differences=tuple(table.differences()),
-        repairs=_membership_advice(cluster, table),
+        differences_of_runs=differences.of_runs(table, open_runs),
+        repairs=differences.advice(cluster, table, balancers),
         cni_etcd_mismatch=_compare_list(cluster, api.etcd_list, etcd) if isinstance(api.etcd_list, EtcdList) else None,
         missing_nodes=tuple(sorted(listed - registered)) if nodes is not None else (),
         foreign_nodes=tuple(sorted(registered - listed - {host.name for host in cluster.masters})),
@@ -281,13 +286,14 @@ def _find_disabling_run(cluster: Cluster, runs: Sequence[Run], open_runs: Sequen
     return None
 
 
-def _unknown(what: str, error: ScalerError, *, host: str = "", down_host: str = "") -> Unknown:
+def _unknown(what: str, error: ScalerError, *, host: str = "", down_host: str = "", part_of: str = "") -> Unknown:
     return Unknown(
         what=what,
         why=error.message,
         next=error.hint,
         host=host,
         down_host=down_host,
+        part_of=part_of,
         has_jump_fault=bool(jump_fault(error)),
         refusal=error.kind if isinstance(error, AccessError) and host else "",
     )
@@ -351,6 +357,7 @@ def _certificates(
                     f"certificate of {master.name}'s API server",
                     shown,
                     down_host=_if_down(master.name, snapshots[master.name].running),
+                    part_of=master.name,
                 )
             )
         else:
@@ -414,34 +421,6 @@ def _unread_balancer_advice(cluster: Cluster, name: str) -> str:
     if not any(host.name == name for host in cluster.loadbalancers):
         return ""
     return f"check its service on {name}; or, if you have listed {name} or corrected a setting: scaler apply --plan"
-
-
-def _membership_advice(cluster: Cluster, table: membership.MembershipTable) -> dict[str, str]:
-    """Return the next step for each difference that a command repairs."""
-    removed = table.without_vote([host.name for host in cluster.etcd])
-    # The list of a minority may be that of a member which was emptied, and has founded another cluster.
-    if 0 < len(removed) < len(cluster.etcd) / 2:
-        return dict.fromkeys(
-            table.differences(), membership.removal_advice(removed, on_masters=cluster.has_stacked_etcd)
-        )
-    repairs = _repairs(cluster, table)
-    return {difference: f"repair it: scaler add-master {' '.join(names)}" for difference, names in repairs.items()}
-
-
-def _repairs(cluster: Cluster, table: membership.MembershipTable) -> dict[str, tuple[str, ...]]:
-    """Return the masters with which add-master repairs Nodes, backends or --etcd-servers, by the difference."""
-    found: dict[str, tuple[str, ...]] = {}
-    for row in (row for row in table.rows if row.kind in {membership.RowKind.BACKENDS, membership.RowKind.ETCD_LIST}):
-        first = next(other for other in table.rows if other.of_etcd is row.of_etcd)
-        listed = {host.name for host in (cluster.etcd if row.of_etcd else cluster.masters)}
-        if listed == set(first.hosts):
-            masters = (row.owner,) if row.of_etcd else tuple(sorted(listed - set(row.hosts))) or first.hosts[:1]
-            found |= dict.fromkeys(membership.MembershipTable(rows=(first, row)).differences(), masters)
-    for row in (row for row in table.rows if row.kind is membership.RowKind.NODES):
-        first = next(other for other in table.rows if not other.of_etcd)
-        if lacking := tuple(sorted(set(first.hosts) - set(row.hosts))):
-            found[membership.MembershipTable(rows=(first, row)).differences()[0]] = lacking
-    return found
 
 
 def _membership(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
 from scaler.app.status import hosts as status_hosts
 from scaler.app.status.hosts import HostSnapshot
@@ -71,6 +72,7 @@ def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[Et
                     what=f"etcd member {base.name}",
                     why="its host is not in the inventory's group etcd",
                     next="finish an unfinished run (scaler runs list), or add the host to that group",
+                    part_of=urlsplit(base.url).hostname or "",
                 )
             )
             members.append(base)
@@ -79,7 +81,12 @@ def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[Et
             members.append(base.model_copy(update={**state, "etcdctl": etcdctl_line(cluster.settings, host)}))
             if members[-1].healthy is None and not snapshots[host.name].ssh_error:
                 unknown.append(
-                    Unknown(what=f"etcd member {base.name}", why=members[-1].why, next=_hint(snapshots[host.name]))
+                    Unknown(
+                        what=f"etcd member {base.name}",
+                        why=members[-1].why,
+                        next=_hint(snapshots[host.name]),
+                        part_of=host.name,
+                    )
                 )
     members += outsiders.values()
     return EtcdSnapshot(members=tuple(members), leader=next((m.name for m in members if m.leader), "")), unknown

@@ -156,7 +156,7 @@ def test_the_advice_for_a_node_outside_of_the_inventory_is_not_refused(
 
 def test_add_node_is_not_advised_for_a_master_without_a_node(plane: FakeControlPlane) -> None:
     plane.fakes.kube.delete(resources.NODES, ["m2"])
-    assert advice(collect(plane.session()), "no such Node").endswith("scaler remove-master m2")
+    assert advice(collect(plane.session()), "no such Node").endswith("scaler remove-master m2 --allow-even")
 
 
 def test_missing_backends_and_etcd_servers_get_the_complete_command(plane: FakeControlPlane) -> None:

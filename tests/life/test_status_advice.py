@@ -1,0 +1,185 @@
+"""Advice that status prints is accepted by the command that it names, and an interrupted run is one problem."""
+
+from __future__ import annotations
+
+import re
+from functools import cache
+from typing import TYPE_CHECKING
+
+import pytest
+
+from tests.life.controller import Moment
+from tests.life.life import living
+from tests.messages import naming
+from tests.unit.cli.operator import OPTIONS, command_in
+
+if TYPE_CHECKING:
+    from tests.life.life import Life
+
+ONE, THREE, EXTERNAL = "one master", "three masters", "two masters and three etcd hosts"
+RUNS = [
+    (ONE, "add-master m2 m3"),
+    (THREE, "remove-master m3 --allow-even"),
+    (THREE, "replace-master m3 m4"),
+    (EXTERNAL, "add-master m3"),
+    (EXTERNAL, "add-etcd e4 --allow-even"),
+    (EXTERNAL, "remove-etcd e3 --allow-even"),
+    (ONE, "add-node w4"),
+    (ONE, "remove-node w1"),
+    (ONE, "replace-node w1 w4"),
+    (ONE, "add-loadbalancer lb3"),
+    (ONE, "remove-loadbalancer lb1"),
+    (THREE, "reboot m1"),
+    (ONE, "upgrade --to 1.27.4"),
+    (THREE, "certs renew m1 --all"),
+    (THREE, "defrag"),
+    (ONE, "set-endpoint --address 10.0.0.1:6443"),
+    (ONE, "restore --snapshot"),
+    (ONE, "apply"),
+]
+# The tests of a run share its steps among them, however many it has.
+PARTS = 8
+_COMMAND = re.compile(r"(?<![\w/-])scaler ([^;,()\n]*--cluster[^;,()\n]*)")
+
+
+def kill(life: Life, line: str, step: int, changes: int = 99) -> int:
+    """Kill the command in one of its steps, and let its Lease expire; return the number of its steps."""
+    life.wait()
+    if line == "apply":
+        life.editor.edit("etcd=new", "kube-apiserver=new", "kubelet=new")
+    if line.startswith("restore"):
+        line += " " + life.run("snapshot").data["snapshot"]
+    assert life.kill(line, Moment(step, changes)).code is None
+    life.sleep(120)
+    (plan,) = life.controller.plans.values()
+    return len(plan["steps"])
+
+
+def advice(life: Life) -> dict[str, str]:
+    return {problem["message"]: problem["next"] for problem in life.status().data["problems"]}
+
+
+def refused_advice(life: Life) -> list[str]:
+    """Plan each complete command that status prints; return those that are refused, with the reason."""
+
+    @cache
+    def refusal(line: str) -> str:
+        result = life.controller.run(f"{line.replace(' --plan', '')} --plan")
+        return result.error["message"] if result.code else ""
+
+    refused = []
+    for message, steps in advice(life).items():
+        for line in _COMMAND.findall(steps):
+            has_placeholder = re.search(r"\b[A-Z]{3,}\b", line)
+            if "--plan" in OPTIONS[command_in(line)] and not has_placeholder and refusal(line):
+                refused.append(f"{message}: scaler {line}: {refusal(line)}")
+    return refused
+
+
+@pytest.mark.sampled(every=48)
+@pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.parametrize(("shape", "line"), RUNS)
+def test_a_killed_run_is_one_problem_whose_advice_is_accepted(shape: str, line: str, part: int) -> None:
+    step, steps = part, part + 1
+    while step < steps:
+        with living(shape) as life:
+            # Every other kill comes in the middle of its step.
+            steps = kill(life, line, step, changes=1 if step % 2 else 99)
+            # A defragmentation leaves nothing to finish.
+            assert list(advice(life)) == [naming("Lease" if line == "defrag" else "is unfinished")]
+            assert refused_advice(life) == []
+        step += PARTS
+
+
+def kill_add_master(life: Life) -> None:
+    assert life.kill("add-master m2 m3", Moment("balancers_updated", 99)).code is None
+    life.sleep(120)
+
+
+@pytest.mark.long
+def test_faults_that_the_run_does_not_explain_are_shown() -> None:
+    with living(ONE) as life:
+        kill_add_master(life)
+        life.power_off("w1")
+        life.delete_node("w2")
+        life.cluster.machines["m1"].units.remove("kube-scheduler.service")
+        life.sleep(120)
+        problems = list(advice(life))
+        for words in (("w1", "not Ready"), ("w2", "no such Node"), ("m1", "kube-scheduler.service")):
+            assert naming(*words) in problems
+        assert refused_advice(life) == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("step", ["traffic_stopped", "kubelet_stopped"])
+def test_a_host_of_the_run_that_is_down_is_shown(step: str) -> None:
+    with living(ONE) as life:
+        life.kill("remove-node w1", Moment(step, 99))
+        life.power_off("w1")
+        life.sleep(120)
+        assert naming("scaler remove-node w1 --dead") in advice(life).values()
+
+
+@pytest.mark.long
+def test_another_machine_sees_the_run_and_how_to_release_its_lease() -> None:
+    with living(ONE) as life:
+        kill_add_master(life)
+        life.change_controller()
+        assert list(advice(life).values()) == [naming("scaler unlock --i-checked", "scaler runs resume")]
+        assert life.run("unlock --i-checked").code == 0
+        assert len(advice(life)) == 1
+        assert refused_advice(life) == []
+
+
+@pytest.mark.sampled(every=12)
+@pytest.mark.parametrize("shape", [THREE, EXTERNAL])
+@pytest.mark.parametrize(
+    "faults",
+    [
+        "off w1",
+        "off m2",
+        "off lb1",
+        "deleted w1",
+        "deleted m2",
+        "unlisted m2",
+        "unlisted m2, off m1",
+        "deleted m2, off m1",
+        "disabled m2",
+        "disabled m2, off m1",
+    ],
+)
+def test_the_advice_for_a_fault_is_accepted(shape: str, faults: str) -> None:
+    with living(shape) as life:
+        balancer = life.cluster.balancers["lb1"]
+        for fault in faults.split(", "):
+            kind, name = fault.split()
+            causes = {
+                "off": life.power_off,
+                "deleted": life.delete_node,
+                "unlisted": balancer.servers.pop,
+                "disabled": balancer.drained.add,
+            }
+            causes[kind](name)
+        life.sleep(120)
+        assert advice(life)
+        assert refused_advice(life) == []
+
+
+@pytest.mark.sampled(every=12)
+@pytest.mark.parametrize(
+    ("shape", "line", "step"),
+    [
+        (ONE, "add-master m2 m3", "member_promoted"),
+        (ONE, "add-master m2 m3", "balancers_updated"),
+        (EXTERNAL, "add-master m3", "balancers_updated"),
+        (THREE, "remove-master m3 --allow-even", "balancers_without"),
+        (THREE, "remove-master m3 --allow-even", "member_removed"),
+        (ONE, "add-node w4", "kubelet_joined"),
+        (ONE, "remove-node w1", "nodes_deleted"),
+    ],
+)
+def test_the_advice_after_an_abandoned_run_is_accepted(shape: str, line: str, step: str) -> None:
+    with living(shape) as life:
+        assert life.kill(line, Moment(step, 99)).code is None
+        life.give_up()
+        assert refused_advice(life) == []
