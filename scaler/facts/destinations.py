@@ -15,11 +15,11 @@ _FAILED = "its name servers and proxies could not be read"
 
 
 def issuers(ssh: Ssh, host: Host) -> list[str]:
-    """Return the URLs from which the API server of ``host`` loads its OIDC issuers; none if it does not run."""
+    """Return the OIDC issuers of the API server of ``host``; none if it does not run."""
     failed = "its API server's settings could not be read"
     return host_script.read(
         ssh, host, "network.destinations.read_api_server", {}, ApiServerSettings, failed=failed
-    ).issuers
+    ).issuer_names
 
 
 def read_running(ssh: Ssh, host: Host) -> HostNetwork:

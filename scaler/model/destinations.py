@@ -37,13 +37,21 @@ class ApiServerSettings(Value):
     @property
     def issuers(self) -> list[str]:
         """Return the URLs from which the API server loads its OIDC issuers."""
+        return [each.discovery_url or each.url for each in self._read_issuers()]
+
+    @property
+    def issuer_names(self) -> list[str]:
+        """Return the issuers as tokens name them."""
+        return [each.url for each in self._read_issuers()]
+
+    def _read_issuers(self) -> list[_Issuer]:
         try:
             config = _AuthenticationConfig.model_validate(yaml.safe_load(self.authentication_config) or {})
         except (yaml.YAMLError, ValueError):
             # The API server does not load such a file either.
             config = _AuthenticationConfig()
-        urls = [each.issuer.discovery_url or each.issuer.url for each in config.jwt or ()]
-        return list(filter(None, [self.oidc_issuer, *urls]))
+        issuers = [_Issuer(url=self.oidc_issuer), *(each.issuer for each in config.jwt or ())]
+        return [each for each in issuers if each.url]
 
 
 class HostNetwork(Value):

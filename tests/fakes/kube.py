@@ -55,6 +55,8 @@ class FakeKube(Kube):
     ``place_pod``             which of the uncordoned nodes gets the replacement of a pod
     ``pods_keep_status``      whether a pod that has started is left alone, which is much faster for many pods
     ``kubelet_fails``         why the API servers get no answer from a node's kubelet
+    ``unavailable``           the servers that do not reach an aggregated API, by its path
+    ``without_issuers``       the servers that have not loaded their OIDC issuers
     ``requests``, ``evicted``   the requests, and the pods that it evicted, in order
     ========================  =====================================================================================
     """
@@ -92,6 +94,8 @@ class FakeKube(Kube):
         self.kubelet_fails: Callable[[str], str] = lambda _: ""
         self.policy: Callable[[JsonObject], str] = lambda _: ""
         self.authorizes: Callable[[JsonObject], bool] = lambda _: True
+        self.unavailable: dict[str, set[str]] = {}
+        self.without_issuers: set[str] = set()
         self.evicted: list[str] = []
         self._key = new_key()
         self._guard = threading.RLock()
@@ -167,6 +171,13 @@ class FakeKube(Kube):
                     hook()
             if why := self.down or self.unreached(server):
                 raise (NoAnswerError if why == TIMEOUT else SilentServerError)(why)
+            if request.name in self.unavailable:
+                is_unavailable = server in self.unavailable[request.name]
+                return (
+                    httpx.Response(503, text="error trying to reach service")
+                    if is_unavailable
+                    else httpx.Response(200, json={})
+                )
             if resource is None and request.name.startswith("/api"):
                 eviction = "v1" if minor(self.kubernetes) >= (1, 22) else "v1beta1"
                 return httpx.Response(200, json=kube_server.discovery(request.name, self._resources(), eviction))
@@ -175,6 +186,9 @@ class FakeKube(Kube):
                 raise StatusError(*(Status(403, "Forbidden", refusal) if isinstance(refusal, str) else refusal))
             if resource is None:
                 return self._answer_path(server, request.name)
+            if request.kind == "TokenReview":
+                error = "authenticator not initialized" if server in self.without_issuers else "verify token"
+                return httpx.Response(201, json={"status": {"error": f"[invalid bearer token, oidc: {error}]"}})
             answer = self._answer(request, http)
             if isinstance(answer, httpx.Response):
                 return answer

@@ -12,7 +12,7 @@ from scaler.app.control_plane import api_clients
 from scaler.app.control_plane.endpoint import resolve_names
 from scaler.app.load_balancers.moves import left_out_hosts
 from scaler.app.status import api as status_api
-from scaler.app.status import differences, installer, masquerade, pools, versions, worker_backends
+from scaler.app.status import differences, installer, masquerade, pod_network, pools, versions, worker_backends
 from scaler.app.status import etcd as status_etcd
 from scaler.app.status import hosts as status_hosts
 from scaler.app.status import workers as status_workers
@@ -77,6 +77,7 @@ def collect(session: Session) -> Status:
     workers = status_workers.choose(cluster, clock.now())
     work |= {f"worker {host.name}": partial(status_workers.read, session, host) for host in workers}
     work["backends"] = partial(worker_backends.find_problems, session)
+    work["pod network"] = partial(pod_network.find_problems, session)
     work["returned"] = partial(returned_hosts.find, session, lost)
     end = clock.monotonic() + scaled(_CLIENTS_SECONDS)
     # The unfinished runs of other machines explain problems too.
@@ -102,6 +103,7 @@ def collect(session: Session) -> Status:
         "returned": returned,
         "findings": (
             *_backend_findings(status, results["backends"]),
+            *pod_network.findings(status, results["pod network"]),
             *masquerade.find_missing(cluster.settings, running),
         ),
     }

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.model.inventory import Host
+    from scaler.model.status import Status
 
 _REQUEST_SECONDS = 8
 
@@ -24,6 +25,15 @@ def find_problems(session: Session) -> list[Finding]:
     first = dict(_find_faults(session))
     second = dict(_find_faults(session)) if first else {}
     return [_problem(name, why) for name, why in second.items() if name in first]
+
+
+def findings(status: Status, result: list[Finding] | ScalerError) -> list[Finding]:
+    """Return the result of ``find_problems``; an API that does not answer is reported already."""
+    if not isinstance(result, ScalerError):
+        return result
+    if not status.api:
+        return []
+    return [Finding.note("part-unknown", f"cannot check whether the API servers reach pods: {result.message}")]
 
 
 def _find_faults(session: Session) -> Iterator[tuple[str, str]]:

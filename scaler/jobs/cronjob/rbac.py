@@ -85,6 +85,7 @@ def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:
     yield Grant("get list", "leases", "coordination.k8s.io", _SYSTEM)
     if isinstance(cluster, Cluster):
         yield Grant("list", "certificatesigningrequests", _CERTIFICATES)
+        yield from (grant._replace(is_required=False) for grant in _called_services())
     if action.changes or isinstance(action, VerifyNodes):
         yield from _smoke_tests(cluster.settings.verify_pods.namespace or "")
     if isinstance(action, VerifyNodes):
@@ -151,6 +152,20 @@ def _run() -> Iterator[Grant]:
     yield Grant("update", "leases", "coordination.k8s.io", lease.NAMESPACE, (lease.NAME,))
     # Journals and bootstrap tokens: their names differ in each run.
     yield Grant("create get list update patch delete", "secrets", namespace=_SYSTEM)
+
+
+def _called_services() -> Iterator[Grant]:
+    """Yield the rights to find the Services and pods that API servers call."""
+    yield Grant("list", "apiservices", "apiregistration.k8s.io")
+    yield Grant("list", "validatingwebhookconfigurations mutatingwebhookconfigurations", resources.WEBHOOKS.group)
+    yield Grant("get", "services endpoints")
+    yield Grant("list", "pods")
+
+
+def _probe_api_servers() -> Iterator[Grant]:
+    yield from _called_services()
+    yield Grant("create", "subjectaccessreviews", "authorization.k8s.io")
+    yield Grant("create", "tokenreviews", "authentication.k8s.io")
 
 
 def _api_endpoints() -> Iterator[Grant]:
@@ -225,7 +240,7 @@ def _binding(name: str, role: str) -> Iterator[Grant]:
 GRANTS: dict[Right, Callable[..., Iterable[Grant]]] = {
     "drain": lambda _: _drain(),
     "join": _join,
-    "review-access": lambda _: [Grant("create", "subjectaccessreviews", "authorization.k8s.io")],
+    "probe-api-servers": lambda _: _probe_api_servers(),
     "evict-dns": lambda _: [Grant("create", "pods/eviction", namespace=_SYSTEM)],
     "deny-removed-nodes": lambda _: _removed_nodes("get list create patch"),
     "read-api-endpoints": lambda _: [Grant("get", "endpoints", namespace="default", names=("kubernetes",))],

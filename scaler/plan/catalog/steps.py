@@ -88,7 +88,13 @@ Tag = Literal[
 ]
 # Sets of API requests that not every run makes; jobs/cronjob/rbac.py has their rules.
 Right = Literal[
-    "drain", "join", "deny-removed-nodes", "read-api-endpoints", "withdraw-api-endpoint", "evict-dns", "review-access"
+    "drain",
+    "join",
+    "deny-removed-nodes",
+    "read-api-endpoints",
+    "withdraw-api-endpoint",
+    "evict-dns",
+    "probe-api-servers",
 ]
 
 
@@ -462,7 +468,7 @@ STEPS = {
         "Reboot",
         "take out of service",
         {"disables-backend", "moves-vip"},
-        rights={"read-api-endpoints", "withdraw-api-endpoint", "review-access"},
+        rights={"read-api-endpoints", "withdraw-api-endpoint", "probe-api-servers"},
     ),
     "command_run": StepEntry("maintenance.reboot.steps.hosts:RUN_COMMAND", "Reboot", "run the command"),
     "reboot_requested": StepEntry("maintenance.reboot.steps.hosts:REQUEST_REBOOT", "Reboot", "reboot"),
@@ -543,7 +549,7 @@ STEPS = {
         "Configure",
         "configure the API server",
         {"disables-backend"},
-        rights={"withdraw-api-endpoint", "review-access"},
+        rights={"withdraw-api-endpoint", "probe-api-servers"},
     ),
     "controllers_configured": StepEntry(
         "maintenance.settings.steps.control_plane:CONFIGURE_CONTROLLERS",

@@ -73,7 +73,7 @@ def why_calls_fail(context: StepContext, host: Host) -> str:
             api_version = f"{spec['group']}/{spec['version']}"
             probes[f"the aggregated API {api_version}"] = partial(_probe_api, api_version)
     for issuer in destinations.issuers(context.ssh, host):
-        probes[f"the issuer {issuer}"] = partial(_why_not_loaded, issuer)
+        probes[f"the issuer {issuer}"] = partial(why_not_loaded, issuer)
 
     faults = _find_faults(context, host, probes, list(probes))
     for other in other_ready_masters(context, host) if faults else ():
@@ -93,7 +93,7 @@ def _probe_api(api_version: str, kube: Kube) -> str:
     return error.message if error else ""
 
 
-def _why_not_loaded(issuer: str, kube: Kube) -> str:
+def why_not_loaded(issuer: str, kube: Kube) -> str:
     """Present a token without a valid signature: a server that has loaded the issuer refuses it for that reason."""
     parts = (json.dumps({"alg": "RS256"}), json.dumps({"iss": issuer}), "scaler")
     token = ".".join(base64.urlsafe_b64encode(part.encode()).decode().rstrip("=") for part in parts)

@@ -12,6 +12,7 @@ from scaler.maintenance.reboot import facts
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from tests.fakes.control_plane import APISERVER, KEEPALIVED
 from tests.fakes.controllers import Controllers
+from tests.fakes.webhooks import POD_IP, add_webhook
 from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli, run_json, unfinished
 from tests.unit.cli.reboots import MASTERS, WORKERS, Fleet, fleet_of, kill_at
@@ -382,3 +383,19 @@ def test_the_plan_warns_of_what_would_not_start_again_and_changes_nothing(fleet_
 def test_wrong_input_is_refused(fleet_of: Fleet, argv: tuple[str, ...]) -> None:
     fleet = fleet_of()
     assert (reboot(*argv)["exit_code"], fleet.log) == (3, [])
+
+
+def test_the_api_server_of_a_rebooted_master_waits_for_its_network(fleet_of):
+    fleet = fleet_of(masters=3)
+    plane = fleet.plane
+    add_webhook(fleet.kube)
+    unreached = plane.fakes.ssh.machines["m2"].unreached
+    fleet.heard = lambda _: unreached.update({POD_IP: "No route to host"})
+    ended = reboot("m2")
+    assert ended["data"]["failed"]["m2"] == naming(POD_IP, "No route to host")
+    assert (APISERVER in plane.machines["m2"].units, plane.starts.detours) == (False, {"m2": "10.0.0.1:6443"})
+
+    unreached.clear()
+    assert reboot("m2")["exit_code"] == 0
+    assert (fleet.log, plane.starts.held, plane.starts.detours) == (["m2"], set(), {})
+    assert_unharmed(fleet)
