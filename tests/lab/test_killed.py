@@ -173,7 +173,7 @@ def seen(cluster: Cluster, request: pytest.FixtureRequest) -> Endings:
     return Endings(whole, ends, at, written)
 
 
-@pytest.mark.parametrize("step", ["master_staged", "apiserver_rehearsed", "learner_started"])
+@pytest.mark.parametrize("step", ["master_staged", "detour_begun", "apiserver_rehearsed", "learner_started"])
 def test_another_controller_rolls_add_master_back(cluster: Cluster, step: str) -> None:
     before, first, second = through(cluster, *INVERSE["add-master"]), new_controller(cluster), new_controller(cluster)
     with first.cluster.start("add-master", "m3", *first.option, "--yes", "--output", "jsonl") as process:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 pytestmark = [pytest.mark.lab, pytest.mark.rotating("release")]
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "released"
-RELEASES = ("6564a39", "4fe46c8")
+RELEASES = ("6564a39", "4fe46c8", "801aff39")
 MANIFESTS = "/etc/kubernetes/manifests"
 
 
