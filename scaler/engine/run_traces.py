@@ -30,7 +30,8 @@ def traces_of(run: Run, open_runs: Mapping[str, Sequence[Run]], followers: Seque
         aliases = {name, plan.host(name).address}
         is_leaving = plan.is_leaving(name)
         changed |= aliases
-        if name in joining or (is_leaving and _is_past_drain(name, runs)):
+        is_stopping = is_leaving or name in plan.hosts_of("reboots")
+        if name in joining or (is_stopping and _is_past_drain(name, runs)):
             absent |= aliases
         if (name in joining or is_leaving) and run.kind.group in {"masters", "etcd"}:
             members |= aliases

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 # The causes of the problems of a host that the run is changing.
 _OF_CHANGED_HOST = {"node-cordoned", "node-out-of-service", "pods-not-ready"}
-# Those of a host that has not finished joining, or has begun to leave.
+# Those of a host that has not finished joining, or has begun to leave or to reboot.
 _OF_ABSENT_HOST = {
     "api-server-down",
     "backend-down",
@@ -44,7 +44,7 @@ _OF_HALT = {
 # The problems that a run with one of these steps causes or repairs.
 _BY_STEP: Mapping[str, tuple[Tag, ...]] = {
     "backend-disabled": ("disables-backend", "restarts-api-servers", "sets-backends"),
-    "bypasses-endpoint": ("moves-kubeconfigs",),
+    "bypasses-endpoint": ("moves-kubeconfigs", "reboots"),
     "cni-etcd-list-differs": ("restarts-cni",),
     "dns-behind": ("upgrades-node",),
     "labels-differ": ("sets-marks",),

@@ -9,8 +9,8 @@ from scaler.app import addresses, networks, preflight, returned_hosts
 from scaler.app.control_plane import balancer_checks, etcd_watch, parity, promotion
 from scaler.app.control_plane.down_hosts import with_down_host_hints
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
+from scaler.app.inventory.refusals import must_be_possible
 from scaler.app.joining.rejoins import RejoinFinder
-from scaler.app.refusals import must_be_possible
 from scaler.app.workers import lost_names as reused_names
 from scaler.app.workers.add import check_version_skew
 from scaler.errors import GuardError, PreflightError, UnreachableError

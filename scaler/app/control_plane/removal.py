@@ -9,6 +9,7 @@ from scaler.app import addresses, networks
 from scaler.app.control_plane import addition, api_clients, balancer_checks, endpoint, etcd_watch
 from scaler.app.control_plane.down_hosts import with_down_host_hints
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
+from scaler.app.inventory.refusals import must_be_possible
 from scaler.app.leaving_hosts import (
     must_be_lost,
     must_be_same,
@@ -16,7 +17,6 @@ from scaler.app.leaving_hosts import (
     running_host_hint,
     with_host_hints,
 )
-from scaler.app.refusals import must_be_possible
 from scaler.app.status import etcd as status_etcd
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain

@@ -16,7 +16,7 @@ from scaler.app.control_plane import (
     route_repair,
 )
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
-from scaler.app.refusals import must_be_possible
+from scaler.app.inventory.refusals import must_be_possible
 from scaler.errors import PreflightError
 from scaler.plan import membership as rows
 from scaler.plan.catalog.changes import ADD_COMMANDS

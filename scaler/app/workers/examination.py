@@ -6,9 +6,9 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import networks, preflight
+from scaler.app.inventory.refusals import must_be_possible
 from scaler.app.joining.rejoins import RejoinFinder
 from scaler.app.networks import NetworkSnapshot
-from scaler.app.refusals import must_be_possible
 from scaler.drivers import power
 from scaler.errors import UnreachableError
 from scaler.gateways.kube import kubeconfig

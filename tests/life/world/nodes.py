@@ -63,6 +63,8 @@ class Nodes:
         if name not in self.kubelets or KUBELET not in cluster.machines[name].units:
             return False
         server = cluster.machines[name].kubeconfigs["kubelet"][1].removeprefix("https://")
+        if server.removesuffix(":6443") == cluster.machines[name].host.address:
+            server = cluster.starts.detours.get(name, server)
         return self.kubelets[name].has_certificates and bool(cluster._masters_behind(server))
 
     def install(self, name: str, pod_cidr: str, bootstrap_kubeconfig: str) -> None:

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from scaler.adopt import recheck
-from scaler.app import refusals
+from scaler.app.inventory import refusals
 from scaler.app.session import opened
 from scaler.errors import PreflightError
 from scaler.gateways import inventory
