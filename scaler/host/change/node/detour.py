@@ -8,15 +8,15 @@ import re
 from typing import Dict, List
 
 from scaler.host.change import files, units
+from scaler.host.change.api_start import start_relay, stop_relay
 from scaler.host.change.renewal import change_files
 from scaler.host.common import RECORDS, Json
-from scaler.host.programs import exit_on, run, systemctl
+from scaler.host.programs import exit_on, systemctl
 from scaler.host.read.certificates import follow_files, read_services
 from scaler.host.read.components import unit_files
 from scaler.host.read.records import load
 
 RECORD = "detour"
-RELAY = "scaler-api-relay"
 _CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _SETTING = r"""(?:\bserver"?:\s*|--master[= ]+)["']?"""
 
@@ -28,7 +28,7 @@ def begin(own_server: str, other_server: str, loopback: str, records: str = RECO
     """
     _restore_files(records)
     if loopback:
-        _start_relay(loopback, other_server)
+        start_relay(loopback, other_server)
     setting = re.compile(r"(%s)(https://%s)\b" % (_SETTING, own_server), re.IGNORECASE)
     record: Json = {"version": 1, "own": {}, "server": "https://" + other_server, "originals": {}, "units": {}}
     services, paths, _ = read_services(None)
@@ -87,15 +87,3 @@ def _restart(unit_by_name: Dict[str, str]) -> None:
     systemctl("daemon-reload")
     for name, unit in unit_by_name.items():
         exit_on(units.restart(name, unit)["error"])
-
-
-def _start_relay(address: str, server: str) -> None:
-    """Forward ``address`` to ``server``. If the API server has the address already, no relay starts or is needed."""
-    stop_relay()
-    listen = "--socket-property=ListenStream=" + address
-    run(["systemd-run", "--collect", "--unit=" + RELAY, listen, "/lib/systemd/systemd-socket-proxyd", server])
-
-
-def stop_relay() -> None:
-    """Free the API server's port."""
-    systemctl("stop", RELAY + ".socket", RELAY + ".service")

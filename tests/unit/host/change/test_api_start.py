@@ -37,7 +37,7 @@ def test_the_test_adds_one_flag_and_only_its_api_server_is_killed(tmp_path, call
 
 
 def waiting(tmp_path):
-    command = parse_unit((tmp_path / "etc/hold.conf").read_text()).value("ExecStartPre")
+    command = parse_unit((tmp_path / "etc/hold.conf").read_text()).values("ExecStartPre")[0]
     return subprocess.Popen(shlex.split(command.lstrip("-+")))
 
 
@@ -65,3 +65,18 @@ def test_an_api_server_that_the_kubelet_waits_for_is_not_held(tmp_path, monkeypa
     monkeypatch.setattr(api_start, "properties", lambda *_: {"Before": "multi-user.target kubelet.service"})
     api_start.hold(60)
     assert not (tmp_path / "etc").exists()
+
+
+@pytest.mark.parametrize(
+    ("job", "state", "held", "relays"),
+    [("", "inactive", False, True), ("7", "activating", True, True), ("7", "inactive", False, False)],
+)
+@pytest.mark.usefixtures("calls")
+def test_no_relay_takes_the_port_of_an_api_server_that_starts(monkeypatch, job, state, held, relays):
+    started = []
+    monkeypatch.setattr(api_start, "run", started.append)
+    if held:
+        api_start.hold(60)
+    monkeypatch.setattr(api_start, "properties", lambda *_: {"Job": job, "ActiveState": state})
+    api_start.start_relay("127.0.0.1:6443", "10.0.0.1:6443")
+    assert bool(started) == relays

@@ -28,6 +28,7 @@ class Node:
         monkeypatch.setattr(detour, "read_services", self._read_services)
         monkeypatch.setattr(detour, "unit_files", lambda _: [])
         monkeypatch.setattr(detour, "systemctl", lambda *_: None)
+        monkeypatch.setattr(detour, "stop_relay", lambda: None)
         monkeypatch.setattr(units, "restart", self._restart)
 
     def add(self, service, name, text=None):
