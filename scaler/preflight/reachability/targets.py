@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from ipaddress import ip_address, ip_network
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlsplit
 
 from scaler.host.image_names import split_image
@@ -33,7 +33,7 @@ _NAME = re.compile(r"(?=.{1,253}$)[\w-]{1,63}(\.[\w-]{1,63})*", re.ASCII)
 _PRIVATE_DOMAINS = ("test", "local", "localdomain", "internal", "intranet", "lan", "corp", "home", "home.arpa")
 _MIRROR_SETTINGS = re.compile(r"""mirrors\.["']([^"']+)["']\]\s*endpoint\s*=\s*\[([^\]]*)""")
 _DOCKER_MIRRORS = re.compile(r'"registry-mirrors"\s*:\s*\[([^\]]*)')
-_URL = re.compile(r"""https?://[^\s"'/\]]+""")
+_URL = re.compile(r"https?://(?:\[[\da-fA-F:]+\]|[\w.-]+)(?::\d+)?")
 # Debian gives a host's own name this address.
 _OWN_NAME_ADDRESS = "127.0.1.1"
 _MAX_NAMES = 20
@@ -102,7 +102,7 @@ def needs_node(cluster: Cluster, addresses: Iterable[str]) -> bool:
 def _registries(new: Joining, running: HostNetwork) -> Iterator[Destination]:
     """Yield all mirrors, and the registries in use that have none."""
     settings = new.cluster.settings
-    variables = new.cluster.variables_of(new.host, master=new.becomes != "workers")
+    variables: dict[str, Any] = new.cluster.variables_of(new.host, master=new.becomes != "workers")
     runtime = "dockerd" if new.model and new.model.path_of("dockerd") and "dockerd" in running.proxies else "containerd"
     images = {*new.names.images} if new.model else {*new.names.images, settings.pause_image, settings.verify_image}
     imported = imported_images.among(settings.images)
@@ -115,7 +115,7 @@ def _registries(new: Joining, running: HostNetwork) -> Iterator[Destination]:
         used |= variables.get("registries", {}).keys()
     urls = {url: registry for registry, of_registry in mirrors.items() for url in of_registry}
     yield from (Destination(url, f"a mirror of {registry}", runtime) for url, registry in urls.items())
-    for registry in sorted(used - {urlsplit(url).netloc for url in urls}):
+    for registry in sorted(used - {url.split("/")[2] for url in urls}):
         if not any(map(mirrors.get, (registry, "_default", "*"))):
             yield Destination(f"https://{server_of(registry)}", "a registry", runtime)
 
@@ -164,7 +164,8 @@ def planned_proxies(new: Joining, running: HostNetwork) -> dict[str, dict[str, s
 
 def planned_address(new: Joining, running: HostNetwork, name: str) -> str:
     """Return the address that the join itself gives ``name`` in /etc/hosts of the new host; empty if there is none."""
-    if not new.copies_running_host or name in entry_lines.addresses_by_name(new.network.hosts):
+    gets_lines = new.copies_running_host and new.becomes != "etcd"
+    if not gets_lines or name in entry_lines.addresses_by_name(new.network.hosts):
         return ""
     listed = entry_lines.addresses_by_name(new.model.hosts if new.model else running.hosts).get(name, set())
     known = new.cluster.hosts().get(name)

@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
+from scaler.app.joining.reachability import Comparisons
 from scaler.model.coredns import NO_DNS_LABEL
+from scaler.model.destinations import ClusterNames
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.coredns import FakeCoreDns
 from tests.fakes.site_network import SITE_SERVER, FakeSiteNetwork
@@ -220,3 +222,12 @@ def test_only_the_servers_of_the_corefile_count_if_it_names_no_file(build: Build
     assert naming(NO_DNS_LABEL) not in run_json("add-node", "m2", "--plan")["data"]["plan"]["warnings"]
     site.network.blocked["m2"].add(SITE_SERVER)
     assert refusal() == naming(f"{SITE_SERVER}:53")
+
+
+def test_a_member_of_etcd_needs_the_names_of_its_peers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    plane = opened(FakeControlPlane(tmp_path, "e4", etcd=3), monkeypatch, tmp_path)
+    monkeypatch.setattr(Comparisons, "_read_cluster", lambda _: ClusterNames(etcd=frozenset([f"{URL}:2380"])))
+    FakeSiteNetwork(plane.fakes.ssh).add_line(LINE, "e1")
+    assert refusal("add-etcd e4 --allow-even") == naming("e4", "e1", LINE)
+    steps = run_json("add-etcd", "e4", "--allow-even", "--prepare", "--plan")["data"]["plan"]["steps"]
+    assert steps[0]["preparations"]["e4"]["hosts"] == [LINE]

@@ -166,7 +166,9 @@ def test_a_fault_is_found_by_its_check_with_its_reason(check: str, fault: dict[s
 def test_every_check_has_a_fault_that_it_finds() -> None:
     names = [check.name for checks in find_modules("scaler.preflight", "CHECKS").values() for check in checks]
     only_warning = {"fapolicyd", "networkd", "running_nodes"}
-    assert sorted(names) == sorted({check for check, _, _ in FAULTS} | only_warning)
+    # These need a running host; tests/unit/cli/test_new_host_reaches.py has their faults.
+    comparing = {"destinations", "dns_answers"}
+    assert sorted(names) == sorted({check for check, _, _ in FAULTS} | only_warning | comparing)
 
 
 @pytest.mark.parametrize(("offset", "warnings"), [(0.5, 0), (0.7, 1), (1.9, 1), (2.0, 1)])

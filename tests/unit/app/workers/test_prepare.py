@@ -10,7 +10,10 @@ from typer.testing import CliRunner
 
 from scaler.cli.main import app
 from scaler.gateways.ssh import SshResult
+from scaler.model.coredns import NO_DNS_LABEL
 from scaler.steps.workers.prepare_hosts import PREPARE_HOSTS
+from tests.fakes.coredns import FakeCoreDns
+from tests.fakes.site_network import FakeSiteNetwork
 from tests.fakes.ssh import request_of
 from tests.messages import naming
 from tests.unit.app.workers.powered import Site, killed, scaler, site, steps  # noqa: F401
@@ -136,3 +139,17 @@ def test_rocky_10_gets_its_kernel_modules_or_a_way_to_them(site: Site, *, in_rep
         assert data["added"] == ["s1"]
     else:
         assert data["failed"] == {"s1": naming("No match", "kernel-modules-extra && reboot")}
+
+
+@pytest.mark.long
+def test_a_host_that_was_off_is_compared_after_its_boot(site: Site) -> None:  # noqa: F811
+    fakes = site.live.fakes
+    FakeCoreDns(fakes.kube, "m1", "m1")
+    fakes.kube.add_pod("shop", "m1", containers=[{"name": "shop", "image": "registry.test/shop"}])
+    network = FakeSiteNetwork(fakes.ssh)
+    network.add_line("10.0.9.1 registry.test", "n1", "w1")
+    network.zones["10.0.9.54"], network.name_servers["s2"] = {}, ["10.0.9.54"]
+    assert scaler("add-node s3 --yes")[1]["failed"] == {"s3": naming("10.0.9.1 registry.test")}
+    assert scaler("add-node s2 --prepare --yes")[0] == 0
+    assert "10.0.9.1 registry.test" in network.etc_hosts("s2")
+    assert NO_DNS_LABEL in fakes.kube.of("Node")["s2"]["metadata"]["labels"]
