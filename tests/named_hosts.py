@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 _READS = re.compile(
     r"(cat|date|ls|test|true|journalctl|systemctl (show|cat)|ip -o address show)\b.*"
     r"|\S+ - ([\w.]+\.read\w*|https\.send|running\.commands|boot\.current)"
+    r"|\S+ - network\.(connections\.probe|name_servers\.query)"
     r"|\S+ -c .*AF_UNIX.* show stat \S+|\S+ -c .*IP_ADD_MEMBERSHIP.*|sh -c test .*getsebool.*",
     re.DOTALL,
 )
