@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 class RemovalRecord(Value):
     """From which cluster scaler has removed which machine, and when by the host's clock."""
 
+    version: Literal[1]
     cluster_uid: str | None
     machine_id: str
     at: float

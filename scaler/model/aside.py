@@ -11,12 +11,14 @@ DIRECTORY = "/var/lib/scaler/aside"
 class Aside(Value):
     """The ``paths`` to move aside, the ``units`` to stop and disable, and the ``routes`` to remove.
 
+    ``rule_deletions`` are the commands that delete stale NAT rules.
     ``is_requested`` means that the user has passed --prepare; otherwise scaler has removed the host itself.
     """
 
     paths: tuple[str, ...] = ()
     units: tuple[str, ...] = ()
     routes: tuple[str, ...] = ()
+    rule_deletions: tuple[tuple[str, ...], ...] = ()
     is_requested: bool = False
 
     @property
@@ -26,7 +28,9 @@ class Aside(Value):
         if self.units:
             actions.append(f"stop and disable {', '.join(self.units)}")
         if self.paths:
-            actions.append(f"move {', '.join(self.paths)} to {DIRECTORY}")
+            actions.append(f"move {', '.join(self.paths)} aside (listed in {DIRECTORY})")
         if self.routes:
             actions.append(f"remove the routes to {', '.join(self.routes)}")
+        if self.rule_deletions:
+            actions.append("delete the NAT rules of its former node")
         return actions

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.model import versions
 from scaler.model.findings import Finding
@@ -13,7 +13,7 @@ from scaler.model.iptables import within
 from scaler.preflight import Check, NewHost, firewall
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from scaler.model.nftables import Rule, Table
 
@@ -27,23 +27,46 @@ _CLEANS_UP = "1.29"
 _SHOWN = 3
 
 
+class _Stale(NamedTuple):
+    """Rules in one place, with the ``commands`` that delete them; ``is_of_cluster`` unless one is the site's own."""
+
+    where: str
+    chains: list[str]
+    commands: Sequence[tuple[str, ...]]
+    is_of_cluster: bool
+
+
 def _check(subject: NewHost) -> Iterator[Finding]:
-    found = subject.facts.firewall
     if subject.ours:
         return
+    for stale in _find(subject):
+        names = ", ".join(list(dict.fromkeys(stale.chains))[:_SHOWN])
+        message = f"{stale.where} has NAT rules of an earlier cluster in {names}, which would misdirect connections"
+        yield Finding.unmet("stale-nat-rules", message, fix=" && ".join(map(shlex.join, stale.commands)))
+
+
+def of_former_node(subject: NewHost) -> tuple[tuple[str, ...], ...]:
+    """Return the commands that delete all stale rules; none if the site has written one of the rules."""
+    found = list(_find(subject)) if subject.is_node else []
+    if not all(stale.is_of_cluster for stale in found):
+        return ()
+    return tuple(command for stale in found for command in stale.commands)
+
+
+def _find(subject: NewHost) -> Iterator[_Stale]:
+    found = subject.facts.firewall
     for program, text in found.nat.items():
         rules = list(dict.fromkeys(_NatTable(subject, program, text).stale_rules()))
-        commands = [shlex.join([program, "-w", "-t", "nat", "-D", *_words(rule)]) for rule in rules]
+        commands = [(program, "-w", "-t", "nat", "-D", *_words(rule)) for rule in rules]
+        is_of_cluster = all(_names_cluster(_chain_of(rule), _option(rule, "-[jg]")) for rule in rules)
         if rules:
-            yield _refusal(program, [_chain_of(rule) for rule in rules], commands)
+            yield _Stale(program, [_chain_of(rule) for rule in rules], commands, is_of_cluster)
     for table in found.nftables.get("nftables", ()):
         yield from _native(subject, table)
 
 
-def _refusal(where: str, chains: list[str], commands: list[str]) -> Finding:
-    names = ", ".join(list(dict.fromkeys(chains))[:_SHOWN])
-    message = f"{where} has NAT rules of an earlier cluster in {names}, which would misdirect connections"
-    return Finding.unmet("stale-nat-rules", message, fix=" && ".join(commands))
+def _names_cluster(*names: str) -> bool:
+    return any(map(_OF_CLUSTERS.fullmatch, names))
 
 
 def _has_running_container(subject: NewHost, comment: str) -> bool:
@@ -125,22 +148,24 @@ def _option(rule: str, name: str) -> str:
     return values[-1] if values else ""
 
 
-def _native(subject: NewHost, table: Table) -> Iterator[Finding]:
+def _native(subject: NewHost, table: Table) -> Iterator[_Stale]:
     if not any(chain.hook for chain in table.chains.values()):
         return
     stale = [
         (name, rule)
         for name, chain in table.chains.items()
         for rule in chain.rules
-        if _is_stale(subject, rule, is_of_cluster=any(map(_OF_CLUSTERS.fullmatch, (table.name, name))))
+        if _is_stale(subject, rule, is_of_cluster=_names_cluster(table.name, name))
     ]
     if not stale:
         return
     if table.name != "kube-proxy":
-        commands = [shlex.join(["nft", f"delete rule {table} {name} handle {rule.handle}"]) for name, rule in stale]
-        yield _refusal("nftables", [f"chain {table} {name}" for name, _ in stale], commands)
+        commands = [("nft", f"delete rule {table} {name} handle {rule.handle}") for name, rule in stale]
+        is_of_cluster = all(_names_cluster(table.name, name) for name, _ in stale)
+        yield _Stale("nftables", [f"chain {table} {name}" for name, _ in stale], commands, is_of_cluster)
     elif not _proxy_replaces(subject, native=True):
-        yield _refusal("nftables", [f"table {table}"], [f"nft delete table {table}"])
+        command = ("nft", "delete", "table", *str(table).split())
+        yield _Stale("nftables", [f"table {table}"], [command], is_of_cluster=True)
 
 
 def _is_stale(subject: NewHost, rule: Rule, *, is_of_cluster: bool) -> bool:

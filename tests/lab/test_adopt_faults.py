@@ -190,7 +190,8 @@ def test_a_removed_old_worker_has_no_access_and_a_failed_return_restores_its_fil
 
 def test_a_removed_old_worker_returns_again_and_again(cluster: Foreign) -> None:
     assert cluster.does("add-node", "n2", "--yes")["added"] == ["n2"]
-    assert "failSwapOn" in cluster.shell("n2", f"cat /var/lib/scaler/aside/*{CONFIG}")
     cluster.does("remove-node", "n2", "--yes")
+    # The kubelet's directory is a mount point.
+    assert "failSwapOn" in cluster.shell("n2", f"cat /var/lib/kubelet/.scaler-aside/*{CONFIG}")
     assert cluster.does("add-node", "n2", "--yes")["added"] == ["n2"]
     cluster.start_pod_and_resolve("n2")

@@ -21,7 +21,7 @@ from scaler.migrations import removals
 from scaler.model.aside import Aside
 from scaler.model.findings import Finding
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.preflight import HostFinding, leftovers, routes
+from scaler.preflight import HostFinding, leftovers, nat_rules, routes
 from scaler.steps import host_identity
 
 if TYPE_CHECKING:
@@ -67,7 +67,9 @@ def _examine_foreign(session: Session, new: NewHost) -> list[HostFinding]:
     aside = _plan_aside(session, new, balancer, was_removed=was_removed)
     # A load balancer of the model is reconfigured by the join.
     frees_port = balancer is not None and balancer.unit in {*aside.units, *(new.model.units if new.model else ())}
-    findings = preflight.examine(_after(new, aside, frees_port=frees_port), prepare=session.may_prepare)
+    cleared = _after(new, aside, frees_port=frees_port)
+    needless_checks = ["nat_rules"] if aside.rule_deletions else []
+    findings = preflight.examine(cleared, prepare=session.may_prepare, without=needless_checks)
     if aside.actions:
         message = f"it has an earlier installation: {'; '.join(aside.actions)}; a rollback restores files and services"
         impact = preflight.on_host(new.host.name, _CHECK, Finding.impact("moved-aside", message))
@@ -124,19 +126,20 @@ def _plan_aside(session: Session, new: NewHost, balancer: LocalBalancer | None, 
     return Aside(
         paths=paths,
         units=earlier_installation.active_units(session.ssh, new.host, services),
-        # The removal has deleted these routes, and a service of the installation has added them again.
+        # A removal deletes these too, but a service of the installation or a reboot can bring them back.
         routes=routes.of_former_node(new) if was_removed else (),
+        rule_deletions=nat_rules.of_former_node(new) if was_removed else (),
         is_requested=not was_removed,
     )
 
 
 def _blocking_drop_ins(new: NewHost) -> list[str]:
-    """Return the drop-ins in /etc that would change the command of a new component, or make it need other files."""
+    """Return the drop-ins in /etc that would replace the command of a new component."""
     installed = new.model.files if new.model else {}
     paths = []
     for unit in new.facts.units:
         if unit.name.removesuffix(".service") in COMPONENTS:
-            blocking = [each.path for each in unit.drop_ins if "ExecStart" in each.keys or each.missing]
+            blocking = [each.path for each in unit.drop_ins if "ExecStart" in each.keys]
             paths += [path for path in blocking if is_below(path, [f"/etc/systemd/system/{unit.name}.d"])]
     return [path for path in paths if path not in installed]
 

@@ -60,11 +60,9 @@ class MoveAside(FixedDescription):
 
 
 def _move(context: StepContext, host: Host, aside: Aside) -> None:
-    request = {"run": context.run, **aside.model_dump(include={"paths", "units", "routes"})}
+    request = {"run": context.run, **aside.model_dump(exclude={"is_requested"})}
     failed = "its earlier installation cannot be moved aside"
     host_script.must_change(context.ssh, host, "node.aside.move", request, failed=failed, timeout=_SECONDS)
-    message = f"{DIRECTORY}/{context.run}.json lists the files that were moved aside"
-    context.warn(Finding.note("files-aside", message, subject=host.name))
 
 
 def record_removal(context: StepContext, host: Host) -> None:

@@ -74,7 +74,7 @@ def test_a_removed_host_returns_unasked_also_from_another_controller(
     plane: WholeCluster, removed: ForeignHost, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: tuple[str, ...]
 ) -> None:
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "other"))
-    assert "move /etc/kubernetes, /etc/systemd/system/kubelet.service to" in run(*command)
+    assert "move /etc/kubernetes, /etc/systemd/system/kubelet.service aside" in run(*command)
     assert ("w4" in plane.kube.of("Node"), removed.tree()) == (True, {})
 
 
@@ -153,7 +153,20 @@ def test_routes_and_drop_ins_of_the_former_node_are_no_obstacle(plane: WholeClus
     removed.facts["routes"] = ["default", "10.244.3.0/24"]
     removed.stand_in("ip")
     plane.fakes.ssh.programs.insert(0, lambda _host, argv, _: SshResult(0, "", "") if argv[0] == "ip" else None)
-    assert f"{path} to /var/lib/scaler/aside; remove the routes to 10.244.3.0/24" in run("add-node", "w4")
+    assert f"{path} aside (listed in /var/lib/scaler/aside); remove the routes to 10.244.3.0/24" in run(
+        "add-node", "w4"
+    )
+
+
+@pytest.mark.parametrize(("chain", "code"), [("CNI-HOSTPORT-DNAT", 0), ("PREROUTING", 4)])
+def test_nat_rules_of_the_former_node_are_deleted_but_none_of_the_site(
+    removed: ForeignHost, chain: str, code: int
+) -> None:
+    rule = f"{chain} -p tcp --dport 80 -j DNAT --to-destination 10.244.3.2:80"
+    removed.facts["firewall"] = {"nat": {"iptables": f"-A {rule}\n"}}
+    removed.stand_in("iptables")
+    run("add-node", "w4", code=code)
+    assert (f"-w -t nat -D {rule}" in removed.calls()) is (code == 0)
 
 
 @pytest.mark.parametrize("end", ["failure", "rollback", "failed resume"])

@@ -26,7 +26,7 @@ RUNTIME = "containerd.service"
 
 def record_removal(cluster_uid: str, machine_id: str) -> None:
     """Record that scaler has removed this machine from a cluster, and left another installer's files."""
-    files.write_record(REMOVAL, {"cluster_uid": cluster_uid, "machine_id": machine_id, "at": time.time()})
+    files.write_record(REMOVAL, {"version": 1, "cluster_uid": cluster_uid, "machine_id": machine_id, "at": time.time()})
 
 
 def _record_path(run: str) -> str:
@@ -35,7 +35,8 @@ def _record_path(run: str) -> str:
 
 def _read_record(run: str) -> Json:
     """Return the ``moves`` of a run as targets by source, and the former state of its ``units``."""
-    return {"moves": {}, "units": {}, **json.loads(read_text(_record_path(run)) or "{}")}
+    stored = json.loads(read_text(_record_path(run)) or "{}")
+    return {"version": 1, "moves": {}, "units": {}, "deleted_rules": [], **stored}
 
 
 def _mount_points() -> List[str]:
@@ -85,8 +86,21 @@ def _rename(source: str, target: str) -> None:
     disk.flush_parent(source)
 
 
-def move(run: str, paths: List[str], units: List[str], routes: List[str]) -> None:
-    """Stop and disable ``units``, move ``paths`` aside under the name of the ``run``, and remove ``routes``."""
+def _clean_network(run: str, routes: List[str], rule_deletions: List[List[str]]) -> None:
+    for route in routes:
+        family = "-%d" % ipaddress.ip_network(route).version
+        run_checked("ip", family, "route", "flush", "table", "all", "exact", route)
+    record = _read_record(run)
+    for command in rule_deletions:
+        # A rule can be deleted only once.
+        if command not in record["deleted_rules"]:
+            run_checked(*command)
+            record["deleted_rules"].append(command)
+            files.write_record(_record_path(run), record)
+
+
+def move(run: str, paths: List[str], units: List[str], routes: List[str], rule_deletions: List[List[str]]) -> None:
+    """Disable ``units``, move ``paths`` aside under the name of the ``run``, and remove routes and NAT rules."""
     processes = running()
     if processes:
         exit_on("it runs " + ", ".join(processes))
@@ -103,9 +117,7 @@ def move(run: str, paths: List[str], units: List[str], routes: List[str]) -> Non
     for source, target in record["moves"].items():
         if os.path.lexists(source) and not os.path.lexists(target):
             _rename(source, target)
-    for route in routes:
-        family = "-%d" % ipaddress.ip_network(route).version
-        run_checked("ip", family, "route", "flush", "table", "all", "exact", route)
+    _clean_network(run, routes, rule_deletions)
     systemctl("daemon-reload")
     # containerd still lists the sandboxes that a removal has deleted. Its other containers outlast a restart.
     if is_active(RUNTIME):

@@ -34,7 +34,8 @@ def host(tmp_path: Path) -> IdleHost:
 
 def move(host: IdleHost, *paths: str, **more: Any) -> None:
     absolute = [str(host.root / path) for path in paths or ("etc/kubernetes", UNIT)]
-    host.change("node.aside.move", **{"run": "r1", "paths": absolute, "units": [], "routes": [], **more})
+    request = {"run": "r1", "paths": absolute, "units": [], "routes": [], "rule_deletions": []}
+    host.change("node.aside.move", **request | more)
 
 
 def test_files_are_kept_for_root_alone_and_return_as_they_were(host: IdleHost) -> None:
@@ -111,6 +112,13 @@ def test_services_stop_and_get_their_state_back(host: IdleHost) -> None:
     host.calls()
     host.change("node.aside.restore", run="r1")
     assert host.calls() == ["daemon-reload", "enable kube-lb.service", "start kube-lb.service"]
+
+
+def test_a_repeated_move_deletes_a_rule_once(host: IdleHost) -> None:
+    host.stand_in("iptables")
+    for _ in range(2):
+        move(host, rule_deletions=[["iptables", "-D", "OUTPUT"]])
+    assert host.calls().count("-D OUTPUT") == 1
 
 
 def test_a_file_of_a_later_installation_is_not_replaced(host: IdleHost) -> None:
