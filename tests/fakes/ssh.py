@@ -141,7 +141,11 @@ class FakeSsh:
             case [_, "-", "units.start"]:
                 machine.running |= set(request_of(stdin)["units"])
                 return returned()
-            case [_, "-", "node.joining.flush"]:
+            case [_, "-", "node.earlier.read"]:
+                return returned(running=[], written_at=1, removal=None)
+            case [_, "-", "node.aside.restore"]:
+                return returned(stay=[])
+            case [_, "-", "node.joining.flush" | "node.aside.record_removal"]:
                 return returned()
             case [_, "-", "node.pods.terminate"]:
                 return returned(ended=list(request_of(stdin)["signals"]))
