@@ -61,8 +61,8 @@ def test_a_worker_joins_after_the_commands_of_its_refusal(hosts: Cluster) -> Non
     hosts.hosts["n1"].exec(["sh", "-ec", RULES])
     done = hosts.scaler("add-node", "n1", "--plan", "--cluster", NAME, "--output", "json")
     findings = [each for each in json.loads(done.out)["findings"] if each["kind"] == "unmet"]
-    codes = {"stale-nat-rules", "port-closed", "forwarding-dropped", "nftables-incompatible"}
-    assert (done.status, {each["code"] for each in findings}) == (4, codes)
+    causes = {"stale-nat-rules", "port-closed", "forwarding-dropped", "nftables-incompatible"}
+    assert (done.status, {each["cause"] for each in findings}) == (4, causes)
     for finding in findings:
         hosts.hosts["n1"].exec(["sh", "-ec", finding["fix"]])
     does(hosts, "add-node", "n1")
