@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import shlex
+from ipaddress import ip_network
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from scaler.model.findings import Finding, FindingKind
-from scaler.model.iptables import IPIP, TCP, UDP, Packet
+from scaler.model.iptables import IPIP, TCP, UDP, Packet, within
 from scaler.model.nftables import Table, dropping_chains, family_of
 from scaler.preflight import Check, NewHost, firewall
 
@@ -90,7 +91,10 @@ def _to_host(subject: NewHost, port: str, clients: Sequence[str]) -> Iterator[_T
     if link is None or not others:
         return
     number, _, name = port.partition("/")
-    sources = f"{family} saddr {{ {', '.join(others)} }}"
+    # A host may connect from another address in the subnet than its own.
+    subnet = str(ip_network(subject.facts.with_prefix(address), strict=False))
+    admitted = dict.fromkeys(subnet if within(each, subnet) else each for each in others)
+    sources = f"{family} saddr {{ {', '.join(admitted)} }}"
     if name:
         packets = [Packet(each, address, link.name, int(number), TCP if name == "tcp" else UDP) for each in others]
         yield _Traffic(f"connections to port {port}", "input", packets, [f"{sources} {name} dport {number}"])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import tomllib
@@ -13,12 +14,14 @@ import pytest
 
 from scaler.gateways.local.places import cache_dir
 from scaler.gateways.local.process import run
+from scaler.gateways.ssh import host_script
 from scaler.host.common import Process
 from scaler.host.read import adopt, services
 from scaler.lab.components.store import architecture_here
 from scaler.lab.images import TarEntry, docker_archive
 from scaler.lab.tools import within
-from scaler.preflight import probe
+from scaler.model.facts import ContainerdFacts
+from scaler.preflight import HostFinding, containerd_data, examine, probe
 from tests.node_settings import CRI, IMAGES, RUNTIME, VERSION_2, VERSION_3, cluster_with, files_of
 from tests.servers.registry import (
     LOGIN,
@@ -31,6 +34,10 @@ from tests.servers.registry import (
     debian_program,
     serving,
 )
+from tests.unit.examples import N1, cluster, settings
+from tests.unit.host.sandbox import Sandbox
+from tests.unit.install.reference.workers import model_of, worker
+from tests.unit.preflight.subjects import subject
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -161,3 +168,104 @@ def test_preflight_uses_the_ca_and_the_login(
     cluster = cluster_with(tmp_path, pools={"gpu": {"registries": {server: access}}})
     request = probe.request(cluster, cluster.standby[0], "workers", b"", [], None, [])
     assert services.pull(f"{server}/{REPOSITORY}:1", {}, {}, request["registries"])["status"] == status
+
+
+UNIT = "/etc/systemd/system/containerd.service"
+FROM_STORE = cluster(settings=settings(runtime_source="store", containerd_version="1.7.24", runc_version="1.2.4"))
+
+
+class Host(Sandbox):
+    """A host whose unit starts containerd with its own file; its root has an image."""
+
+    def __init__(self, root: Path, program: Path) -> None:
+        super().__init__(root)
+        self.data, self.program = str(root / "data"), program
+        self.write("data/io.containerd.content.v1.content/blobs/sha256/0")
+
+    def configure(self, text: str, flags: str = "") -> None:
+        config = self.write("config.toml", text)
+        (self.root / "bin/containerd").unlink(missing_ok=True)
+        (self.root / "bin/containerd").symlink_to(self.program)
+        self.stand_in("systemctl", f"*) echo 'ExecStart={{ argv[]=containerd -c {config} {flags} ; pid=0 }}';;")
+
+    def refusals(self, config: dict[str, Any] | None = None, **changes: Any) -> list[HostFinding]:
+        host = N1.model_copy(update={"variables": {"containerd_config": config or {}}})
+        request = containerd_data.request(host.variables, changes.get("model"))
+        found = host_script.read(self.ssh, host, "node.containerd.read", request, ContainerdFacts, failed="failed")
+        findings = examine(subject(host=host, containerd_in_place=found, **{"cluster": FROM_STORE, **changes}))
+        return [each for each in findings if each.check == "containerd"]
+
+    def follow(self) -> dict[str, Any]:
+        """Return the setting that the only refusal names."""
+        (refusal,) = self.refusals()
+        return dict(json.loads(refusal.fix.partition("containerd_config: ")[2]))
+
+
+@pytest.fixture
+def host(tmp_path: Path, containerd: Containerd) -> Host:
+    return Host(tmp_path, containerd.program)
+
+
+@pytest.mark.parametrize("way", ["file", "import", "flag"])
+def test_another_root_is_refused_until_the_inventory_has_it(host: Host, way: str) -> None:
+    root = f'root = "{host.data}"'
+    host.write("site/root.toml", f"version = 2\n{root}")
+    text = {"file": root, "import": f'imports = ["{host.root}/site/*.toml"]', "flag": ""}[way]
+    host.configure(f"version = 2\n{text}", f"--root={host.data}" * (way == "flag"))
+    assert "containerd_config.root" in host.refusals()[0].fix
+    assert host.refusals(host.follow()) == []
+    assert host.refusals({"imports": [f"{host.root}/site/*.toml"]}) == []
+    assert host.refusals(receipt={"node": "n1", "ca": "digest"}) == []
+
+
+def test_a_link_to_the_root_and_an_unused_containerd_pass(host: Host) -> None:
+    host.configure(f'version = 2\nroot = "{host.data}"')
+    (host.root / "link").symlink_to(host.data)
+    assert host.refusals({"root": f"{host.root}/link"}) == []
+    host.configure(f'version = 2\nroot = "{host.root}/empty"')
+    assert host.refusals() == []
+
+
+def test_the_flags_of_the_distributions_unit_stay(host: Host) -> None:
+    host.configure("version = 2", f"--root {host.data}")
+    assert host.refusals(cluster=cluster(settings=settings(runtime_source="distribution"))) == []
+
+
+@pytest.mark.parametrize(
+    ("text", "setting"),
+    [
+        ('[plugins."io.containerd.grpc.v1.cri".containerd]\nsnapshotter = "zfs"', "snapshotter"),
+        ('[plugins."io.containerd.snapshotter.v1.native"]\nroot_path = "/srv/snapshots"', "root_path"),
+    ],
+)
+def test_a_snapshotter_is_refused_until_the_inventory_has_it(host: Host, text: str, setting: str) -> None:
+    host.configure(f'version = 2\nroot = "{host.data}"\n{text}')
+    (refusal,) = host.refusals({"root": host.data})
+    assert f"{setting} would change" in refusal.message
+    assert host.refusals({"root": host.data} | json.loads(refusal.fix.partition("containerd_config: ")[2])) == []
+
+
+def test_another_state_is_refused_only_while_a_container_runs(host: Host) -> None:
+    host.configure(f'version = 2\nroot = "{host.data}"\nstate = "{host.root}/state"')
+    assert host.refusals({"root": host.data}) == []
+    host.write("state/io.containerd.runtime.v2.task/default/web/config.json")
+    assert "state would change" in host.refusals({"root": host.data})[0].message
+
+
+def test_another_socket_is_refused_while_a_container_runs(host: Host) -> None:
+    host.configure(
+        f'version = 2\nroot = "{host.data}"\nstate = "{host.root}/state"\n[grpc]\naddress = "/run/site.sock"'
+    )
+    host.write("state/io.containerd.runtime.v2.task/default/web/config.json")
+    assert "grpc.address would change from /run/site.sock" in host.refusals({"root": host.data})[1].message
+
+
+def test_on_an_adopted_cluster_the_root_is_that_of_the_worker_model(host: Host) -> None:
+    host.configure(f'version = 2\nroot = "{host.data}"')
+
+    def refusals(config: str, flags: str = "") -> list[HostFinding]:
+        texts = {UNIT: f"[Service]\nExecStart=/opt/containerd {flags}", "/etc/containerd/config.toml": config}
+        return host.refusals(model=model_of(worker(1)).model_copy(update={"texts": texts}))
+
+    assert f"root would change from {host.data} to /var/lib/containerd" in refusals("version = 2")[0].message
+    assert refusals(f'root = "{host.data}"') == refusals("", f"--root {host.data}") == []

@@ -120,6 +120,13 @@ def test_a_forward_chain_is_refused_if_the_kernel_drops_the_packets_of_pods(site
     assert site.pod.reaches(site.master, MASTER, 6443)
 
 
+def test_the_command_also_admits_a_master_that_connects_from_a_second_address(site: Site) -> None:
+    site.master.run("ip address add 192.0.2.200/32 dev eth0; ip route replace 192.0.2.0/24 dev eth0 src 192.0.2.200")
+    load(site.host, "input", "tcp dport 22 accept")
+    assert cure(site.host)
+    assert site.master.reaches(site.host, N1.address, 10250)
+
+
 def test_a_master_needs_the_ports_of_its_components_and_loopback(host: Namespace) -> None:
     host.run("nft 'table ip site { chain in { type filter hook input priority 0; policy drop; }; }'")
     messages = cure(host, becomes="masters")
