@@ -134,7 +134,8 @@ api_endpoint: 192.0.2.10:6443
 # Whether the masters run a kubelet. Only on adopted clusters can it be false.
 # masters_are_nodes: true
 
-# Commands that scaler refuses on this cluster, each with the reason. scaler adopt writes them.
+# Commands that scaler refuses on this cluster, each with the reason. scaler adopt writes them. With
+# masters_from_reference, add-node and the changes of masters and etcd members check whether the reason still exists.
 # refused_commands: {}
 
 # The tool that built the cluster: kubeasz, kubespray or kubeadm. scaler adopt sets it. Each change then ends with what

@@ -98,7 +98,7 @@ def test_a_node_that_is_being_deleted_gets_its_finalizers_named_and_stays_cordon
     assert "scaler kubectl -- patch node w1" in found
 
 
-@pytest.mark.parametrize(("name", "command"), [("w1", "remove-node w1"), ("m2", "remove-master m2")])
+@pytest.mark.parametrize(("name", "command"), [("w1", "remove-node w1"), ("m2", "remove-master m2 --allow-even")])
 def test_a_node_with_another_address_than_the_inventorys_is_a_problem(
     plane: FakeControlPlane, name: str, command: str
 ) -> None:

@@ -14,9 +14,9 @@ from scaler.model.pods import RELEASED_PODS
 from scaler.model.state import MASTER_ROLES, Meta, Node
 from scaler.model.status import APPLY_ADVICE, MemberState
 from scaler.model.summaries import FEW, host_list, shown
-from scaler.plan import run_effects
 from scaler.plan.drain import cordons
 from scaler.plan.drain.fates import describe_finalizers
+from scaler.plan.health import run_effects
 from scaler.plan.quorum import even_option, quorum, tolerance
 
 if TYPE_CHECKING:
@@ -585,13 +585,22 @@ def _if_cordoned(status: Status, node: NodeSnapshot) -> str:
             then = "wait until it ends" if run.running else run.next
             return f"leave it cordoned, run {run.run} has not finished with it; {then}"
     if node.joining:
-        masters = [master.name for master in status.masters]
-        again = f"scaler add-master {node.name}" if node.name in masters else _add_node(node)
-        again = "scaler init" if masters == [node.name] else again
+        again = _join_command(status, node)
         return f"leave it cordoned, it has not passed the smoke tests of run {node.joining}; finish the join: {again}"
     when = f"run {node.leaving} cordoned it to remove it; if that run has ended and the node is to stay"
     commands = f"scaler kubectl -- uncordon {node.name}" + ("; scaler repair" if node.out_of_service else "")
     return f"{when if node.leaving else 'if it needs no more maintenance'}: {commands}"
+
+
+def _join_command(status: Status, node: NodeSnapshot) -> str:
+    """Return the command that finishes the join of ``node``; new masters can only finish together."""
+    masters = [master.name for master in status.masters]
+    if masters == [node.name]:
+        return "scaler init"
+    if node.name in masters:
+        return f"scaler add-master {node.name}"
+    new_masters = [each.name for each in status.nodes or () if each.joining and set(each.roles) & set(MASTER_ROLES)]
+    return f"scaler add-master {' '.join(new_masters)}" if node.name in new_masters else _add_node(node)
 
 
 def _settings(status: Status) -> Iterator[Finding]:
@@ -658,7 +667,7 @@ def _if_changeable(status: Status, advice: str) -> str:
             return f"finish run {run.run} first, then check again: scaler status"
     down = {member.name for member in status.etcd.voting_members if member.healthy is False}
     down |= {each.down_host for each in status.unknown if each.down_host in status.hosts}
-    down &= {each.name for each in (*status.masters, *status.etcd.members)}
+    down &= {master.name for master in status.masters} | {member.name for member in status.etcd.members}
     if down:
         return f"repair or remove {', '.join(sorted(down))} first, then check again: scaler status"
     return advice
