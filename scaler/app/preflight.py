@@ -22,6 +22,7 @@ from scaler.install.binaries import worker_binaries
 from scaler.install.reference import binaries
 from scaler.install.workers import node_ca
 from scaler.model import versions
+from scaler.model.aside import Aside
 from scaler.plan.recipes import prepare_hosts
 from scaler.preflight import (
     HostFinding,
@@ -34,7 +35,7 @@ from scaler.preflight import (
 from scaler.preflight.reachability import name_servers
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.model.findings import Finding
@@ -331,16 +332,24 @@ def with_fence(session: Session, plan: Plan) -> Plan:
 
 
 def with_preparation(
-    session: Session, plan: Plan, findings: Iterable[HostFinding], to_boot: Collection[str] = ()
+    session: Session, plan: Plan, findings: Sequence[HostFinding], to_boot: Collection[str] = ()
 ) -> Plan:
     """Return ``plan`` with the steps that prepare its hosts.
 
     One step updates the addresses that an earlier restore has blocked (the fence). If scaler may prepare hosts,
     another step fixes ``findings``. ``to_boot`` names the hosts that cannot be checked until they have booted.
+    The first step moves earlier installations aside.
     """
     plan = with_fence(session, plan)
-    if not session.may_prepare:
-        return plan
+    if session.may_prepare:
+        plan = _with_fixes(session, plan, findings, to_boot)
+    # The earlier installation of a host that is off is not known yet.
+    may_have_one = to_boot if session.cluster.settings.adopted or session.may_move_aside else ()
+    after_boot = dict.fromkeys(may_have_one, Aside(is_requested=session.may_move_aside))
+    return prepare_hosts.add_aside_step(plan, after_boot | preflight.asides(findings))
+
+
+def _with_fixes(session: Session, plan: Plan, findings: Sequence[HostFinding], to_boot: Collection[str]) -> Plan:
     # Preparation also installs the load balancer programs that the plan's hosts lack.
     missing_program_findings = host_checks.missing_balancers(session.ssh, session.cluster, plan)
     preparations = preflight.preparations([*findings, *missing_program_findings])

@@ -6,10 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.app import dns_spread, preflight
 from scaler.app.workers import outdated_settings
-from scaler.model.aside import Aside
 from scaler.plan import file_sources
-from scaler.plan.recipes import prepare_hosts
-from scaler.preflight import asides
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -33,9 +30,5 @@ def add_to_plan(
     plan = outdated_settings.add_to_plan(session, state, plan)
     # Running workers send binaries and images to the new hosts.
     plan = file_sources.add_to_plan(session.cluster, state, plan)
-    # The first steps prepare the hosts, and update the fence of an earlier restore.
-    plan = preflight.with_preparation(session, plan, findings, to_boot)
-    # Before those, earlier installations are moved aside; that of a host that is off is not known yet.
-    may_have_one = to_boot if session.cluster.settings.adopted or session.may_move_aside else ()
-    after_boot = dict.fromkeys(may_have_one, Aside(is_requested=session.may_move_aside))
-    return prepare_hosts.add_aside_step(plan, after_boot | asides(findings))
+    # The first steps move earlier installations aside, prepare the hosts, and update the fence of an earlier restore.
+    return preflight.with_preparation(session, plan, findings, to_boot)
