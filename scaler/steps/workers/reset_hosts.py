@@ -196,7 +196,9 @@ def _refusal(context: StepContext, host: Host) -> str:
         return f"it is another machine than was planned for (machine-id {found.machine_id}, not {known})"
     wrong = other_owner(found, host, context.cluster.name)
     is_foreign_member = group != "workers" and context.installer.masters.has_foreign_members
-    if not wrong and not recorded.receipt and (found.files or is_foreign_member):
+    # The plan of a repeated removal has found neither a Node nor another installer's files.
+    is_repeated = recorded.receipt and not recorded.uid
+    if not wrong and found.claim is None and not is_repeated and (found.files or is_foreign_member):
         message = f"scaler did not install it and does not know which files to remove: they stay, with {_HOLDS[group]}"
         fix = "delete them, or reinstall the host; its units are stopped and disabled"
         context.postpone(host.name, Finding.action("foreign-files-left", message, fix=fix))
