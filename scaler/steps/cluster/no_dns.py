@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _WITHOUT_LABEL = {"key": NO_DNS_LABEL, "operator": "DoesNotExist"}
 _REVISION = "deployment.kubernetes.io/revision"
+_PAUSED = "scaler.dev/paused-in-run"
 _CONTROLLER_SECONDS = 30.0
 
 
@@ -47,11 +48,20 @@ def _add_affinity(context: StepContext, name: str) -> None:
     terms = [{**term, "matchExpressions": [*term.get("matchExpressions", ()), _WITHOUT_LABEL]} for term in terms]
     template = {"spec": {"affinity": {"nodeAffinity": {_REQUIRED: {"nodeSelectorTerms": terms}}}}}
 
+    # A Deployment that a person has paused stays so; one that a killed run has paused does not.
+    stays_paused = deployment["spec"].get("paused") and _PAUSED not in deployment["metadata"].get("annotations", {})
+    if not stays_paused:
+        context.kube.patch(resources.DEPLOYMENTS, name, _with_annotation(context.run), namespace=NAMESPACE)
     _patch_and_wait(context, resources.DEPLOYMENTS, name, {"paused": True})
     for replica_set in context.kube.get(resources.REPLICA_SETS, namespace=NAMESPACE):
         if _is_current(replica_set["metadata"], deployment["metadata"]):
             _patch_and_wait(context, resources.REPLICA_SETS, replica_set["metadata"]["name"], {"template": template})
-    _patch_and_wait(context, resources.DEPLOYMENTS, name, {"template": template, "paused": None})
+    _patch_and_wait(context, resources.DEPLOYMENTS, name, {"template": template, "paused": stays_paused or None})
+    context.kube.patch(resources.DEPLOYMENTS, name, _with_annotation(None), namespace=NAMESPACE)
+
+
+def _with_annotation(run: str | None) -> JsonObject:
+    return {"metadata": {"annotations": {_PAUSED: run}}}
 
 
 def _is_current(replica_set: JsonObject, deployment: JsonObject) -> bool:

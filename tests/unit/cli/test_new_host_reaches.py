@@ -182,6 +182,18 @@ def test_no_dns_pod_goes_to_a_node_whose_name_server_nothing_confirms(build: Bui
     assert not [each for each in run_json("status")["data"]["problems"] if "DNS" in each["message"]]
 
 
+@pytest.mark.parametrize(("annotations", "paused"), [({}, True), ({"scaler.dev/paused-in-run": "killed"}, None)])
+@pytest.mark.long
+def test_dns_stays_paused_only_if_a_person_has_paused_it(build, annotations, paused):
+    site = build()
+    with_other_name_server(site)
+    deployment = site.kube.of("Deployment")["coredns"]
+    deployment["spec"]["paused"] = True
+    deployment["metadata"]["annotations"] = annotations
+    join("m2")
+    assert (deployment["spec"].get("paused"), deployment["metadata"].get("annotations", {})) == (paused, {})
+
+
 @pytest.mark.long
 def test_another_name_server_with_the_same_answers_gets_a_dns_pod(build: Build) -> None:
     site = build()
