@@ -129,7 +129,7 @@ class _Walk:
         results = {self._is(left, element) for element in self._elements(right)}
         if True not in results and None in results:
             return None
-        return (True in results) != (comparison == "!=")
+        return (True in results) != bool(comparison == "!=")
 
     def _elements(self, value: object) -> list[Any]:
         if isinstance(value, str) and value.startswith("@"):

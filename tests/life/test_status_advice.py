@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from functools import cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -153,7 +153,7 @@ def test_the_advice_for_a_fault_is_accepted(shape: str, faults: str) -> None:
         balancer = life.cluster.balancers["lb1"]
         for fault in faults.split(", "):
             kind, name = fault.split()
-            causes = {
+            causes: dict[str, Any] = {
                 "off": life.power_off,
                 "deleted": life.delete_node,
                 "unlisted": balancer.servers.pop,
