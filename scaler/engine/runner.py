@@ -214,7 +214,7 @@ class Runner(Protocol):
             Another version than ``expected_version`` means that a run has made the plan stale; None accepts any.
             """
             lease = Lease(
-                self.kube,
+                context.kube,
                 self.clock,
                 self.name,
                 holder,

@@ -263,6 +263,7 @@ class FakeControlPlane:
     def session(self) -> FakeSession:
         """Return a session that begins now: the inventory read from the disk, everything private empty."""
         self.context.cluster = self._read()
+        self.fakes.kube.server = ""
         scratch = self.directory / f"scratch-{len(list(self.directory.glob('scratch*')))}"
         scratch.mkdir()
         session = FakeSession(

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from scaler.engine.journal import Journal
     from scaler.engine.run_summary import Run
     from scaler.engine.shared.download import SharedJournals
+    from scaler.gateways.kube import Kube
     from scaler.steps.context import RunContext
 
 _REQUEST_TIMEOUT_SECONDS = 3
@@ -157,8 +158,6 @@ class Uploader:
         self._journal = journal
         # The result of listing the cluster's journals before the run; None if that was not tried.
         self._initial_download = initial_download
-        # A client with a short timeout, since the run waits for each upload.
-        self._kube = context.kube.within(_REQUEST_TIMEOUT_SECONDS)
         self._clock = context.clock
         self._cluster_journals = dict(initial_download.stored) if initial_download else {}
         self._redacted_journal = _RedactedJournal()
@@ -175,6 +174,11 @@ class Uploader:
         # The time spent on requests for journals, beginning with the initial download.
         self.seconds = initial_download.seconds if initial_download else 0.0
         self._cluster_exists = not context.plan.creates_cluster
+
+    @property
+    def _kube(self) -> Kube:
+        """The run's client with a short timeout, since the run waits for each upload."""
+        return self._context.kube.within(_REQUEST_TIMEOUT_SECONDS)
 
     @property
     def findings(self) -> tuple[Finding, ...]:

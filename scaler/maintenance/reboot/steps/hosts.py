@@ -22,7 +22,7 @@ from scaler.model.journal_facts import RebootIntent
 from scaler.model.run_state import RunState
 from scaler.plan.plan import Reboots
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
-from scaler.steps.control_plane import api_endpoints, detour
+from scaler.steps.control_plane import detour
 from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.units import failing_units
 
@@ -150,8 +150,6 @@ def _reboot(context: StepContext, host: Host) -> None:
     old = context[_BOOT_IDS][host.name] = how.boot_ids.get(host.name) or _boot_id(context, host)
     context.note(RebootIntent(host=host.name, boot_id=old))
     hold_api_server(context, host)
-    if context.is_master(host):
-        api_endpoints.withdraw(context, host)
     # The connection may end before the response; the next step finds out what happened.
     with suppress(UnreachableError):
         result = host_script.run_change(context.ssh, host, "power.reboot", {"boot_id": old}, timeout=30)

@@ -9,10 +9,11 @@ from scaler.errors import StepError
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text, scaled_int
 from scaler.model.findings import Finding
+from scaler.model.run_state import RunState
 from scaler.plan import may_stop
 from scaler.steps.base import NoUndo
-from scaler.steps.control_plane import abilities, detour
-from scaler.steps.control_plane.api_servers import other_ready_masters
+from scaler.steps.control_plane import abilities, api_endpoints, detour
+from scaler.steps.control_plane.api_servers import client_for, other_ready_masters
 from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.load_balancers import backends
@@ -28,6 +29,8 @@ if TYPE_CHECKING:
 BACK_SECONDS = 300.0
 # If scaler was killed meanwhile, the API server starts by itself this long after the boot.
 HOLD_SECONDS = 240
+# The server that the run used before a master's reboot, by that master.
+_USUAL_SERVER = RunState[dict[str, str]](lambda _: {})
 
 
 class _Reboot(HostRestart):
@@ -70,9 +73,15 @@ def must_be_spared(context: StepContext, host: Host) -> None:
 
 def hold_api_server(context: StepContext, host: Host) -> None:
     """Let a master's API server wait after the next boot. An only master cannot wait: its network needs the API."""
-    if context.is_master(host) and other_ready_masters(context, host):
-        request = {"seconds": scaled_int(HOLD_SECONDS)}
-        host_script.must_change(context.ssh, host, "api_start.hold", request, failed="its API server cannot be held")
+    others = other_ready_masters(context, host) if context.is_master(host) else []
+    if not others:
+        return
+    request = {"seconds": scaled_int(HOLD_SECONDS)}
+    host_script.must_change(context.ssh, host, "api_start.hold", request, failed="its API server cannot be held")
+    # scaler's kubeconfig may name this master. The Lease and the shared journal use the same client.
+    context[_USUAL_SERVER][host.name] = context.kube.server
+    context.kube.server = client_for(context, others[0]).server
+    api_endpoints.withdraw(context, host)
 
 
 def release_api_server(context: StepContext, host: Host) -> None:
@@ -91,6 +100,7 @@ def _verify(context: StepContext, reboot: _Reboot) -> None:
     reboot.wait_for_member()
     release_api_server(context, host)
     reboot.verify()
+    context.kube.server = context[_USUAL_SERVER].pop(host.name, context.kube.server)
     if other_ready_masters(context, host):
         abilities.must_make_calls(context, host)
     detour.end(context, host)

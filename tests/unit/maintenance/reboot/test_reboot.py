@@ -399,3 +399,11 @@ def test_the_api_server_of_a_rebooted_master_waits_for_its_network(fleet_of):
     assert reboot("m2")["exit_code"] == 0
     assert (fleet.log, plane.starts.held, plane.starts.detours) == (["m2"], set(), {})
     assert_unharmed(fleet)
+
+
+def test_reboots_the_master_that_scalers_kubeconfig_names(fleet_of):
+    fleet = fleet_of(masters=3)
+    unreached = fleet.kube.unreached
+    fleet.kube.unreached = lambda server: unreached(server or "10.0.0.1:6443")
+    assert reboot("m1", "m2")["exit_code"] == 0
+    assert_unharmed(fleet)
