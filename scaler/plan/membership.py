@@ -76,7 +76,7 @@ class MembershipTable(Value):
     def differences(self, optional_nodes: Collection[str] = ()) -> list[str]:
         """Return a sentence for each difference from the first row of the same kind: etcd members or masters.
 
-        The masters in ``optional_nodes`` may lack their Nodes.
+        The hosts in ``optional_nodes`` may have a master's Node or not.
         """
         return list(self.hosts_by_difference(optional_nodes))
 
@@ -91,7 +91,7 @@ class MembershipTable(Value):
                 optional = optional_nodes if row.kind is RowKind.NODES else ()
                 if lacks := set(rows[0].hosts) - set(row.hosts) - set(optional):
                     found[f"{_list(lacks)}: in {rows[0].title}, but not in {row.title}"] = lacks
-                if more := set(row.hosts) - set(rows[0].hosts):
+                if more := set(row.hosts) - set(rows[0].hosts) - set(optional):
                     found[f"{_list(more)}: in {row.title}, but not in {rows[0].title}"] = more
         return found
 

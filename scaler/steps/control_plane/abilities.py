@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.facts import destinations
-from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
 from scaler.gateways.parallel import catch_error, run_each
 from scaler.gateways.timeouts import limit_text
 from scaler.steps.control_plane import reach
 from scaler.steps.control_plane.api_servers import client_for, other_ready_masters
+from scaler.steps.etcd.health import retry_until_done
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -46,20 +46,22 @@ def must_reach_network(context: StepContext, host: Host) -> None:
 
     def probe() -> str:
         # Pods come and go, so each round reads them again.
-        return reach.why_unreached(context.ssh, host, others, reach.read_targets(context.kube, masters))
+        why = reach.why_unreached(context.ssh, host, others, reach.read_targets(context.kube, masters))
+        return why and f"unlike {others[0].name}, {why}"
 
-    if why := wait_while(context.clock, probe, timeout=_NETWORK_SECONDS, every=0.5):
+    if why := retry_until_done(context.clock, probe, timeout=_NETWORK_SECONDS, every=0.5):
         raise StepError(
-            f"{host.name}: {why}; {others[0].name} does; waited {limit_text(_NETWORK_SECONDS)}",
+            f"{host.name}: {why}; waited {limit_text(_NETWORK_SECONDS)}",
             hint=f"compare their routes, firewalls and kube-proxy; NetworkPolicies must admit {host.address}",
         )
 
 
 def must_make_calls(context: StepContext, host: Host) -> None:
     """Wait until the API server of ``host`` passes ``why_calls_fail``; raises StepError otherwise."""
-    if why := wait_while(context.clock, partial(why_calls_fail, context, host), timeout=_CALL_SECONDS, every=1.0):
+    probe = partial(why_calls_fail, context, host)
+    if why := retry_until_done(context.clock, probe, timeout=_CALL_SECONDS, every=1.0):
         raise StepError(
-            f"{host.name}: unlike the others, its API server cannot use {why}; waited {limit_text(_CALL_SECONDS)}",
+            f"{host.name}: {why}; waited {limit_text(_CALL_SECONDS)}",
             hint=f"see journalctl -u kube-apiserver on {host.name}",
         )
 
@@ -79,7 +81,7 @@ def why_calls_fail(context: StepContext, host: Host) -> str:
     for other in other_ready_masters(context, host) if faults else ():
         elsewhere = _find_faults(context, other, probes, list(faults))
         faults = {name: why for name, why in faults.items() if name not in elsewhere}
-    return "; ".join(f"{name}: {why}" for name, why in faults.items())
+    return "; ".join(f"only its API server cannot use {name}: {why}" for name, why in faults.items())
 
 
 def _find_faults(context: StepContext, host: Host, probes: dict[str, Probe], names: Sequence[str]) -> dict[str, str]:

@@ -154,12 +154,15 @@ class MembershipConsistent(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait until all sources agree on the control plane's members; raises StepError after the timeout."""
         leaving = [host for host in hosts if context.plan.removes(host)]
+        # A new master that has failed in this run has its Node already.
+        not_serving = hosts_except(context.plan.joining, {master.name for master in context.masters})
+        optional_nodes = {*context.cluster.surplus_masters(), *(host.name for host in not_serving)}
 
         def read_differences() -> list[str]:
             """Read the membership, keep it for the run's result, and return the differences between its sources."""
             table = inspect(context, removed=leaving)
             context.measures[_MEMBERSHIP_TABLE_KEY] = table.model_dump(mode="json")
-            return table.differences(optional_nodes=context.cluster.surplus_masters())
+            return table.differences(optional_nodes=optional_nodes)
 
         # wait_while polls until there are no differences; after the timeout it returns the remaining ones.
         if differences := wait_while(context.clock, read_differences, timeout=TIMEOUT_SECONDS, every=1.0):

@@ -9,10 +9,11 @@ from scaler.app.runs import resume, rollback
 from scaler.engine import history
 from scaler.errors import AbortedError
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
+from tests.fakes.kube_server import Status
 from tests.fakes.webhooks import CLUSTER_IP, POD_IP, add_aggregated_api, add_webhook
 from tests.messages import naming
 
-ISSUER = "https://sso.corp.test"
+ISSUER = "https://10.0.9.1"
 
 
 @pytest.fixture
@@ -62,7 +63,7 @@ def test_the_node_joins_through_a_running_master_and_the_test_start_is_hidden(cl
 def test_no_api_server_starts_on_a_host_that_does_not_reach_a_webhook(cluster, address, what):
     cluster.fakes.ssh.machines["m3"].unreached[address] = "No route to host"
     outcome = add_masters(cluster)
-    assert outcome.failed["m3"] == naming(what, address, "No route to host", "m1")
+    assert outcome.failed["m3"] == naming("m1", what, address, "No route to host")
     assert not [event for event in cluster.events if event.startswith("start m3")]
     assert_masters(cluster, "m1")
 
@@ -106,3 +107,31 @@ def test_a_run_that_ends_before_the_learner_is_resumed_or_rolled_back(cluster, t
     else:
         rollback.roll_back(session, rollback.prepare(session, runs[0], runs, progress=lambda _: None), [])
         assert_masters(cluster, "m1")
+
+
+def test_a_failed_read_of_the_webhooks_is_repeated(cluster):
+    failures = [Status(503, "ServiceUnavailable", "busy")] * 4
+
+    def refuse(request):
+        return failures.pop() if failures and request.kind == "APIService" else None
+
+    class FailOnce:
+        def on_event(self, event):
+            if (event.kind, event.step) == ("step-intent", "control_plane_started"):
+                cluster.fakes.kube.refuse = refuse
+
+    assert add_masters(cluster, FailOnce()).failed == {}
+    assert failures == []
+
+
+def test_a_master_joins_although_another_fails_after_its_promotion(cluster):
+    class CutOff:
+        def on_event(self, event):
+            if (event.kind, event.step) == ("step-intent", "control_plane_started"):
+                cluster.fakes.ssh.machines["m3"].unreached[POD_IP] = "No route to host"
+
+    outcome = add_masters(cluster, CutOff())
+    assert (outcome.succeeded, set(outcome.failed)) == (("m2",), {"m3"})
+    cluster.fakes.ssh.machines["m3"].unreached.clear()
+    assert add_masters(cluster).failed == {}
+    assert_masters(cluster, "m1", "m2", "m3")
