@@ -6,7 +6,7 @@ import shutil
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.adopt.commands import CONTROL_PLANE, NEW_MASTER
+from scaler.adopt.commands import NEW_MASTER
 from scaler.app import networks
 from scaler.app.control_plane import endpoint, parity
 from scaler.drivers import lb
@@ -22,6 +22,7 @@ from scaler.model import backend_lines
 from scaler.model.findings import Finding, as_error
 from scaler.plan import etcd_versions
 from scaler.plan.plan import FromModel
+from scaler.plan.refused import CONTROL_PLANE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence

@@ -12,6 +12,7 @@ from scaler.install.reference import node_signer
 from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback
 from scaler.model.findings import Finding
+from scaler.plan.refused import CONTROL_PLANE
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -19,7 +20,6 @@ if TYPE_CHECKING:
     from scaler.adopt.model import ClusterReading, HostReading
     from scaler.model.worker_model import WorkerModel
 
-CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "replace-master")
 NEW_MASTER = ("add-master", "replace-master")
 USE_INSTALLER = "change masters and etcd members with the cluster's own installer"
 

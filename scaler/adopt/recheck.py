@@ -11,6 +11,7 @@ from scaler.app.inventory.existing import read_api
 from scaler.errors import UNREACHABLE_HINT, UnreachableError
 from scaler.install.reference import stored
 from scaler.model.findings import Finding
+from scaler.plan.refused import CONTROL_PLANE
 
 if TYPE_CHECKING:
     from scaler.app.session import Session
@@ -22,7 +23,7 @@ def current_refusal(session: Session, command: str, *, dead: bool) -> str | None
 
     With ``dead``, the command removes lost hosts, which the session's cluster lacks.
     """
-    if command not in {"add-node", *commands.CONTROL_PLANE}:
+    if command not in {"add-node", *CONTROL_PLANE}:
         return None
     settings = session.cluster.settings
     model = stored.read(settings.worker_model) if settings.worker_model else None

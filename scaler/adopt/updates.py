@@ -6,7 +6,6 @@ from itertools import count
 from typing import TYPE_CHECKING
 
 from scaler.adopt import files
-from scaler.adopt.commands import CONTROL_PLANE
 from scaler.adopt.model import Variable
 from scaler.errors import InputError
 from scaler.gateways import inventory
@@ -16,6 +15,7 @@ from scaler.gateways.local import git_ignore
 from scaler.gateways.local.files import replace, write_atomically
 from scaler.host import disk
 from scaler.model.summaries import host_list
+from scaler.plan.refused import CONTROL_PLANE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence

@@ -9,6 +9,9 @@ from scaler.errors import PreflightError
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
+# The commands that change masters or etcd members.
+CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "replace-master")
+
 
 def must_be_possible(cluster: Cluster, command: str) -> None:
     """Raise PreflightError with the reason if ``command`` is one of the cluster's ``refused_commands``."""

@@ -17,15 +17,19 @@ APISERVER = "kube-apiserver.service"
 
 @dataclass
 class ApiStarts:
-    """``hidden`` API servers are no endpoints, and ``held`` ones do not start at boot.
+    """``hidden`` API servers are no endpoints, and ``held`` ones wait for so many seconds after a boot.
 
     ``detours`` has the server that a master's node uses instead of its own.
     """
 
     plane: FakeControlPlane
     hidden: set[str] = field(default_factory=set)
-    held: set[str] = field(default_factory=set)
+    held: dict[str, int] = field(default_factory=dict)
     detours: dict[str, str] = field(default_factory=dict)
+
+    def release(self, name: str) -> None:
+        del self.held[name]
+        self.plane._start_units(self.plane.machines[name], [APISERVER])
 
     def answer(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:
         name, machine = host.name, self.plane.machines[host.name]
@@ -37,10 +41,9 @@ class ApiStarts:
                 self.plane._stop_units(machine, [APISERVER])
                 self.hidden.remove(name)
             case [_, "-", "api_start.hold"]:
-                self.held.add(name)
+                self.held[name] = request_of(stdin)["seconds"]
             case [_, "-", "api_start.release"] if name in self.held:
-                self.held.remove(name)
-                self.plane._start_units(machine, [APISERVER])
+                self.release(name)
             case [_, "-", "node.detour.begin"]:
                 self.detours[name] = request_of(stdin)["other_server"]
             case [_, "-", "node.detour.end"]:

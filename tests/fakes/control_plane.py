@@ -312,6 +312,7 @@ class FakeControlPlane:
             "local_balancer.yml": self._balance,
         }
         fakes.playbooks.installed.append(self._joined)
+        fakes.playbooks.removed.append(self._left)
         self.kubelets = FakeKubelets(fakes.kube, fakes.ssh, fakes.playbooks, self.new)
 
     def _begin(self, old: Sequence[Host], own: Sequence[Host], lbs: Sequence[Host], slaves: Sequence[Host]) -> None:
@@ -504,6 +505,11 @@ class FakeControlPlane:
     def _joined(self, playbook: str, name: str) -> None:
         if playbook == "worker_install.yml":
             self.machines[name].units.add("kubelet.service")
+            self._inspect(self.machines[name])
+
+    def _left(self, playbook: str, name: str) -> None:
+        if playbook == "worker_remove.yml":
+            self.machines[name].units.discard("kubelet.service")
             self._inspect(self.machines[name])
 
     def _copy(self, machine: Machine, role: str, directory: Path) -> None:

@@ -41,6 +41,7 @@ class FakePlaybooks:
         self.fails: dict[tuple[str, str], str] = {}
         self.fail: Callable[[str, str], str] = lambda _playbook, _host: ""
         self.installed: list[Callable[[str, str], None]] = []
+        self.removed: list[Callable[[str, str], None]] = []
         # Called with the playbook and the host after each run that has changed the host, also by a program.
         self.succeeded: list[Callable[[str, str], None]] = []
         self.programs: dict[str, Callable[[Host, dict[str, Any], bool], str]] = {}
@@ -80,6 +81,8 @@ class FakePlaybooks:
     def _place(self, playbook: str, name: str, variables: dict[str, Any]) -> None:
         if playbook.endswith("_remove.yml"):
             self.hosts.pop(name, None)
+            for notify in self.removed:
+                notify(playbook, name)
             return
         placed = self.hosts.setdefault(name, Placed())
         placed.units |= UNITS[playbook]

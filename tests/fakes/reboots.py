@@ -44,6 +44,7 @@ class FakeReboots:
     results: dict[str, SshResult] = field(default_factory=dict)
     heard: Callable[[str], None] = lambda _: None
     _down: dict[str, tuple[float, set[str]]] = field(default_factory=dict)
+    _held_until: dict[str, float] = field(default_factory=dict)
     _reports_at: dict[str, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -76,6 +77,7 @@ class FakeReboots:
         }
         self.harm += [f"{name} {harm}" for harm, done in harms.items() if done]
         self.log.append(name)
+        self._held_until.pop(name, None)
         self._down[name] = self.clock.monotonic() + BOOT_SECONDS, set(machine.units)
         self.most_down = max(self.most_down, len(self._down))
         for unit in machine.units & {APISERVER, ETCD}:
@@ -91,6 +93,11 @@ class FakeReboots:
                 machine.units |= units - ({APISERVER} if name in self.plane.starts.held else set())
                 if ETCD in units:
                     self.plane.etcd.start(name, machine.host.address)
+                if name in self.plane.starts.held:
+                    self._held_until[name] = now + self.plane.starts.held[name]
+        for name, at in list(self._held_until.items()):
+            if now >= at and self._held_until.pop(name, None) and name in self.plane.starts.held:
+                self.plane.starts.release(name)
         for name, at in list(self._reports_at.items()):
             if now >= at and (node := self.kube.of("Node").get(name)):
                 self._reports_at.pop(name, None)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import UNREACHABLE_HINT, IntegrityError, ScalerError, UnreachableError
 from scaler.gateways.ssh import SshResult
+from scaler.model.endpoints import is_ip
 from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
@@ -17,6 +18,9 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh.stream import Stream
     from scaler.model.inventory import Host
+
+# The address of every name that a machine resolves.
+RESOLVED = "10.0.9.9"
 
 
 def request_of(stdin: str) -> dict[str, Any]:
@@ -65,7 +69,12 @@ class FakeMachine:
 
     def connect(self, targets: Iterable[tuple[str, int]]) -> list[dict[str, Any]]:
         return [
-            {"host": host, "port": port, "addresses": [host], "error": self.unreached.get(host, "")}
+            {
+                "host": host,
+                "port": port,
+                "addresses": [host if is_ip(host) else RESOLVED],
+                "error": self.unreached.get(host, ""),
+            }
             for host, port in targets
         ]
 

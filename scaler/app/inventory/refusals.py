@@ -29,5 +29,5 @@ def must_be_possible(session: Session, command: str, *, dead: bool = False) -> N
         refused.must_be_possible(cluster, command)
     elif why:
         raise PreflightError(refused.message(cluster, command, why), hint="nothing was changed")
-    elif command != "add-node":
+    elif command in refused.CONTROL_PLANE:
         refused.must_have_etcd_tls(cluster, command)

@@ -196,7 +196,7 @@ STEPS = {
         "steps.rejoin.local_balancer:STOP_LOCAL_BALANCER", "Prepare", "stop the local load balancer"
     ),
     "apiserver_rehearsed": StepEntry(
-        "steps.control_plane.validate_apiserver:VALIDATE_APISERVER", "Test", "test-start the API server"
+        "steps.control_plane.validate_apiserver:VALIDATE_APISERVER", "Prepare", "test-start the API server"
     ),
     "hosts_prefetched": StepEntry(
         "steps.workers.prefetch_hosts:PREFETCH_HOSTS", "Prepare", "copy binaries and images", {"prefetches"}

@@ -109,10 +109,10 @@ def test_an_unfinished_run_comes_first_and_explains_its_disabled_master(
     assert plane.balancers["lb1"].drained == {"m2"}
     status = run_json("status")["data"]
     run = status["runs"][0]["run"]
-    first, second, *_ = status["problems"]
+    first, *others = status["problems"]
     assert first["message"] == naming(run, "unfinished")
-    assert second["message"] == naming("lb1", "m2 is disabled")
-    assert second["next"] == naming(f"scaler runs resume {run}")
+    assert first["next"] == naming(f"scaler runs resume {run}")
+    assert not [each for each in others if "m2" in each["message"]]
     succeed("runs", "resume", run, "--yes")
     succeed("status")
 

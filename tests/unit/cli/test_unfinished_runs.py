@@ -203,6 +203,7 @@ def test_no_etcd_member_is_left_behind(tmp_path: Path, monkeypatch: pytest.Monke
         plane.fakes.ssh.machines["m4"].unreachable = True
         plane.machines["m4"].units.clear()
         plane.etcd.stop("10.0.0.4")
+        plane.kubelets.ready = lambda name, _: name != "m4"
         tree = yaml.safe_load((tmp_path / "hosts.yml").read_text())
         groups = tree["all"]["children"]
         groups["masters"]["hosts"]["m4"] = groups["standby"]["hosts"].pop("m4")

@@ -22,6 +22,7 @@ import pytest
 
 from scaler.gateways.kube import resources
 from scaler.gateways.local import scaler_process
+from scaler.maintenance.reboot.steps.service import HOLD_SECONDS
 from tests.fakes.endpoint import MovingCluster
 from tests.fakes.lost_responses import lose_responses
 from tests.fakes.managed import Managed
@@ -175,7 +176,7 @@ def cause_fault(cluster: WholeCluster, operator: Operator, fault: str) -> None:
         case ["m1", "unfinished"]:
             # The host boots, but stays cordoned and out of the load balancers.
             operator.kill("reboot m1", "hosts_booted")
-            for seconds in (BOOT_SECONDS, KUBELET_SECONDS):
+            for seconds in (BOOT_SECONDS, KUBELET_SECONDS, HOLD_SECONDS):
                 cluster.clock.sleep(seconds)
                 cluster.kube.get(resources.NODES)
         case _:

@@ -5,10 +5,17 @@ state:
 request: [m2, m3]
 steps:
   - {etcd_steady: [m2, m3]}
-  - {etcd_snapshot: [m2, m3]}
   - {master_staged: [m2, m3]}
   - {balancers_rehearsed: [m2, m3]}
+  - {nodes_registered: [m2, m3]}
+  - {credentials_issued: [m2, m3]}
+  - {worker_installed: [m2, m3]}
+  - {detour_begun: [m2, m3]}
+  - {kubelet_joined: [m2, m3]}
+  - {join_verified: [m2, m3]}
   - {apiserver_rehearsed: [m2, m3]}
+  - {etcd_steady: [m2, m3]}
+  - {etcd_snapshot: [m2, m3]}
   - {learner_added: [m2]}
   - {learner_started: [m2]}
   - {learner_caught_up: [m2]}
@@ -21,11 +28,7 @@ steps:
   - {member_promoted: [m3]}
   - {control_plane_started: [m2, m3]}
   - {balancers_updated: [m2, m3]}
-  - {nodes_registered: [m2, m3]}
-  - {credentials_issued: [m2, m3]}
-  - {worker_installed: [m2, m3]}
-  - {kubelet_joined: [m2, m3]}
-  - {join_verified: [m2, m3]}
+  - {detour_ended: [m2, m3]}
   - {daemon_pods_started: [m2, m3]}
   - {traffic_started: [m2, m3]}
   - {nodes_opened: [m2, m3]}

@@ -6,21 +6,24 @@ request: [m2]
 allow_even: true
 steps:
   - {etcd_steady: [m2]}
-  - {etcd_snapshot: [m2]}
   - {master_staged: [m2]}
   - {balancers_rehearsed: [m2]}
+  - {nodes_registered: [m2]}
+  - {credentials_issued: [m2]}
+  - {worker_installed: [m2]}
+  - {detour_begun: [m2]}
+  - {kubelet_joined: [m2]}
+  - {join_verified: [m2]}
   - {apiserver_rehearsed: [m2]}
+  - {etcd_steady: [m2]}
+  - {etcd_snapshot: [m2]}
   - {learner_added: [m2]}
   - {learner_started: [m2]}
   - {learner_caught_up: [m2]}
   - {member_promoted: [m2]}
   - {control_plane_started: [m2]}
   - {balancers_updated: [m2]}
-  - {nodes_registered: [m2]}
-  - {credentials_issued: [m2]}
-  - {worker_installed: [m2]}
-  - {kubelet_joined: [m2]}
-  - {join_verified: [m2]}
+  - {detour_ended: [m2]}
   - {daemon_pods_started: [m2]}
   - {traffic_started: [m2]}
   - {nodes_opened: [m2]}

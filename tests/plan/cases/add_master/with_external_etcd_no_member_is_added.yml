@@ -8,14 +8,16 @@ steps:
   - {etcd_steady: [m2]}
   - {master_staged: [m2]}
   - {balancers_rehearsed: [m2]}
-  - {apiserver_rehearsed: [m2]}
-  - {control_plane_started: [m2]}
-  - {balancers_updated: [m2]}
   - {nodes_registered: [m2]}
   - {credentials_issued: [m2]}
   - {worker_installed: [m2]}
+  - {detour_begun: [m2]}
   - {kubelet_joined: [m2]}
   - {join_verified: [m2]}
+  - {apiserver_rehearsed: [m2]}
+  - {control_plane_started: [m2]}
+  - {balancers_updated: [m2]}
+  - {detour_ended: [m2]}
   - {daemon_pods_started: [m2]}
   - {traffic_started: [m2]}
   - {nodes_opened: [m2]}

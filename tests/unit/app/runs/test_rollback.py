@@ -16,7 +16,7 @@ from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.verify.objects import verification_namespace
 from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes import context
-from tests.fakes.control_plane import FakeControlPlane
+from tests.fakes.control_plane import MEMBER, REHEARSAL, FakeControlPlane
 from tests.fakes.session import FakeSession, session
 from tests.messages import naming
 from tests.unit.engine.faults import KilledError, Killer
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from scaler.engine.run_summary import Run
 
 NEW = context.hosts("n1", "n2")
-STEPS_OF_A_MASTER = 20
+STEPS_OF_A_MASTER = 25
 
 
 @pytest.fixture(autouse=True)
@@ -215,7 +215,7 @@ def test_a_master_is_reset_before_its_promotion_and_stays_after_it(there: FakeCo
 
 
 def test_a_master_is_not_rolled_back_if_its_dependents_cannot_be_read(there: FakeControlPlane) -> None:
-    run = broken(there, 4)
+    run = broken(there, len(REHEARSAL))
     there.fakes.ssh.machines["lb1"].unreachable = True
     with pytest.raises(PreflightError, match="cannot check what depends on") as refused:
         prepared(there.session(), run)
@@ -224,7 +224,7 @@ def test_a_master_is_not_rolled_back_if_its_dependents_cannot_be_read(there: Fak
 
 
 def test_the_learner_of_a_lost_host_is_removed_and_the_host_is_reported(there: FakeControlPlane) -> None:
-    run = broken(there, 7)
+    run = broken(there, [*REHEARSAL, *MEMBER].index("learner_started") + 1)
     assert there.etcd.learners
     there.fakes.ssh.machines["m3"].unreachable = True
     there.etcd.stop("10.0.0.3")

@@ -76,17 +76,19 @@ def line_with(output: str, start: str) -> str:
 
 def test_add_master_fits_on_one_screen(planned: Show) -> None:
     output = planned("add-master m2 m3", "m2", "m3")
-    assert len(output.splitlines()) <= 22
+    assert len(output.splitlines()) <= 23
     assert line_with(output, "Result:") == "Result: masters 1 → 3, etcd members 1 → 3"
     assert line_with(output, "New hosts download").endswith("from w1 and each other (port 10270)")
     assert "tolerates no failure" in line_with(output, "once m2")
     assert [line.split(":")[0].strip() for line in output.splitlines() if line[:4].strip(" .").isdigit()] == [
         "1. Prepare",
-        "2. Join etcd, one at a time",
-        "3. Serve",
-        "4. Join the node",
-        "5. Reconfigure",
-        "6. Finish",
+        "2. Join the node",
+        "3. Prepare, continued",
+        "4. Join etcd, one at a time",
+        "5. Serve",
+        "6. Join the node, continued",
+        "7. Reconfigure",
+        "8. Finish",
     ]
     assert "/etc/haproxy/haproxy.cfg" in line_with(output, "lb1, lb2:")
     assert "restart the API server" in line_with(output, "m1:")

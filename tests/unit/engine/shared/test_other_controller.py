@@ -24,7 +24,7 @@ pytestmark = pytest.mark.system
 
 ADD = ("add-master", "m2", "m3")
 # Those of the journal of ADD; the first test counts them.
-EVENTS = 69
+EVENTS = 75
 NUMBERS = [pytest.param(each, marks=() if each % 16 == 0 else pytest.mark.long) for each in range(EVENTS)]
 
 

@@ -397,7 +397,7 @@ def test_the_api_server_of_a_rebooted_master_waits_for_its_network(fleet_of):
 
     unreached.clear()
     assert reboot("m2")["exit_code"] == 0
-    assert (fleet.log, plane.starts.held, plane.starts.detours) == (["m2"], set(), {})
+    assert (fleet.log, plane.starts.held, plane.starts.detours) == (["m2"], {}, {})
     assert_unharmed(fleet)
 
 
