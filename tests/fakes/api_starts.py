@@ -28,7 +28,7 @@ class ApiStarts:
     detours: dict[str, str] = field(default_factory=dict)
 
     def release(self, name: str) -> None:
-        del self.held[name]
+        self.held.pop(name, None)
         self.plane._start_units(self.plane.machines[name], [APISERVER])
 
     def answer(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:

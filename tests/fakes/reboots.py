@@ -96,7 +96,9 @@ class FakeReboots:
                 if name in self.plane.starts.held:
                     self._held_until[name] = now + self.plane.starts.held[name]
         for name, at in list(self._held_until.items()):
-            if now >= at and self._held_until.pop(name, None) and name in self.plane.starts.held:
+            if name not in self.plane.starts.held:
+                self._held_until.pop(name, None)
+            elif now >= at:
                 self.plane.starts.release(name)
         for name, at in list(self._reports_at.items()):
             if now >= at and (node := self.kube.of("Node").get(name)):
