@@ -39,21 +39,22 @@ _NOT_LOADED = "authenticator not initialized"
 
 def must_reach_network(context: StepContext, host: Host) -> None:
     """Wait until ``host`` reaches the pods and Services that the other masters reach; raises StepError otherwise."""
-    others = other_ready_masters(context, host)
-    if not others:
-        return
-    masters = {host.name, *(master.name for master in context.masters)}
-
-    def probe() -> str:
-        # Pods come and go, so each round reads them again.
-        why = reach.why_unreached(context.ssh, host, others, reach.read_targets(context.kube, masters))
-        return why and f"unlike {others[0].name}, {why}"
-
+    probe = partial(why_network_differs, context, host)
     if why := retry_until_done(context.clock, probe, timeout=_NETWORK_SECONDS, every=0.5):
         raise StepError(
             f"{host.name}: {why}; waited {limit_text(_NETWORK_SECONDS)}",
             hint=f"compare their routes, firewalls and kube-proxy; NetworkPolicies must admit {host.address}",
         )
+
+
+def why_network_differs(context: StepContext, host: Host) -> str:
+    """Return the pods and Services that only ``host`` does not reach; each call reads them, since pods come and go."""
+    others = other_ready_masters(context, host)
+    if not others:
+        return ""
+    targets = reach.read_targets(context.kube, {host.name, *(master.name for master in context.masters)})
+    why = reach.why_unreached(context.ssh, host, others, targets)
+    return why and f"unlike {others[0].name}, {why}"
 
 
 def must_make_calls(context: StepContext, host: Host) -> None:

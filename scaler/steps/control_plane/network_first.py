@@ -6,8 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.model.findings import Finding
-from scaler.steps.control_plane import abilities, detour, reach
-from scaler.steps.control_plane.api_servers import other_ready_masters
+from scaler.steps.control_plane import abilities, detour
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Host
@@ -20,7 +19,7 @@ def bring_up_network(context: StepContext, host: Host) -> None:
     A failure is only a note: the run repairs the cluster, and later steps may need this API server for the network.
     """
     try:
-        if _lacks_network(context, host):
+        if abilities.why_network_differs(context, host):
             detour.begin(context, host)
             abilities.must_reach_network(context, host)
     except ScalerError as error:
@@ -28,11 +27,3 @@ def bring_up_network(context: StepContext, host: Host) -> None:
         context.warn(Finding.note("api-server-before-network", message, subject=host.name))
     # The kernel keeps the routes and the rules until the node reaches its own API server.
     detour.end(context, host)
-
-
-def _lacks_network(context: StepContext, host: Host) -> bool:
-    others = other_ready_masters(context, host)
-    if not others:
-        return False
-    targets = reach.read_targets(context.kube, {host.name, *(master.name for master in context.masters)})
-    return bool(reach.why_unreached(context.ssh, host, others, targets))
