@@ -6,7 +6,7 @@ import glob
 from contextlib import suppress
 from functools import cached_property
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
@@ -162,13 +162,17 @@ def fingerprint(certificate: x509.Certificate) -> str:
     return certificate.fingerprint(hashes.SHA256()).hex()[:32]
 
 
+def kind_of(parsed: x509.Certificate) -> Literal["ca", "leaf"]:
+    """Return the kind. X.509 v1 has no extension that marks a CA, so such a certificate is one if it is self-issued."""
+    return "ca" if is_ca(parsed) and (parsed.extensions or parsed.subject == parsed.issuer) else "leaf"
+
+
 def _entry(host: str, location: str, parsed: x509.Certificate, used_by: tuple[str, ...]) -> ClusterCertificate:
     return ClusterCertificate(
         host=host,
         what=location,
         source="file",
-        # An X.509 v1 certificate has no extension that marks a CA, so it counts as a CA only if it is self-issued.
-        kind="ca" if is_ca(parsed) and (parsed.extensions or parsed.subject == parsed.issuer) else "leaf",
+        kind=kind_of(parsed),
         subject=parsed.subject.rfc4514_string(),
         issuer=parsed.issuer.rfc4514_string(),
         serial=f"{parsed.serial_number:X}",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 from enum import StrEnum
+from typing import Literal
 
 from pydantic import ConfigDict, Field
 
@@ -215,6 +216,7 @@ class CertificateSnapshot(Value):
     host: str
     what: str
     ends: datetime
+    kind: Literal["ca", "leaf", "loopback", "foreign"] = "leaf"
     read_at: datetime | None = Field(default=None, exclude_if=lambda value: value is None)
 
     def left(self, now: datetime) -> timedelta:

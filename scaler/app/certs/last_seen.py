@@ -42,7 +42,7 @@ def record(cluster: Cluster, found: CertificateList) -> None:
     """Replace the entries of the workers in ``found``."""
     workers = {host.name for host in cluster.working()}
     new = {
-        name: CertificateSnapshot(host=name, what=each.what, ends=each.ends, read_at=found.at)
+        name: CertificateSnapshot(host=name, what=each.what, ends=each.ends, kind=each.kind, read_at=found.at)
         for name, each in found.earliest().items()
         if name in workers
     }

@@ -12,7 +12,16 @@ from scaler.app.control_plane import api_clients
 from scaler.app.control_plane.endpoint import resolve_names
 from scaler.app.load_balancers.moves import left_out_hosts
 from scaler.app.status import api as status_api
-from scaler.app.status import differences, installer, masquerade, pod_network, pools, versions, worker_backends
+from scaler.app.status import (
+    differences,
+    installer,
+    masquerade,
+    pod_network,
+    pools,
+    renewals,
+    versions,
+    worker_backends,
+)
 from scaler.app.status import etcd as status_etcd
 from scaler.app.status import hosts as status_hosts
 from scaler.app.status import workers as status_workers
@@ -376,8 +385,8 @@ def _certificates(
         if isinstance(certificate, ScalerError):
             unread.append(_unknown(f"certificate of {host}: {what}", certificate))
         else:
-            found.append(CertificateSnapshot(host=host, what=what, ends=certificate.not_valid_after_utc))
-    return _by_expiry(found), [*unknown, *unread]
+            found.append(renewals.Located(host, what, certificate))
+    return _by_expiry(renewals.classify(found)), [*unknown, *unread]
 
 
 def _by_expiry(certificates: Iterable[CertificateSnapshot]) -> tuple[CertificateSnapshot, ...]:

@@ -73,5 +73,5 @@ def earliest(
         # The next call continues with other workers.
         last_seen.record(cluster, found)
     for name, first in found.earliest().items():
-        known[name] = CertificateSnapshot(host=name, what=first.what, ends=first.ends, read_at=now)
+        known[name] = CertificateSnapshot(host=name, what=first.what, ends=first.ends, kind=first.kind, read_at=now)
     return list(known.values())

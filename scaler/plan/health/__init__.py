@@ -705,9 +705,15 @@ def _certificates(status: Status) -> Iterator[Finding]:
             FindingKind.action if left >= URGENT else FindingKind.unmet,
             "certificate-expires",
             f"certificate of {host}: {first.what} {end}{as_read}{more}",
-            fix="scaler certs renew",
+            fix=_renewal(first),
             subject=host,
         )
+
+
+def _renewal(certificate: CertificateSnapshot) -> str:
+    if certificate.kind == "foreign":
+        return "it is from no CA of the cluster: get a new one from its issuer, and replace the file"
+    return "scaler certs renew --ca" if certificate.kind == "ca" else "scaler certs renew"
 
 
 def _runs(status: Status) -> Iterator[Finding]:

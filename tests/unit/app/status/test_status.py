@@ -22,7 +22,7 @@ from scaler.gateways.ssh import LoginError, LostError, SshResult
 from scaler.model.etcd import Alarm
 from scaler.model.inventory import Connection, Host
 from scaler.model.power import Power
-from scaler.pki.certificates import SERVER, CertificateSubject, Pair, issue
+from scaler.pki.certificates import SERVER, CertificateSubject, Pair, issue, new_ca
 from scaler.plan.health import problems
 from scaler.plan.plan import Plan, StepSpec
 from tests.fakes.control_plane import APISERVER, ETCD, FakeControlPlane
@@ -317,6 +317,39 @@ def test_reports_a_certificate_that_expires_soon(tmp_path: Path, days: int, expe
     cluster.certificate = issue(ca, CertificateSubject("kube-apiserver"), [SERVER], then).certificate.decode()
     found = problems(collect(cluster))
     assert [(problem.message, problem.kind == "action") for problem in found] == expected
+
+
+@pytest.mark.parametrize(
+    ("files", "advice"),
+    [
+        ({"oidc.crt": ["ca"]}, "its issuer"),
+        ({"sni.crt": ["old leaf"]}, "its issuer"),
+        ({"sni.crt": ["leaf", "ca"]}, "its issuer"),
+        ({"front-proxy-ca.crt": ["ca"], "front-proxy.crt": ["leaf"]}, "scaler certs renew --ca"),
+    ],
+)
+def test_advises_a_renewal_only_if_it_covers_the_certificate(
+    plane: FakeControlPlane, files: dict[str, list[str]], advice: str
+) -> None:
+    now = plane.fakes.clock.now()
+    ca = new_ca("site", now - timedelta(days=3640))
+    subject = CertificateSubject("client")
+    pairs = {
+        "ca": ca,
+        "leaf": issue(ca, subject, [SERVER], now),
+        "old leaf": issue(ca, subject, [SERVER], now - timedelta(days=360)),
+    }
+    running = plane._running
+
+    def with_files(machine):
+        found = running(machine)
+        for name, parts in files.items() if APISERVER in machine.units else ():
+            found["certificates"][f"/etc/site/{name}"] = [pairs[part].certificate.decode() for part in parts]
+        return found
+
+    plane._running = with_files  # type: ignore[method-assign]
+    found = problems(collect(plane))
+    assert {problem.subject: problem.fix for problem in found} == dict.fromkeys(("m1", "m2", "m3"), naming(advice))
 
 
 def test_an_unfinished_run_is_a_problem_and_an_active_one_is_not(plane: FakeControlPlane) -> None:
