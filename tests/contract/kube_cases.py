@@ -191,6 +191,11 @@ class Contract:
         kube.create([document(CONFIG_MAPS, "a", namespace)], dry_run=True, strict=True)
         assert kube.find(CONFIG_MAPS, "a", namespace=namespace) is None
 
+    def test_a_dry_run_replaces_nothing(self, kube: Kube, namespace: str) -> None:
+        (stored,) = kube.create([document(CONFIG_MAPS, "a", namespace)])
+        kube.replace({**stored, "data": {"k": "v"}}, dry_run=True)
+        assert "data" not in kube.get(CONFIG_MAPS, ["a"], namespace=namespace)[0]
+
     def test_a_dry_run_deletes_nothing(self, kube: Kube, namespace: str) -> None:
         kube.create([document(CONFIG_MAPS, "a", namespace)])
         kube.delete(CONFIG_MAPS, ["a"], namespace=namespace, dry_run=True)

@@ -66,6 +66,8 @@ def test_a_withdrawn_api_server_stays_away_for_its_stop_and_returns_if_it_keeps_
         assert not wait_while(context.clock, lambda: listed() != BOTH, timeout=30, every=0.1)
 
     wait_for_both()
+    api_endpoints.must_be_allowed(context, FakeControlPlane.host("m1"))
+    assert listed() == BOTH
     api_endpoints.withdraw(context, FakeControlPlane.host("m1"))
     withdrawn = context.clock.monotonic()
     assert listed() == api_endpoints.read_addresses(context.kube) == {"10.0.0.2"}

@@ -241,6 +241,8 @@ class FakeKube(Kube):
         if verb == "delete":
             return self._delete(stored, body)
         self._must_match(stored["metadata"], body.get("metadata", {}))
+        if "dryRun" in http.url.params:
+            return stored
         if verb == "patch":
             changed = copy.deepcopy(stored)
             kube_server.merge(changed, body, strategic="strategic" in http.headers["Content-Type"])

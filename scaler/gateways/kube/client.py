@@ -245,10 +245,11 @@ class Kube:
 
         _try_each(apply_one, objects, 1)
 
-    def replace(self, body: JsonObject, *, subresource: str = "") -> JsonObject:
+    def replace(self, body: JsonObject, *, subresource: str = "", dry_run: bool = False) -> JsonObject:
         """Replace an object; raises ObjectChangedError if it no longer has the ``resourceVersion`` in ``body``."""
         resource, namespace, name = self._identify(body)
-        return self._json("PUT", self._path(resource, namespace, name, subresource), f"update {resource} {name}", body)
+        path = self._path(resource, namespace, name, subresource)
+        return self._json("PUT", path, f"update {resource} {name}", body, query={"dryRun": "All" if dry_run else ""})
 
     def patch(
         self,

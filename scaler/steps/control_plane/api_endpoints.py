@@ -8,12 +8,14 @@ for kube-proxy and for the stop.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.errors import ScalerError
+from scaler.errors import GuardError, ScalerError
 from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
+from scaler.gateways.kube.errors import dry_run_denial
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import DeleteMasterLeaseIntent
 
@@ -31,17 +33,44 @@ PROXY_SECONDS = 3
 # A lease expires after this time.
 _LEASE_SECONDS = 15.0
 
+_ALLOW = (
+    f"let scaler update the Endpoints and the EndpointSlice {NAMESPACE}/{SERVICE}, "
+    f"or give the API servers --shutdown-delay-duration={PROXY_SECONDS}s"
+)
+
+
+class _Lease(NamedTuple):
+    address: str
+    key: str
+    revision: int
+
+
+def must_be_allowed(context: StepContext, host: Host) -> None:
+    """Raise GuardError if the cluster would deny ``withdraw``."""
+    if context.plan.without_api or not _find_lease(context, host):
+        return
+    for resource in (resources.ENDPOINT_SLICES, resources.ENDPOINTS):
+        body = context.kube.find(resource, SERVICE, namespace=NAMESPACE)
+        if body and (denial := dry_run_denial(partial(context.kube.replace, body, dry_run=True))):
+            message = f"{host.name}: its API server cannot leave the Service '{SERVICE}' before it stops: {denial}"
+            raise GuardError(message, hint=_ALLOW)
+
 
 def withdraw(context: StepContext, host: Host) -> None:
     """Ensure that the Service sends no new client to the API server of ``host``, which must then stop at once.
 
-    An API server that keeps running returns to the Service by itself. A failure is only a note.
+    An API server that keeps running returns to the Service by itself. A failure does not prevent the stop: the host's
+    files have changed by now, or the run is being rolled back.
     """
+    lease = _find_lease(context, host)
+    if not lease:
+        return
+    context.say(f"{host.name}: taking its API server out of the Service '{SERVICE}'")
     try:
-        _withdraw(context, host)
+        _withdraw(context, lease)
     except ScalerError as error:
-        message = f"clients of the Service '{SERVICE}' may fail while its API server stops: {error.message}"
-        context.warn(Finding.note("api-endpoint-not-withdrawn", message, subject=host.name))
+        message = f"clients of the Service '{SERVICE}' may have failed while its API server stopped: {error.message}"
+        context.warn(Finding.unmet("api-endpoint-not-withdrawn", message, fix="scaler status", subject=host.name))
 
 
 def read_addresses(kube: Kube) -> set[str]:
@@ -63,19 +92,27 @@ def delete_lease(context: StepContext, key: str) -> None:
     context.etcd.delete(key)
 
 
-def _withdraw(context: StepContext, host: Host) -> None:
-    found = running.read_flags(context.ssh, host)
-    flags = (found.pods | found.components).get(running.APISERVER)
-    if flags is None or _delays_shutdown(flags):
-        return
-    address = flags.get("advertise-address", host.address)
-    key = lease_key(flags, address)
-    revision = context.etcd.revision_of(key)
-    # Without a lease, the API server is not ready, or something else keeps the endpoints.
-    if not revision or not read_addresses(context.kube) - {address}:
-        return
+def _find_lease(context: StepContext, host: Host) -> _Lease | None:
+    """Return the lease of an API server whose stop would fail clients that another one can serve."""
+    try:
+        found = running.read_flags(context.ssh, host)
+        flags = (found.pods | found.components).get(running.APISERVER)
+        if flags is None or _delays_shutdown(flags):
+            return None
+        address = flags.get("advertise-address", host.address)
+        key = lease_key(flags, address)
+        revision = context.etcd.revision_of(key)
+        # Without a lease, the API server is not ready, or something else keeps the endpoints.
+        if not revision or not read_addresses(context.kube) - {address}:
+            return None
+    except ScalerError:
+        # The API or etcd is down, and the stop may be a part of the repair.
+        return None
+    return _Lease(address, key, revision)
 
-    context.say(f"{host.name}: taking its API server out of the Service '{SERVICE}'")
+
+def _withdraw(context: StepContext, lease: _Lease) -> None:
+    address, key, revision = lease
     # If this is refused, the lease must stay: an API server without one does not update the endpoints when it stops.
     _remove_address(context.kube, address)
     wait_while(context.clock, lambda: context.etcd.revision_of(key) == revision, timeout=_LEASE_SECONDS, every=0.25)

@@ -25,7 +25,7 @@ from scaler.model.findings import Finding
 from scaler.model.summaries import without_name
 from scaler.plan import may_stop
 from scaler.steps.base import hosts_except
-from scaler.steps.control_plane import clients
+from scaler.steps.control_plane import api_endpoints, clients
 from scaler.steps.control_plane.api_servers import READY_SECONDS, is_ready, must_be_ready, probe_each
 from scaler.steps.etcd.health import TIMEOUT_SECONDS, peer_url, retry_until_done
 from scaler.steps.etcd.leader import move_leader_from
@@ -116,6 +116,8 @@ class HostRestart:
         the API does not answer without the host, the host is enabled again and the error is raised.
         """
         self.wait_until_safe_to_stop()
+        if self.is_master:
+            api_endpoints.must_be_allowed(self.context, self.host)
         if self.moves_leader and self._leads_other_members():
             move_leader_from(self.context, self.host)
         if not self.is_master:

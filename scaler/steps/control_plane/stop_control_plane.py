@@ -47,6 +47,7 @@ class ControlPlaneStopped:
         flags = _read_flags(context, hosts)
 
         def stop_units(host: Host) -> None:
+            api_endpoints.must_be_allowed(context, host)
             stop(context, host, *CONTROLLERS)
             stop_api_server(context, host)
             # The first half of a replacement may have left a restart of this API server to the operator.
