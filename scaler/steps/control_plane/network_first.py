@@ -16,14 +16,14 @@ if TYPE_CHECKING:
 def bring_up_network(context: StepContext, host: Host) -> None:
     """Let ``host`` reach the pods and Services that the other masters reach.
 
-    A failure is only a note: the run repairs the cluster, and later steps may need this API server for the network.
+    A failure does not stop the run, which repairs the cluster: later steps may need this API server for the network.
     """
     try:
         if abilities.why_network_differs(context, host):
             detour.begin(context, host)
             abilities.must_reach_network(context, host)
     except ScalerError as error:
-        message = f"its API server starts before its network, so calls of webhooks may fail: {error.message}"
-        context.warn(Finding.note("api-server-before-network", message, subject=host.name))
+        message = f"its API server started before its network, so calls of webhooks may fail: {error.message}"
+        context.warn(Finding.unmet("api-server-before-network", message, fix="scaler status", subject=host.name))
     # The kernel keeps the routes and the rules until the node reaches its own API server.
     detour.end(context, host)

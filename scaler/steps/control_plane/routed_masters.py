@@ -9,7 +9,7 @@ from scaler.gateways import kube
 from scaler.gateways.ssh import on_each
 from scaler.install.reference import master_routes
 from scaler.model.entry_lines import is_pod_cidr
-from scaler.model.findings import Finding
+from scaler.model.findings import Finding, FindingKind
 from scaler.model.master_routes import into, routes_in, to_nodes, without_gateways
 from scaler.plan.plan import NodeEntries
 from scaler.steps.base import NoUndo, failures_on
@@ -35,7 +35,7 @@ def add(context: StepContext, master: Host, pod_cidrs: Mapping[str, str]) -> Non
         if routing.routes and not routing.is_neighbor(address):
             message = f"it gets no route to {cidr}: {address} is in none of its subnets"
             fix = f"route {cidr} to {address} in your network"
-            context.warn(Finding.action("routes-not-updated", message, fix=fix, subject=master.name))
+            context.warn(Finding.unmet("routes-not-updated", message, fix=fix, subject=master.name))
 
 
 def remove(context: StepContext, addresses: Collection[str], *, keep_pods: bool = False) -> Failures:
@@ -57,7 +57,9 @@ def remove(context: StepContext, addresses: Collection[str], *, keep_pods: bool 
         elif lost := ", ".join(each for each, via in wide.items() if not via):
             message = f"its route to {lost} is deleted: no Ready node in its subnets can be the gateway"
             fix = "add that route again via the next worker"
-            context.warn(Finding.action("routes-not-updated", message, fix=fix, subject=master.name))
+            # Without other nodes, there is no pod to reach.
+            kind = FindingKind.unmet if others else FindingKind.action
+            context.warn(Finding(kind, "routes-not-updated", message, fix, master.name))
         if changes:
             context.changed_hosts.add(master.name)
             master_routes.change(context.ssh, master, routing, changes)

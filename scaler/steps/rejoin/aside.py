@@ -56,7 +56,7 @@ class MoveAside(FixedDescription):
             if restored.stay:
                 message = f"another installation has the place of these files: {', '.join(restored.stay)}"
                 fix = "restore or delete them by hand"
-                context.warn(Finding.action("files-stay-aside", message, fix=fix, subject=host.name))
+                context.warn(Finding.unmet("files-stay-aside", message, fix=fix, subject=host.name))
 
 
 def _move(context: StepContext, host: Host, aside: Aside) -> None:

@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from scaler.errors import UnmetError
 from tests.fakes.api_service import FakeApiService
 from tests.fakes.control_plane import APISERVER
 from tests.fakes.controllers import Controllers, before
@@ -85,10 +86,26 @@ def test_the_only_api_server_stays_in_the_service(tmp_path, monkeypatch):
     assert (set(service.stops), cluster.etcd.deleted) == ({("m1", True)}, [])
 
 
-def test_the_lease_stays_if_the_endpoints_may_not_be_changed(cluster, machines):
+@pytest.mark.parametrize("line", ["remove-master m3 --allow-even", "certs renew m1 m2 m3 --all", "reboot m1"])
+@pytest.mark.parametrize("kind", ["EndpointSlice", "Endpoints"])
+def test_no_api_server_stops_if_the_endpoints_may_not_be_changed(cluster, machines, line, kind):
+    service = FakeApiService(cluster)
+    cluster.kube.refuse = lambda request: "read-only" if request[:2] == ("update", kind) else None
+    result = machines.scaler(*line.split(), "--yes", exit_code=None)
+    assert result["error"]["message"] == naming("cannot leave the Service", "read-only")
+    assert (service.stops, cluster.etcd.deleted) == ([], [])
+
+
+def test_the_run_is_not_done_if_the_endpoints_are_denied_only_at_the_stop(cluster, machines):
     FakeApiService(cluster)
-    cluster.kube.refuse = lambda request: "read-only" if request[:2] == ("update", "EndpointSlice") else None
-    result = machines.scaler(*REMOVE, "--yes")
+
+    def refuse(request):
+        # The dry run sends all three endpoints.
+        is_real = request[:2] == ("update", "EndpointSlice") and not request.body["endpoints"][2:]
+        return "read-only" if is_real else None
+
+    cluster.kube.refuse = refuse
+    result = machines.scaler("certs", "renew", "m1", "--all", "--yes", exit_code=UnmetError.exit_code)
     assert json.dumps(result) == naming("api-endpoint-not-withdrawn", "read-only")
     assert cluster.etcd.deleted == []
 
@@ -130,3 +147,12 @@ def test_a_rollback_waits_for_a_network_that_has_changed_meanwhile(cluster, mach
     network = LateNetwork(cluster, "m3")
     machines.scaler("runs", "rollback", run, "--yes")
     assert (network.at_starts, cluster.starts.detours) == ([True], {})
+
+
+def test_a_rollback_is_not_done_if_the_api_server_starts_without_its_network(cluster, machines):
+    run = machines.kill(before("leader_moved"), *REMOVE)
+    machines.take_over("first")
+    LateNetwork(cluster, "m3", recovers=False)
+    result = machines.scaler("runs", "rollback", run, "--yes", exit_code=UnmetError.exit_code)
+    assert result["error"]["message"] == naming("m3", "before its network")
+    assert APISERVER in cluster.machines["m3"].units

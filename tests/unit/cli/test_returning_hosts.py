@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.engine import same_cluster
+from scaler.errors import UnmetError
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import SshResult
 from tests.fakes.earlier_installation import ForeignHost
@@ -181,6 +182,12 @@ def test_a_rollback_restores_the_files(plane: WholeCluster, removed: ForeignHost
     assert (len(removed.moves), removed.tree()) == (1, before)
     plane.fakes.playbooks.fails.clear()
     run("add-node", "w4")
+
+
+def test_a_rollback_is_not_done_if_files_stay_aside(plane: WholeCluster, removed: ForeignHost) -> None:
+    name = interrupt(plane, "add-node", "w4")
+    removed.write("etc/systemd/system/kubelet.service")
+    assert "has the place of these files" in run("runs", "rollback", name, code=UnmetError.exit_code)
 
 
 def test_a_resumed_run_keeps_its_request(plane: WholeCluster, stranger: ForeignHost) -> None:

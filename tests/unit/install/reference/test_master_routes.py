@@ -24,6 +24,7 @@ from scaler.install.workers import POD_CIDRS
 from scaler.model import master_routes
 from scaler.model.drain import Drain
 from scaler.plan.recipes import remove_node
+from scaler.steps.control_plane import routed_masters
 from tests.fakes.context import Fakes, host, plan
 from tests.fakes.ssh import FakeMachine, ThisMachine
 from tests.unit import examples
@@ -294,6 +295,23 @@ def test_the_plan_names_a_route_whose_gateway_is_in_another_subnet(site: Site) -
     (warning,) = site.add_master().warnings
     assert SERVICES in warning.message
     assert site.m2.routes_after_boot() == TO_PODS
+
+
+@pytest.mark.long
+def test_a_worker_that_a_master_cannot_route_to_is_not_done(site: Site) -> None:
+    site.m1.add(*PER_NODE)
+    site.context.plan = plan([N3], adds_to="workers")
+    routed_masters.add(site.context, M1, {"10.0.7.3": "10.244.3.0/24"})
+    assert [(each.kind, each.subject) for each in site.context.findings] == [("unmet", "m1")]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("others", "kind"), [(["10.0.7.3"], "unmet"), ([], "action")])
+def test_a_lost_route_to_services_matters_if_a_node_stays(site: Site, others: list[str], kind: str) -> None:
+    site.m1.add(PER_NODE[0], f"{SERVICES} via 10.0.0.1")
+    site.state = examples.state(site._node(1), *(examples.node("n3", address) for address in others))
+    site.remove_worker(N1)
+    assert [each.kind for each in site.context.findings if each.cause == "routes-not-updated"] == [kind]
 
 
 def test_the_routes_of_a_unit_are_read_and_edited() -> None:
