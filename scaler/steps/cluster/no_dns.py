@@ -35,6 +35,15 @@ def keep_dns_off(context: StepContext, hosts: Sequence[Host]) -> None:
         _add_affinity(context, placement.deployment)
 
 
+def resume_dns(context: StepContext) -> None:
+    """Resume the Deployment of the cluster's DNS, if ``keep_dns_off`` has ended while it was paused."""
+    for deployment in context.kube.get(resources.DEPLOYMENTS, namespace=NAMESPACE):
+        metadata = deployment["metadata"]
+        if _PAUSED in metadata.get("annotations", {}):
+            changes = {**_with_annotation(None), "spec": {"paused": None}}
+            context.kube.patch(resources.DEPLOYMENTS, metadata["name"], changes, namespace=NAMESPACE)
+
+
 def _add_affinity(context: StepContext, name: str) -> None:
     """Give the Deployment ``name`` the node affinity, and replace none of its pods.
 

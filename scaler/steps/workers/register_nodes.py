@@ -15,6 +15,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.install import node_access
 from scaler.install.installer import node_installer
 from scaler.install.workers import POD_CIDRS, TOKEN_IDS
+from scaler.model.coredns import NO_DNS_LABEL
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks, MarksChange, all_marks
 from scaler.model.rejoin import ABSENT, BEFORE_ANNOTATION, CORDONED, SCHEDULABLE, overlaps
@@ -24,7 +25,7 @@ from scaler.plan import pool_marks
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps import send_ahead
 from scaler.steps.base import hosts_except
-from scaler.steps.cluster.no_dns import keep_dns_off
+from scaler.steps.cluster.no_dns import keep_dns_off, resume_dns
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.service import backends, signals, start_daemons
 from scaler.steps.workers import startup_taint
@@ -97,6 +98,8 @@ class RegisterNodes:
         A Node that existed before the join stays, and is schedulable again if it was so then.
         """
         node = next(iter(nodes(context.kube, [host.name])), None)
+        if node and NO_DNS_LABEL in node.metadata.labels:
+            resume_dns(context)
         if node is None:
             _revoke_access(context, host)
         elif context.is_ours(node.metadata.annotations.get(RUN_ANNOTATION, ""), host.name):

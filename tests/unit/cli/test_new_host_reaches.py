@@ -195,6 +195,20 @@ def test_dns_stays_paused_only_if_a_person_has_paused_it(build, annotations, pau
 
 
 @pytest.mark.long
+def test_a_rollback_does_not_leave_dns_paused(build: Build) -> None:
+    site = build()
+    with_other_name_server(site)
+
+    def refuse(request):
+        return "no affinity" if request[:2] == ("patch", "Deployment") and "affinity" in str(request.body) else None
+
+    site.kube.refuse = refuse
+    assert run_json("add-node", "m2", "--yes")["error"]["message"] == naming("no affinity")
+    deployment = site.kube.of("Deployment")["coredns"]
+    assert (deployment["spec"].get("paused"), deployment["metadata"].get("annotations", {})) == (None, {})
+
+
+@pytest.mark.long
 def test_another_name_server_with_the_same_answers_gets_a_dns_pod(build: Build) -> None:
     site = build()
     dns = with_other_name_server(site, **{NAME: ADDRESS})
