@@ -50,7 +50,9 @@ def _has_foreign_installation(new: NewHost) -> bool:
     is_node = node is not None and RUN_ANNOTATION not in node.metadata.annotations
     # init and restore have no running cluster, and their plans move nothing aside.
     joins_running_cluster = bool(new.state.server_version)
-    is_in_the_way = bool(new.facts.leftovers or leftovers.taken_balancer_port(new))
+    # A service of the site may have added routes or rules again, long after the files were moved aside.
+    is_in_kernel = bool(routes.of_former_node(new) or nat_rules.of_former_node(new))
+    is_in_the_way = bool(new.facts.leftovers or leftovers.taken_balancer_port(new)) or is_in_kernel
     return joins_running_cluster and is_in_the_way and not new.facts.receipt and not is_node
 
 

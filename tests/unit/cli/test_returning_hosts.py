@@ -159,6 +159,17 @@ def test_routes_and_drop_ins_of_the_former_node_are_no_obstacle(plane: WholeClus
     )
 
 
+def test_routes_that_a_service_of_the_site_adds_again_are_no_obstacle_to_a_later_return(
+    plane: WholeCluster, removed: ForeignHost
+) -> None:
+    run("add-node", "w4")
+    run("remove-node", "w4")
+    removed.facts |= {"receipt": {}, "routes": ["default", "10.244.3.0/24"]}
+    removed.stand_in("ip")
+    plane.fakes.ssh.programs.insert(0, lambda _host, argv, _: SshResult(0, "", "") if argv[0] == "ip" else None)
+    assert "remove the routes to 10.244.3.0/24" in run("add-node", "w4")
+
+
 @pytest.mark.parametrize(("chain", "code"), [("CNI-HOSTPORT-DNAT", 0), ("PREROUTING", 4)])
 def test_nat_rules_of_the_former_node_are_deleted_but_none_of_the_site(
     removed: ForeignHost, chain: str, code: int
