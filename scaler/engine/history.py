@@ -20,6 +20,7 @@ from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.migrations.journals import add_continued_runs
 from scaler.model.findings import Finding
 from scaler.model.status import RunSnapshot, RunTraces
+from scaler.model.summaries import host_list, shown
 from scaler.plan.plan import AnyPlan, Plan
 
 if TYPE_CHECKING:
@@ -215,7 +216,10 @@ class History:
             return self._after_rollback(run, plan.rolls_back)
         if not unfinished:
             return ""
-        hint = plan.next_commands(run.name, undoable=bool(self.undoable_hosts(run)))
+        undoable = self.undoable_hosts(run)
+        hint = plan.next_commands(run.name, undoable=bool(undoable))
+        if plan.kind.rollback_by == "undo" and undoable and undoable != set(self.incomplete_hosts(run)):
+            hint += f", which undoes only {shown(host_list(sorted(undoable)))}"
         # A run that has failed once may never succeed.
         if run.status == "failed" and not plan.creates_cluster:
             hint += f"; {abandon_hint(run.name)}"

@@ -121,6 +121,24 @@ def test_a_host_of_the_run_that_is_down_is_shown(step: str) -> None:
 
 
 @pytest.mark.long
+def test_a_master_that_is_down_has_the_command_that_removes_it() -> None:
+    with living(THREE) as life:
+        life.power_off("m2")
+        life.sleep(120)
+        assert naming("scaler remove-master m2 --allow-even --dead") in advice(life).values()
+        assert refused_advice(life) == []
+
+
+@pytest.mark.long
+def test_the_advice_names_the_hosts_that_a_rollback_undoes() -> None:
+    with living(ONE) as life:
+        steps = [each["step"] for each in life.controller.run("add-master m2 m3 --plan").data["plan"]["steps"]]
+        assert life.kill("add-master m2 m3", Moment(steps.index("member_promoted") + 1, 0)).code is None
+        life.sleep(120)
+        assert list(advice(life).values()) == [naming("scaler runs rollback", "undoes only m3")]
+
+
+@pytest.mark.long
 def test_another_machine_sees_the_run_and_how_to_release_its_lease() -> None:
     with living(ONE) as life:
         kill_add_master(life)

@@ -237,7 +237,9 @@ def _lines(status: Status) -> Iterator[Text]:
     # An endpoint that is down is among the problems, with another next step.
     if status.api and (single := status.single_point_of_failure):
         yield _line("endpoint", single.message, DOUBT)
-        yield _line("", add_cluster_option(single.next))
+        # An unfinished run comes first, and may be the remedy.
+        if not status.runs:
+            yield _line("", add_cluster_option(single.next))
     yield _line("network", f"CNI {status.cni}; kube-proxy {_proxy(status)}")
     if status.pods_truncated:
         yield _line("", "the cluster has too many pods to compare the addresses of all", DOUBT)

@@ -394,6 +394,15 @@ def _if_lost(status: Status, name: str) -> str:
     return f"; if it is permanently lost: scaler remove-node {name} --dead"
 
 
+def _if_master_lost(status: Status, name: str) -> str:
+    """Return the end of the advice for a master that is down; empty unless the others can remove it now."""
+    down = [master.name for master in status.masters if not master.ready]
+    others_are_healthy = all(member.healthy for member in status.etcd.members if member.name != name)
+    if down != [name] or not status.api or not others_are_healthy or status.runs:
+        return ""
+    return f"; if it is permanently lost: {_removal(status, name)} --dead"
+
+
 def _all_cordoned(status: Status) -> Iterator[Finding]:
     """Report that operators have cordoned all workers; the cordons of a run are reported with that run."""
     masters = {master.name for master in status.masters}
@@ -776,6 +785,7 @@ def _unread_host(status: Status, unknown: Unknown) -> Finding:
         advice = f"check that {unknown.host} is powered on; {advice}"
     if any(node.name == unknown.host and not node.ready for node in status.nodes or ()):
         advice += _if_lost(status, unknown.host)
+    advice += _if_master_lost(status, unknown.host)
     return Finding.unmet("host-down", _host_error(unknown), fix=advice, subject=unknown.host)
 
 
