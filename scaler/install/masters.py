@@ -256,7 +256,7 @@ class TemplateMasters(MasterInstaller):
         for path in sorted((settings.pki_dir / "hosts" / host.name).glob("*.crt")):
             until = x509.load_pem_x509_certificate(user_files.read(path)).not_valid_after_utc
             expiries.append(f"{path.stem} until {until:%Y-%m-%d}")
-        expiries.append(f"certificates from scaler for at most {LEAF_LIFE.days} days after they were issued")
+        expiries.append(f"those that scaler issued, which last at most {LEAF_LIFE.days} days")
         cas = bundles.own_cas(user_files.read(settings.pki_dir / ("etcd-ca.crt" if group == "etcd" else "ca.crt")))
         keys = "" if group == "etcd" else "; and the keys of the cluster's CA and service accounts, which do not expire"
         message = (

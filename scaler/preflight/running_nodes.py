@@ -22,8 +22,10 @@ if TYPE_CHECKING:
 
     from scaler.model.facts import NodeSetup
 
-# The settings of templates/containerd/config.toml.j2, and the keys that only describe a file.
+# The settings of templates/containerd/config.toml.j2, and the keys that only describe a file or the host's disks.
 _OWN_SETTINGS = {
+    "root",
+    "state",
     "version",
     "imports",
     "sandbox_image",

@@ -95,7 +95,9 @@ def inspect(
         if single.isdisjoint(rebooted):
             needed = {host.name: why for host in serving if (why := why_needed(context, host))}
     if (unhealthy or needed) and not how.skip_unhealthy:
-        hint = "repair that first, or add --skip-unhealthy to the reboot command; nothing was changed"
+        has_others = len(unhealthy | needed) < len(hosts)
+        skip = ", or reboot only the others with --skip-unhealthy" if has_others else ""
+        hint = f"repair that first{skip}; nothing was changed"
         raise (PreflightError if unhealthy else GuardError)(_lines(unhealthy | needed), hint=hint)
     skipped = {*never, *unhealthy, *needed}
     names = [host.name for host in hosts if host.name not in skipped]

@@ -11,6 +11,7 @@ from scaler.verify.checks import (
     Absent,
     ApiCheck,
     CheckContext,
+    Peer,
     ShellCheck,
     each_peer,
     fetch,
@@ -19,6 +20,11 @@ from scaler.verify.checks import (
 
 # A policy engine watches pods and policies, and then writes its rules.
 _POLICY_SECONDS = 15.0
+
+
+def _fetch_from_host(node: Peer) -> str:
+    label = f"host {node.name} at {node.host_ip}, whose firewall must allow port {HOST_PORT},"
+    return fetch(node.host_ip, label, HOST_PORT)
 
 
 def _network_policy(context: CheckContext) -> str | Absent:
@@ -66,8 +72,7 @@ CHECKS = (
         "host-reached",
         "peer-host",
         lambda t: (
-            f"({fetch(t.own.pod_ip, f'the pod on {t.own.name} at {t.own.pod_ip}')}) && "
-            f"({fetch(t.own.host_ip, f'host {t.own.name} at {t.own.host_ip}', HOST_PORT)})"
+            f"({fetch(t.own.pod_ip, f'the pod on {t.own.name} at {t.own.pod_ip}')}) && ({_fetch_from_host(t.own)})"
             if t.peers
             else NO_OTHER_NODE
         ),
@@ -80,8 +85,7 @@ CHECKS = (
         lambda t: each_peer(
             t,
             lambda peer: (
-                f"({fetch(peer.pod_ip, f'the pod on {peer.name} at {peer.pod_ip}')}) && "
-                f"({fetch(peer.host_ip, f'host {peer.name} at {peer.host_ip}', HOST_PORT)})"
+                f"({fetch(peer.pod_ip, f'the pod on {peer.name} at {peer.pod_ip}')}) && ({_fetch_from_host(peer)})"
             ),
         ),
         needs=("host",),
@@ -90,16 +94,14 @@ CHECKS = (
     ShellCheck(
         "pod-reaches-host",
         "node",
-        lambda t: each_peer(t, lambda peer: fetch(peer.host_ip, f"host {peer.name} at {peer.host_ip}", HOST_PORT)),
+        lambda t: each_peer(t, _fetch_from_host),
         needs=("host",),
     ),
     # A pod on another node reaches this node's host.
     ShellCheck(
         "pod-reaches-this-host",
         "peer",
-        lambda t: (
-            fetch(t.own.host_ip, f"host {t.own.name} at {t.own.host_ip}", HOST_PORT) if t.peers else NO_OTHER_NODE
-        ),
+        lambda t: _fetch_from_host(t.own) if t.peers else NO_OTHER_NODE,
         needs=("host",),
     ),
     # A pod on an existing node reaches the pod on the new node, with full-sized packets.
