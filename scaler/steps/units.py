@@ -16,7 +16,7 @@ from scaler.model.logs import before_restart, cause
 from scaler.model.redaction import SECRETS, redact
 from scaler.model.run_state import RunState
 from scaler.steps.control_plane import api_endpoints
-from scaler.steps.etcd import start_timeout
+from scaler.steps.etcd import pause, start_timeout
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -89,11 +89,13 @@ def restart(context: StepContext, host: Host, name: str, unit: str) -> str:
     """Restart the ``unit`` of the component called ``name``; return systemctl's error, or nothing."""
     if name == APISERVER:
         api_endpoints.withdraw(context, host)
-    request = {"name": name, "unit": unit}
     failed = f"{name} was not restarted"
     longer_timeout = start_timeout.extended(context.ssh, host, unit) if name == ETCD else nullcontext(0)
     with longer_timeout as database_bytes:
         timeout = seconds_for(database_bytes, RESTART_SECONDS)
+        request: dict[str, object] = {"name": name, "unit": unit}
+        if name == ETCD:
+            request["has_begun"] = pause.begin_restart(context, host, unit)
         attempt = host_script.change(
             context.ssh, host, "units.restart", request, host_script.ErrorReport, failed=failed, timeout=timeout
         )

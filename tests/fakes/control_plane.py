@@ -619,6 +619,11 @@ class FakeControlPlane:
             case ["rm", "-f", path, _] if path.startswith(PLACE):
                 self._did(f"free {host.name}")
                 return SshResult(0, "", "")
+            case ["systemd-run", *_, "systemctl", "start", "etcd.service"]:
+                return SshResult(0, "", "")
+            case ["systemctl", "--no-block", *_, verb, "etcd.service"]:
+                self._did(f"request {verb} {host.name}")
+                return self._stop_units(machine, [ETCD] if verb == "stop" else [])
             case [_, "-", "units.read_active"]:
                 return returned(units=[unit for unit in request_of(stdin)["units"] if unit in machine.units])
             case [_, "-", "units.stop"]:

@@ -44,6 +44,7 @@ class FakeReboots:
     results: dict[str, SshResult] = field(default_factory=dict)
     heard: Callable[[str], None] = lambda _: None
     _down: dict[str, tuple[float, set[str]]] = field(default_factory=dict)
+    _stopped_members: set[str] = field(default_factory=set)
     _held_until: dict[str, float] = field(default_factory=dict)
     _reports_at: dict[str, float] = field(default_factory=dict)
 
@@ -78,10 +79,19 @@ class FakeReboots:
         self.harm += [f"{name} {harm}" for harm, done in harms.items() if done]
         self.log.append(name)
         self._held_until.pop(name, None)
-        self._down[name] = self.clock.monotonic() + BOOT_SECONDS, set(machine.units)
+        enabled = machine.units | ({ETCD} if name in self._stopped_members else set())
+        self._stopped_members.discard(name)
+        self._down[name] = self.clock.monotonic() + BOOT_SECONDS, enabled
         self.most_down = max(self.most_down, len(self._down))
         for unit in machine.units & {APISERVER, ETCD}:
             self.plane._stop(machine, unit)
+
+    def _stop_member(self, name: str) -> None:
+        leader = self.plane.etcd.inspect().leader
+        if leader is not None and leader.name == name:
+            self.harm.append(f"{name} led etcd")
+        if ETCD in self.plane.machines[name].units:
+            self._stopped_members.add(name)
 
     def _pass_time(self) -> None:
         now = self.clock.monotonic()
@@ -123,6 +133,12 @@ class FakeReboots:
                 self.commands.append((name, request_of(stdin)["command"]))
                 result = self.results.get(f"run {name}", SshResult(0, "", ""))
                 return returned(status=result.status, output=result.out + result.err)
+            case ["systemctl", "--no-block", *_, "stop", "etcd.service"]:
+                self._stop_member(name)
+            case [_, "-", "units.start"] if name in self._stopped_members:
+                self._stopped_members.discard(name)
+                self.plane.machines[name].units.add(ETCD)
+                self.plane.etcd.start(name, host.address)
             case [_, "-", "power.reboot"]:
                 self.heard(f"request {name}")
                 if request_of(stdin)["boot_id"] == self.boot_id(name) and f"reboot {name}" not in self.results:

@@ -232,7 +232,7 @@ class UpgradingCluster(WholeCluster):
         own.previous = {name: kept for name, kept in own.previous.items() if name not in components}
         own.cache = set() if cache else own.cache
 
-    def _restart_component(self, host: str, name: str, unit: str) -> dict[str, str]:
+    def _restart_component(self, host: str, name: str, unit: str, **_: object) -> dict[str, str]:
         own, machine = self.software[host], self.machines[host]
         version, others = own.installed[name], self.running(name)
         self.log.append(entry := f"{host} {name} {version}")

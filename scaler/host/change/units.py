@@ -114,14 +114,16 @@ def terminate(unit: str, *, wait: bool) -> None:
     exit_on(run_job("stop" if wait else "stop --no-block", unit))
 
 
-def restart(name: str, unit: str) -> Json:
-    """Restart the ``unit`` of the component ``name``, and return systemctl's ``error``.
+def restart(name: str, unit: str, *, has_begun: bool = False) -> Json:
+    """Restart the ``unit`` of the component ``name``, or await a restart that ``has_begun``; return the ``error``.
 
     An old process that is slow to exit is killed, except etcd: a kubelet that is starting ignores SIGTERM.
     """
     if unit in LOADERS:
         return {"error": load(unit, listed_files(RECORDS))}
     systemctl("reset-failed", unit)
+    if has_begun:
+        return {"error": run_job("start", unit)}
     # run_job itself watches an API server whose unit has the usual name.
     if name == "etcd" or unit == APISERVER:
         return {"error": run_job("restart", unit)}

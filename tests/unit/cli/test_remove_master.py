@@ -98,8 +98,8 @@ def test_the_api_servers_that_stay_are_held_while_the_leader_changes(
 @pytest.mark.parametrize(
     ("fault", "value", "warning"),
     [
-        ("no_pause", 1, "writes may fail while etcd's leader changes: m"),
-        ("pause_ends", "late", "writes may have failed: etcd's leader changed after the pause of 0.4 s on m"),
+        ("no_pause", 1, "writes may fail during the change of etcd's leader: m"),
+        ("pause_ends", "late", "writes may have failed: the change of etcd's leader outlasted the pause of 0.4 s on m"),
     ],
 )
 def test_a_leader_that_moves_without_the_pause_is_a_warning(

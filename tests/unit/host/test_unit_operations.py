@@ -100,6 +100,13 @@ def test_spares_etcd_and_a_process_within_the_scaled_grace_period(
     assert process.poll() is None
 
 
+def test_a_restart_that_has_begun_is_not_repeated(tmp_path: Path) -> None:
+    sandbox = Sandbox(tmp_path)
+    sandbox.stand_in("systemctl")
+    assert sandbox.change("units.restart", name="etcd", unit="etcd.service", has_begun=True) == {"error": ""}
+    assert sandbox.calls() == ["reset-failed etcd.service", "start etcd.service"]
+
+
 def test_restarts_a_kubelet_only_with_its_certificate(tmp_path: Path) -> None:
     sandbox = Sandbox(tmp_path, "/var/lib/kubelet")
     sandbox.stand_in("systemctl")

@@ -127,7 +127,7 @@ def _api_server_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
         pace = ", one at a time" if len(masters) > 1 else ""
         yield masters, f"restart the API server {_restart_reason(plan, cluster)}{pace}"
     if plan.has_step("pauses-api-servers"):
-        yield masters, "pause the API server for less than a second, if etcd's leader moves"
+        yield masters, "pause the API server for less than a second, if etcd's leader moves or a member stops"
 
 
 def _restart_reason(plan: Plan, cluster: Cluster) -> str:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import power
 from scaler.errors import StepError, UnreachableError
+from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes
 from scaler.gateways.local.process import last_words
@@ -21,8 +22,10 @@ from scaler.model.base import Value
 from scaler.model.journal_facts import RebootIntent
 from scaler.model.run_state import RunState
 from scaler.plan.plan import Reboots
+from scaler.steps import units
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.control_plane import detour
+from scaler.steps.etcd import pause
 from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.units import failing_units
 
@@ -149,14 +152,26 @@ def _reboot(context: StepContext, host: Host) -> None:
     must_be_spared(context, host)
     old = context[_BOOT_IDS][host.name] = how.boot_ids.get(host.name) or _boot_id(context, host)
     context.note(RebootIntent(host=host.name, boot_id=old))
+    stops_member = _has_shared_member(context, host)
     hold_api_server(context, host)
+    if stops_member:
+        pause.stop_for_reboot(context, host)
     # The connection may end before the response; the next step finds out what happened.
     with suppress(UnreachableError):
         result = host_script.run_change(context.ssh, host, "power.reboot", {"boot_id": old}, timeout=30)
         if result.status != 0:
             release_api_server(context, host)
+            if stops_member:
+                units.start(context, host, "etcd.service")
             why = host_script.cause(result)
             raise StepError(f"it does not reboot: {why}", hint=f"run systemd-inhibit --list on {host.name}")
+
+
+def _has_shared_member(context: StepContext, host: Host) -> bool:
+    """Return whether ``host`` has an etcd member, unless its API server uses only that one, and so must stop first."""
+    if all(member.name != host.name for member in context.cluster.etcd):
+        return False
+    return len(running.read_flags(context.ssh, host).etcd_servers) != 1
 
 
 REQUEST_REBOOT = RequestReboot()

@@ -407,3 +407,20 @@ def test_reboots_the_master_that_scalers_kubeconfig_names(fleet_of):
     fleet.kube.unreached = lambda server: unreached(server or "10.0.0.1:6443")
     assert reboot("m1", "m2")["exit_code"] == 0
     assert_unharmed(fleet)
+
+
+def test_no_write_is_under_way_when_the_member_of_a_rebooted_master_stops(fleet_of):
+    fleet = fleet_of(masters=3)
+    assert reboot("m2")["exit_code"] == 0
+    events = fleet.plane.events
+    at = events.index("request stop m2")
+    assert sorted(events[at - 3 : at]) == ["freeze m1", "freeze m2", "freeze m3"]
+    assert_unharmed(fleet)
+
+
+def test_the_member_runs_again_if_its_host_refuses_the_reboot(fleet_of):
+    fleet = fleet_of(masters=3)
+    fleet.results["reboot m2"] = SshResult(1, "", "inhibited")
+    assert reboot("m2")["data"]["failed"]["m2"] == naming("inhibited")
+    assert "etcd.service" in fleet.plane.machines["m2"].units
+    assert_unharmed(fleet)
