@@ -328,7 +328,7 @@ STEPS = {
         "maintenance.certs.steps.control_plane:RENEW_CONTROL_PLANE",
         "Renew",
         "Control plane ({hosts}), one at a time: replace files, disable, restart, enable",
-        {"disables-backend", "undo-restarts-kubelet"},
+        {"disables-backend", "pauses-api-servers", "undo-restarts-kubelet"},
         rights={"withdraw-api-endpoint"},
     ),
     "worker_certs_renewed": StepEntry(

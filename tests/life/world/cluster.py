@@ -260,7 +260,7 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
             self.nodes.kubelets[name].registers = True
         return ""
 
-    def _restart_component(self, host: str, name: str, unit: str) -> dict[str, str]:
+    def _restart_component(self, host: str, name: str, unit: str, **_: object) -> dict[str, str]:
         self.restarts.append((host, name))
         return {"error": self.restart(host, unit)}
 

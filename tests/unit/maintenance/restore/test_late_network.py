@@ -14,6 +14,6 @@ def test_its_api_server_waits_for_the_network_but_the_restore_does_not_depend_on
     cluster = build()
     cluster.kube.add_pod("web", "w1")
     network = LateNetwork(cluster, name, recovers=recovers)
-    run("restore", "--snapshot", save(cluster))
+    run("restore", "--snapshot", save(cluster), code=0 if recovers else 2)
     assert (network.at_starts, cluster.starts.detours) == ([recovers], {})
     assert_serves(cluster, ["m1", "m2", "m3"])
