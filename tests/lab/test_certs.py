@@ -73,7 +73,9 @@ def test_certificates_that_end_in_a_week_are_renewed_and_no_write_is_lost(site: 
     # The load balancers of kubeasz are on its nodes.
     local = {"on": site.hosts["n1"], "endpoint": "127.0.0.1:6443"} if site.kind == "kubeasz" else dict[str, Any]()
     with writing(site.lab, "renewal", pace=FULL, inventory=site.inventory, **local) as written:
-        assert site.does("certs", "renew", "--yes")["warnings"] == []
+        warnings = site.does("certs", "renew", "--yes")["warnings"]
+    # The inventory of the earlier release gets the variables that it lacks.
+    assert [warning for warning in warnings if "gets the values of the cluster's nodes" not in warning] == []
     assert (written.figures["lost"], written.figures["failures"]) == ([], []), written.figures
     assert written.figures["written"] > written.figures["seconds"]
     must_be_renewed(site, before)
