@@ -139,6 +139,9 @@ def _is_installed_by_scaler(subject: NewHost, listener: Listener) -> bool:
     own = (*_OURS, "haproxy") if subject.cluster.settings.loadbalancer == "local" else tuple(_OURS)
     if listener.process.startswith(own):
         return True
+    # The relay to a running master, which has this port until the host's own API server starts.
+    if listener.port == subject.cluster.settings.api_server_port and listener.process.startswith("systemd"):
+        return True
     model = subject.model
     if model is None:
         return False

@@ -13,19 +13,22 @@ if TYPE_CHECKING:
     from tests.fakes.control_plane import FakeControlPlane
 
 APISERVER = "kube-apiserver.service"
+_STOP_RELAY = ("api_start.begin_test", "api_start.end_test", "api_start.release", "node.detour.end")
 
 
 @dataclass
 class ApiStarts:
     """``hidden`` API servers are no endpoints, and ``held`` ones wait for so many seconds after a boot.
 
-    ``detours`` has the server that a master's node uses instead of its own.
+    ``detours`` has the server that a master's node uses instead of its own. On the hosts in ``relays``, systemd
+    listens at the API server's port for that.
     """
 
     plane: FakeControlPlane
     hidden: set[str] = field(default_factory=set)
     held: dict[str, int] = field(default_factory=dict)
     detours: dict[str, str] = field(default_factory=dict)
+    relays: set[str] = field(default_factory=set)
 
     def release(self, name: str) -> None:
         self.held.pop(name, None)
@@ -33,6 +36,9 @@ class ApiStarts:
 
     def answer(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:
         name, machine = host.name, self.plane.machines[host.name]
+        if argv[-1] in _STOP_RELAY and name in self.relays:
+            self.relays.remove(name)
+            self.plane._inspect(machine)
         match argv:
             case [_, "-", "api_start.begin_test"]:
                 self.plane._stop_units(machine, [APISERVER])
@@ -46,6 +52,9 @@ class ApiStarts:
                 self.release(name)
             case [_, "-", "node.detour.begin"]:
                 self.detours[name] = request_of(stdin)["other_server"]
+                if request_of(stdin)["loopback"] and APISERVER not in machine.units:
+                    self.relays.add(name)
+                    self.plane._inspect(machine)
             case [_, "-", "node.detour.end"]:
                 self.detours.pop(name, None)
             case [_, "-", "api_start.end_test" | "api_start.release"]:

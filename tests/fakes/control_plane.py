@@ -534,6 +534,8 @@ class FakeControlPlane:
             for unit in sorted(machine.units)
             for port in PORTS.get(unit, ())
         ]
+        if machine.host.name in self.starts.relays:
+            listeners.append({"port": 6443, "process": "systemd"})
         left = sorted({str(Path(path).parent) for path in machine.files})
         probed = facts(machine.host, listeners=listeners, leftovers=left, receipt=machine.claim)
         self.fakes.ssh.machines[machine.host.name].facts = probed
