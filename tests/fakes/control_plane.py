@@ -621,8 +621,8 @@ class FakeControlPlane:
             case ["rm", "-f", path, _] if path.startswith(PLACE):
                 self._did(f"free {host.name}")
                 return SshResult(0, "", "")
-            case ["systemd-run", *_, "systemctl", "start", "etcd.service"]:
-                return SshResult(0, "", "")
+            case [_, "-", "units.start_later"]:
+                return returned()
             case ["systemctl", "--no-block", *_, verb, "etcd.service"]:
                 self._did(f"request {verb} {host.name}")
                 return self._stop_units(machine, [ETCD] if verb == "stop" else [])

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 BOOT_SECONDS = 90
 # The Node stays Ready for this long after its host has booted, before its kubelet reports.
 KUBELET_SECONDS = 5
+# After this time, a timer starts a member that was stopped for a reboot.
+TIMER_SECONDS = 60
 
 
 @dataclass
@@ -44,7 +46,7 @@ class FakeReboots:
     results: dict[str, SshResult] = field(default_factory=dict)
     heard: Callable[[str], None] = lambda _: None
     _down: dict[str, tuple[float, set[str]]] = field(default_factory=dict)
-    _stopped_members: set[str] = field(default_factory=set)
+    _stopped_members: dict[str, float] = field(default_factory=dict)
     _held_until: dict[str, float] = field(default_factory=dict)
     _reports_at: dict[str, float] = field(default_factory=dict)
 
@@ -80,7 +82,7 @@ class FakeReboots:
         self.log.append(name)
         self._held_until.pop(name, None)
         enabled = machine.units | ({ETCD} if name in self._stopped_members else set())
-        self._stopped_members.discard(name)
+        self._stopped_members.pop(name, None)
         self._down[name] = self.clock.monotonic() + BOOT_SECONDS, enabled
         self.most_down = max(self.most_down, len(self._down))
         for unit in machine.units & {APISERVER, ETCD}:
@@ -91,10 +93,20 @@ class FakeReboots:
         if leader is not None and leader.name == name:
             self.harm.append(f"{name} led etcd")
         if ETCD in self.plane.machines[name].units:
-            self._stopped_members.add(name)
+            self._stopped_members[name] = self.clock.monotonic() + TIMER_SECONDS
+
+    def start_stopped_member(self, name: str) -> None:
+        """Start etcd, if it was stopped for a reboot."""
+        if self._stopped_members.pop(name, None) is not None:
+            machine = self.plane.machines[name]
+            machine.units.add(ETCD)
+            self.plane.etcd.start(name, machine.host.address)
 
     def _pass_time(self) -> None:
         now = self.clock.monotonic()
+        for name, at in list(self._stopped_members.items()):
+            if now >= at:
+                self.start_stopped_member(name)
         for name, (at, units) in list(self._down.items()):
             if now >= at and name not in self.stuck | self.off:
                 self._down.pop(name, None)
@@ -135,10 +147,8 @@ class FakeReboots:
                 return returned(status=result.status, output=result.out + result.err)
             case ["systemctl", "--no-block", *_, "stop", "etcd.service"]:
                 self._stop_member(name)
-            case [_, "-", "units.start"] if name in self._stopped_members:
-                self._stopped_members.discard(name)
-                self.plane.machines[name].units.add(ETCD)
-                self.plane.etcd.start(name, host.address)
+            case [_, "-", "units.start"]:
+                self.start_stopped_member(name)
             case [_, "-", "power.reboot"]:
                 self.heard(f"request {name}")
                 if request_of(stdin)["boot_id"] == self.boot_id(name) and f"reboot {name}" not in self.results:

@@ -36,6 +36,11 @@ def end(ssh: Ssh, host: Host) -> None:
     ssh.run(host, ["rm", "-f", f"{PLACE}/hold", f"{PLACE}/ready"])
 
 
+def request_job(ssh: Ssh, host: Host, *arguments: str) -> bool:
+    """Give systemd a job during the pause, and do not wait for it; return whether it was accepted."""
+    return ssh.run(host, ["systemctl", "--no-block", *arguments]).status == 0
+
+
 def _run(ssh: Ssh, host: Host, script: str, awaited: str) -> SshResult:
     argv = ["sh", "-c", script, "hold", awaited, str(scaled_int(WAIT_SECONDS))]
     return ssh.run(host, argv, timeout=WAIT_SECONDS + 10)

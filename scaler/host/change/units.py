@@ -14,7 +14,7 @@ from typing import Iterator, List
 from scaler.host.change.loaders import load
 from scaler.host.change.reloads import run_verified
 from scaler.host.common import LISTEN, RECORDS, Json, Process, sockets
-from scaler.host.programs import error_of, exit_on, systemctl
+from scaler.host.programs import error_of, exit_on, run, systemctl
 from scaler.host.read.records import listed_files
 from scaler.host.read.units import LOADERS, is_active, load_state, main_pid, properties
 from scaler.host.timeouts import scaled
@@ -112,6 +112,11 @@ def stop(units: List[str]) -> None:
 def terminate(unit: str, *, wait: bool) -> None:
     """Stop ``unit``, and leave it enabled."""
     exit_on(run_job("stop" if wait else "stop --no-block", unit))
+
+
+def start_later(unit: str, seconds: int) -> None:
+    """Start ``unit`` after ``seconds``, unless the host reboots before."""
+    exit_on(error_of(run(["systemd-run", "--collect", "--on-active=%d" % seconds, "systemctl", "start", unit])))
 
 
 def restart(name: str, unit: str, *, has_begun: bool = False) -> Json:

@@ -83,7 +83,7 @@ def inspect(
         why = "" if name in rebooted else _why_unhealthy(boots[name], state.node(name), own)
         if why := _why_busy(earlier[name], how.reboots.command if name in boot_ids else None) or why:
             unhealthy[name] = why
-    # While an earlier run's host is down, the others are checked only when it is their turn.
+    # Once an earlier run has begun to stop a host, the others are checked only when it is their turn.
     single = session.cluster.control_plane.keys()
     serving = [host for host in hosts if host.name in single - unhealthy.keys()]
     needed, warnings = {}, []
@@ -92,7 +92,7 @@ def inspect(
         context = session.context_for_planning(recipe.CHANGE, dead=tuple(rebooted))
         if any(host in (*session.cluster.masters, *session.cluster.loadbalancers) for host in serving):
             warnings = balancer_checks.inspect(context)
-        if single.isdisjoint(rebooted):
+        if single.isdisjoint(boot_ids):
             needed = {host.name: why for host in serving if (why := why_needed(context, host))}
     if (unhealthy or needed) and not how.skip_unhealthy:
         has_others = len(unhealthy | needed) < len(hosts)

@@ -67,8 +67,8 @@ def stop_for_reboot(context: StepContext, host: Host) -> None:
 
     A timer starts it again if no reboot follows.
     """
-    timer = ["systemd-run", "--collect", f"--on-active={_REBOOT_SECONDS}", "systemctl", "start", _UNIT]
-    if context.ssh.run(host, timer).status == 0:
+    request = {"unit": _UNIT, "seconds": _REBOOT_SECONDS}
+    if host_script.run_change(context.ssh, host, "units.start_later", request, timeout=30).status == 0:
         # Otherwise systemd would first stop an API server that requires etcd.
         _request_job(context, host, "--job-mode=ignore-dependencies", "stop", _UNIT)
 
@@ -77,7 +77,7 @@ def _request_job(context: StepContext, host: Host, *arguments: str) -> bool:
     with pause_api_servers(context, f"the stop of etcd on {host.name}"):
         # The writes that are under way finish meanwhile; etcd does not show them.
         context.clock.sleep(_WRITE_SECONDS)
-        return context.ssh.run(host, ["systemctl", "--no-block", *arguments]).status == 0
+        return api_pause.request_job(context.ssh, host, *arguments)
 
 
 def _pause(context: StepContext, host: Host) -> bool:

@@ -124,6 +124,8 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
             self.balancers[name].runs = on
 
     def _reboot(self, name: str) -> None:
+        # Its unit is still enabled.
+        self.reboots.start_stopped_member(name)
         self.power_off(name)
         self.reboots.log.append(name)
         self.power_on(name)

@@ -129,7 +129,8 @@ def test_the_printed_hosts_are_those_that_change(
     wrong = []
     for line, (event, changed) in zip(lines, done, strict=True):
         named = words_in(line) & cluster.hosts().keys()
-        if has_tag(event.step, *TEMPORARY):
+        # The plan of a reboot names the pause at the step that moves etcd's leader.
+        if has_tag(event.step, *TEMPORARY) or event.step == "reboot_requested":
             changed.intersection_update(named)
         if has_tag(event.step, "drains"):
             # Until their own drain, the other nodes of the run have a taint that keeps evicted pods away.
