@@ -102,11 +102,14 @@ class FakeReboots:
             machine.units.add(ETCD)
             self.plane.etcd.start(name, machine.host.address)
 
-    def _pass_time(self) -> None:
-        now = self.clock.monotonic()
+    def _fire_timers(self) -> None:
         for name, at in list(self._stopped_members.items()):
-            if now >= at:
+            if self.clock.monotonic() >= at:
                 self.start_stopped_member(name)
+
+    def _pass_time(self) -> None:
+        self._fire_timers()
+        now = self.clock.monotonic()
         for name, (at, units) in list(self._down.items()):
             if now >= at and name not in self.stuck | self.off:
                 self._down.pop(name, None)
