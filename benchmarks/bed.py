@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from ruamel.yaml import YAML
 
 from benchmarks.program import Scaler
+from benchmarks.samples import ROOT
 from scaler.app.session import read_cluster
 from scaler.errors import LabError
 from scaler.gateways.kube import Kube, resources
@@ -30,10 +31,14 @@ _NAMESPACE_SECONDS = 60.0
 
 
 class Bed:
-    """The first workers of a lab, beside a master that runs; ``options`` are for ``lab up``."""
+    """The first workers of a lab, beside a master that runs.
 
-    def __init__(self, name: str, workers: int, *options: str, create: bool = False) -> None:
+    ``options`` are for ``lab up``, and ``installer`` is the checkout whose scaler creates the cluster.
+    """
+
+    def __init__(self, name: str, workers: int, *options: str, create: bool = False, installer: Path = ROOT) -> None:
         self.lab, self.scaler = Lab(name), Scaler(name)
+        self.variables_file = self.lab.inventory / "group_vars" / "all.yml"
         self.scaler.forget()
         if create:
             lab.down(name)
@@ -42,7 +47,7 @@ class Bed:
         if len(self.workers) < workers:
             raise LabError(f"lab {name} has too few workers", hint=f"scaler lab up --name {name} --workers {workers}")
         if not (self.lab.inventory / "admin.kubeconfig").exists():
-            self.scaler.change("init")
+            Scaler(name, checkout=installer).change("init")
         self._leave_dns_in_place()
         self.cluster = read_cluster(str(self.lab.inventory))
         settings = self.cluster.settings
@@ -54,8 +59,8 @@ class Bed:
 
     def _leave_dns_in_place(self) -> None:
         """Keep joins from moving CoreDNS to the workers, where each reset would destroy it."""
-        path = self.lab.inventory / "group_vars" / "all.yml"
-        path.write_text(re.sub(r"(?m)^coredns_image:", r"# \g<0>", path.read_text()))
+        text = self.variables_file.read_text()
+        self.variables_file.write_text(re.sub(r"(?m)^coredns_image:", r"# \g<0>", text))
 
     def _all_on_standby(self) -> bytes:
         """Return the inventory's file as it was before any of the workers was added."""

@@ -24,12 +24,15 @@ def measure(recorder: Recorder, rounds: int, bed: Bed, checkout: Path) -> None:
     """Add and remove a second worker with each program, always on a freshly installed host."""
     programs = {_THIS: bed.scaler, _OTHER: replace(bed.scaler, checkout=checkout)}
     staying, host = bed.workers
-    # These joins fill the caches of both programs.
-    for program in programs.values():
+    # These joins fill the caches of both programs. This one's adds variables that an older one would refuse.
+    variables = {}
+    for variant in (_OTHER, _THIS):
         bed.standby()
         bed.use([staying])
-        program.change("add-node", staying.name)
+        programs[variant].change("add-node", staying.name)
+        variables[variant] = bed.variables_file.read_bytes()
     for variant in recorder.turns(rounds, list(programs)):
+        bed.variables_file.write_bytes(variables[variant])
         bed.reset([host])
         bed.use([host])
         for command in _COMMANDS:
@@ -60,8 +63,9 @@ def main() -> None:
     if disturbance := quiet.find_disturbance(None, wait=False):
         print(f"the machine is not quiet: {disturbance}")
     try:
-        bed = Bed(_LAB, 2, *with_versions(()), create=True)
-        measure(recorder, given.rounds, bed, given.checkout.resolve())
+        checkout = given.checkout.resolve()
+        bed = Bed(_LAB, 2, *with_versions(()), create=True, installer=checkout)
+        measure(recorder, given.rounds, bed, checkout)
     except ScalerError as e:
         raise SystemExit(f"{e.message}\n{e.hint}".strip()) from e
     finally:
