@@ -11,7 +11,9 @@ import pytest
 import typer.testing
 from hypothesis import settings
 
+from scaler.gateways.ansible_reader.client import READERS
 from scaler.gateways.local import user_files
+from scaler.gateways.ssh.typed_passwords import TYPED
 from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
@@ -50,6 +52,8 @@ def _no_secrets_of_other_tests() -> None:
     """A process remembers each secret that it has read."""
     SECRETS.forget()
     user_files.forget()
+    READERS.forget()
+    TYPED.forget()
 
 
 @pytest.fixture(autouse=True)

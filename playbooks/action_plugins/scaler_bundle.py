@@ -28,6 +28,7 @@ from scaler.errors import IntegrityError, ScalerError
 from scaler.gateways.ansible.host_modules import HostModule
 from scaler.gateways.ansible.payload import SENT_AHEAD, pack, wait_until_sent
 from scaler.gateways.ansible.templates import environment, variables_of
+from scaler.gateways.ansible_reader.client import locked
 from scaler.gateways.inventory.variables import types
 from scaler.gateways.local import vault
 from scaler.gateways.local.store import read_manifest
@@ -207,7 +208,7 @@ class ActionModule(HostModule):
         except OSError as e:
             raise AnsibleActionFail(f"{path}: {e.strerror}") from e
         except AnsibleError as e:
-            raise AnsibleActionFail(vault.locked(str(path)).with_hint) from e
+            raise AnsibleActionFail(locked(str(path)).with_hint) from e
         return content
 
     def _send(self, blobs: dict[str, Path], *, zstd: bool) -> str:

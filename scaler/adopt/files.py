@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from scaler.errors import InputError
-from scaler.gateways.inventory.sources import OWN_FILE
+from scaler.gateways.inventory.literals import as_text
 from scaler.gateways.inventory.yaml_file import YamlEntry, YamlFile
 from scaler.gateways.local.files import replace
+from scaler.gateways.local.places import own_file
 from scaler.gateways.local.text import read_utf8
 from scaler.gateways.ssh.hops import SSH_PORT
 from scaler.model.names import ARCHITECTURES
@@ -55,7 +56,7 @@ def variables_file(variables: Iterable[Variable], refused: Mapping[str, str], lo
 
 def set_variables(directory: Path, variables: Iterable[Variable]) -> Path:
     """Set ``variables`` in an existing inventory, and keep all other lines; return the file, or raise InputError."""
-    places = (directory / OWN_FILE, *(directory / "group_vars" / name for name in ("all.yml", "all.yaml", "all")))
+    places = (own_file(directory), *(directory / "group_vars" / name for name in ("all.yml", "all.yaml", "all")))
     path = next((each for each in places if each.is_file()), places[1])
     try:
         read_utf8(path)
@@ -68,7 +69,7 @@ def set_variables(directory: Path, variables: Iterable[Variable]) -> Path:
                 number = file.keys(()).index(each.name)
                 comments = [line for line in file.take((), each.name).lines if line.startswith("#")]
                 lines = [*comments, *lines[2:]]
-            file.put((), YamlEntry(lines, f"{each.name}: {json.dumps(each.value)}"), number)
+            file.put((), YamlEntry(lines, f"{each.name}: {json.dumps(as_text(each.value))}"), number)
         replace(path, str(file).encode())
     except OSError as e:
         raise InputError(f"{path} cannot be changed: {e.strerror}") from e
@@ -84,7 +85,12 @@ class _Dumper(yaml.SafeDumper):
 
 def _entry(name: str, value: object, comment: str) -> str:
     text = yaml.dump(
-        {name: value}, Dumper=_Dumper, sort_keys=False, default_flow_style=False, width=1000, allow_unicode=True
+        {name: value if name == "refused_commands" else as_text(value)},
+        Dumper=_Dumper,
+        sort_keys=False,
+        default_flow_style=False,
+        width=1000,
+        allow_unicode=True,
     )
     return f"# {' '.join(comment.split())}\n{text}"
 

@@ -261,7 +261,7 @@ def _read_first(ssh: ParamikoSsh, host: Host) -> HostReading:
 
 def _unsaved(login: Login, directory: Path) -> Iterator[Finding]:
     """Yield how other commands get the passwords that the operator typed."""
-    if names := " and ".join(connections.VARIABLES[field][0] for field in login.passwords):
+    if names := " and ".join(connections.USUAL_NAMES[field] for field in login.passwords):
         yield Finding.action(
             "password-not-saved",
             f"no password was saved. Other commands need {names} in {directory}/group_vars/all.yml",

@@ -11,7 +11,7 @@ from itertools import product
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from scaler import __version__
-from scaler.app import node_variables
+from scaler.app import node_variables, trust
 from scaler.app import session as sessions
 from scaler.app.applied.record import is_round_of_apply
 from scaler.app.applied.review import InventoryReview
@@ -42,7 +42,7 @@ from scaler.plan.digest import digest_of
 from scaler.plan.plan import AnyPlan, CombinedPlan, Plan
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from scaler.drivers.installer.update import Update
     from scaler.engine.events import Observer
@@ -152,6 +152,8 @@ class Change:
     must_allow: Callable[[Runner, AnyPlan], None]
     # Returns the obstacles that a command has on an adopted cluster now.
     current_refusal: Callable[..., str | None]
+    # Prompts for the SSH host keys of new hosts; None if nobody can answer.
+    accept_host_keys: Callable[[Mapping[str, str]], None] | None = None
     first_plan: Plan | None = None
     later_options: object = None
     # The command carries out edits of the inventory, so these are no reason for a refusal.
@@ -199,6 +201,8 @@ class Change:
             self.report.say(f"reading the inventory of {cluster}")
             inventory = sessions.read_cluster(cluster)
             hosts = choose(inventory)
+            if self.accept_host_keys:
+                trust.offer_new_keys(inventory, hosts, self.accept_host_keys)
             with self._open_self_managed(inventory, command) as session:
                 self._warn_of_unfinished(inventory.name)
                 self._warn_of_other_machines(session)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways import dns
+from scaler.gateways.inventory import preview
 from scaler.gateways.inventory.hosts import validate
 from scaler.gateways.ssh.config import aliases
 from scaler.gateways.tunnel.choice import TunnelChoice
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
 
 
+_LOGIN = {"user", "port", "key", "python", "sudo_exe", "password", "sudo_password"}
 _GROUP_OF_ROLE = {"master": "masters", "etcd member": "etcd", "load balancer": "loadbalancers", "worker": "workers"}
 
 
@@ -37,12 +39,29 @@ def choose(cluster: Cluster, given: Sequence[str | Host], *, to_be: str = "worke
     _must_be_distinct("address", [host.address for host in hosts])
     for host in hosts:
         _must_suit_role(cluster, host, to_be)
-    return tuple(hosts)
+    typed = {host.name: host for host in given if not isinstance(host, str) and host.name not in cluster.hosts()}
+    new = [host for host in hosts if host.name in typed]
+    future = preview.inherited(cluster, new, _GROUP_OF_ROLE[to_be]) if new and not cluster.listed else {}
+    return tuple(_as_written(cluster, h, future[h.name], typed[h.name]) if h.name in future else h for h in hosts)
+
+
+def _as_written(cluster: Cluster, host: Host, entry: Host, typed: Host) -> Host:
+    """Return a new ``host`` with what its future ``entry`` inherits, unless the operator has ``typed`` that."""
+    if entry.name != host.name or entry.connection.address != host.connection.address or entry.node_ip != host.node_ip:
+        raise InputError(
+            f"{host.name}: variables in {cluster.directory} give it another name or address",
+            hint=f"correct them in host_vars or {cluster.hosts_file.name}, or choose another name",
+        )
+    fields = (entry.connection.model_fields_set & _LOGIN) - typed.connection.model_fields_set
+    connection = host.connection.model_copy(update={field: getattr(entry.connection, field) for field in fields})
+    return with_settings_of(host, entry).model_copy(update={"connection": connection, "listed_as": ""})
 
 
 def _complete_host(cluster: Cluster, given: str | Host, role: str) -> Host:
     """Return a host of the command line with its login, its IP address, and its settings in the inventory."""
     if isinstance(given, str):
+        if not cluster.host_named(given) and (other := preview.of_other_groups(cluster, given, _GROUP_OF_ROLE[role])):
+            return _merge_with_inventory(cluster, _resolve_address(cluster, other))
         if role == "load balancer" or cluster.host_named(given) or not _is_alias(cluster, given):
             return _find_in_inventory(cluster, given, role)
         given = validate(given, {"name": given.lower(), "connection": {"address": given}}, {"address": "HOST"})
@@ -118,7 +137,7 @@ def _merge_with_inventory(cluster: Cluster, host: Host) -> Host:
 def with_settings_of(host: Host, entry: Host) -> Host:
     """Return ``host`` with the settings of its ``entry`` in the inventory, except for its login and its address."""
     fields = ("listed_as", "pool", "failure_domain", "variables", "node_ip6", "arch", "power")
-    return host.model_copy(update={field: getattr(entry, field) for field in fields})
+    return host.model_copy(update={field: getattr(entry, field) for field in fields}).with_marks(entry.own_marks)
 
 
 def _must_be_distinct(label: str, values: Sequence[str]) -> None:

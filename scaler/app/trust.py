@@ -15,13 +15,13 @@ from scaler.gateways.local.ssh_arguments import way_of_options
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import SSH_PORT, ParamikoSsh, fingerprint
 from scaler.gateways.ssh.hops import Hop, hop_of
-from scaler.gateways.ssh.known_hosts import has_any_name
+from scaler.gateways.ssh.known_hosts import all_keys_of, has_any_name, has_authority
 from scaler.model import logins
 from scaler.model.inventory import Connection, Host
 from scaler.model.names import canonical
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
     from scaler.model.inventory import Cluster
@@ -130,6 +130,31 @@ def show(cluster: Cluster, hosts: Sequence[SshTarget]) -> Keys:
     """Return the fingerprint of the key that each host presents; nothing is changed."""
     found, errors = _fetch_keys(cluster, hosts)
     return _summarize(found, errors, trusted=False)
+
+
+def offer(cluster: Cluster, hosts: Sequence[SshTarget], accept: Callable[[Mapping[str, str]], None]) -> Keys:
+    """Add the keys that ``hosts`` present, if ``accept`` raises no error for their fingerprints."""
+    found, errors = _fetch_keys(cluster, hosts)
+    by_name = {host.name: host.hop.address for host in hosts}
+    accept({n if n == by_name[n] else f"{n} ({by_name[n]})": fingerprint(key) for n, key in found.items()})
+    _write(cluster.settings.known_hosts, hosts, {name: [key] for name, key in found.items()})
+    return _summarize(found, errors, trusted=True)
+
+
+def without_key(cluster: Cluster, hosts: Sequence[SshTarget]) -> list[SshTarget]:
+    """Return the ``hosts`` of which known_hosts says nothing; a changed key is never replaced by a prompt."""
+    path = cluster.settings.known_hosts
+    if path.exists() and has_authority(path):
+        return []
+    return [host for host in hosts if not path.exists() or not all_keys_of(path, host.hop.known_as)]
+
+
+def offer_new_keys(cluster: Cluster, hosts: Sequence[Host], accept: Callable[[Mapping[str, str]], None]) -> None:
+    """Let the operator confirm the keys of those ``hosts`` that have none; preflight reports one that is down."""
+    named = [SshTarget(host.name, hop_of(host.connection), host) for host in hosts if not host.off_on_standby]
+    with suppress(UnreachableError):
+        if new := without_key(cluster, named):
+            offer(cluster, new, accept)
 
 
 def trust(cluster: Cluster, hosts: Sequence[SshTarget], expected: Sequence[str]) -> Keys:

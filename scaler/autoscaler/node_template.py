@@ -54,6 +54,8 @@ def template(snapshot: GroupSnapshot, group: str) -> Template | None:
     name = f"{group}-template"
     # Only labels that all hosts have are certain for a new one. A failure domain, for example, may be another one.
     carried = [set(cluster.carried_by(host).labels.items()) for host in hosts] or [set(pool.labels.items())]
+    # Any host on standby may be the next one, so pods must tolerate the taints of each.
+    taints = [*pool.taints, *(taint for host in cluster.waiting(group) for taint in host.node_taints)]
     # The next machine is one on standby; a pool with both architectures promises neither.
     arches = {settings.for_host(host).kubernetes_arch for host in cluster.waiting(group) or hosts}
     arch = "" if len(arches) > 1 else next(iter(arches), settings.kubernetes_arch)
@@ -66,7 +68,7 @@ def template(snapshot: GroupSnapshot, group: str) -> Template | None:
             "kubernetes.io/hostname": name,
             **dict(sorted(set.intersection(*carried))),
         },
-        taints=pool.taints,
+        taints=tuple(dict.fromkeys(taints)),
         capacity=capacity,
         allocatable=allocatable,
         kubernetes_version=settings.kubernetes_version,

@@ -10,17 +10,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from scaler.cli import names
+from scaler.cli import host_keys, names
 from scaler.cli.options import ClusterFlags, Format, JumpHosts, JumpKey, SshConfig
 from scaler.cli.output.report import Output, reporting
-from scaler.errors import AbortedError, InputError, PreflightError
+from scaler.errors import InputError, PreflightError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
     from pydantic import SecretStr
-
-    from scaler.cli.output.report import Report
 
 _TRUST = """Examples:
 
@@ -74,8 +70,8 @@ def trust(
 ) -> None:
     """Add the SSH keys of hosts to known_hosts, or show them.
 
-    scaler connects only to hosts whose key is in that file of the cluster. Keys are added by fingerprint, or
-    from another known_hosts.
+    scaler connects only to hosts whose key is in that file of the cluster. Keys are added after a prompt,
+    by fingerprint, or from another known_hosts.
     """
     with reporting("trust", flags.output) as report:
         from scaler.app import trust as use_case
@@ -91,6 +87,8 @@ def trust(
             keys = use_case.import_keys(known, chosen, known_hosts.expanduser())
         elif fingerprint:
             keys = use_case.trust(known, chosen, fingerprint)
+        elif (prompt := host_keys.prompt_for(report)) and (new := use_case.without_key(known, chosen)):
+            keys = use_case.offer(known, new, prompt)
         else:
             keys = use_case.show(known, chosen)
         listed = [
@@ -277,7 +275,7 @@ def adopt(
         passwords |= {"sudo_password": _password("sudo", "--ask-become-pass")} if ask_become_pass else {}
         given: dict[str, Any] = {field: value for field, value in (("user", user), ("port", port)) if value is not None}
         given |= {"key": key.expanduser().absolute()} if key else {}
-        accept = _accept(report, trusts_all=trust_host_keys, may_prompt=not yes)
+        accept = partial(host_keys.accept, report, trusts_all=trust_host_keys, may_prompt=not yes)
         if refresh:
             options = refreshing.LoginOptions(given, passwords, partial(way_of_options, ssh_config, jump, jump_key))
             cluster, different, warnings = refreshing.refresh(name, directory, options, accept, report.say, choices)
@@ -316,27 +314,6 @@ def _password(kind: str, option: str) -> SecretStr:
         f"{option}: standard input has no {kind} password",
         hint="use a terminal, or pass one line for each password: first for SSH, then for sudo",
     )
-
-
-def _accept(report: Report, *, trusts_all: bool, may_prompt: bool) -> Callable[[Mapping[str, str]], None]:
-    """Return a function that shows fingerprints of hosts, and raises an error unless the operator accepts them."""
-
-    def accept(keys: Mapping[str, str]) -> None:
-        for host, fingerprint in keys.items():
-            report.say(f"{host} has the SSH host key {fingerprint}")
-        if trusts_all:
-            return
-        why = "not a terminal" if may_prompt else "--yes does not trust them"
-        if not may_prompt or not sys.stdin.isatty() or report.output is not Output.text:
-            raise InputError(
-                f"cannot prompt for confirmation of SSH host keys: {why}",
-                hint="compare them with the hosts' own (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then use "
-                "--trust-host-keys, or --known-hosts with a file that has them",
-            )
-        if not typer.confirm("Are these the hosts' own keys?"):
-            raise AbortedError("aborted: the SSH host keys were not confirmed; nothing was written")
-
-    return accept
 
 
 def register(app: typer.Typer) -> None:

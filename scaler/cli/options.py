@@ -33,6 +33,15 @@ def _parse_digest(text: str) -> str:
     return digest
 
 
+def _start_ansible(context: typer.Context, cluster: str) -> str:
+    """Let Ansible load beside scaler's own modules, since the command will read an inventory."""
+    if not context.resilient_parsing:
+        from scaler.gateways.ansible_reader.client import READERS
+
+        READERS.start()
+    return cluster
+
+
 Cluster = Annotated[
     str,
     typer.Option(
@@ -42,6 +51,7 @@ Cluster = Annotated[
         metavar="NAME|PATH",
         help="The cluster: a name under an inventories directory, or a path.",
         autocompletion=names.clusters,
+        callback=_start_ansible,
     ),
 ]
 Hosts = Annotated[

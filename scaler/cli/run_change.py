@@ -56,6 +56,7 @@ class ChangeCommand:
     def change(self) -> Change:
         """Return the object that locks, checks and runs plans, set up with this command's options and output."""
         from scaler.app.change import Change, ChangeOptions
+        from scaler.cli import host_keys
         from scaler.cli.output.progress import ProgressPrinter
         from scaler.jobs import limits
 
@@ -76,6 +77,7 @@ class ChangeCommand:
             # If a scheduled job runs the command, this refuses a plan that exceeds the job's limits.
             must_allow=limits.must_allow,
             current_refusal=_current_refusal,
+            accept_host_keys=None if self.flags.yes else host_keys.prompt_for(self.report),
         )
 
     def change_hosts(self, doing: str, prepare: Callable[[Session], Plan]) -> None:

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from scaler.cloud.scale import ScaleOptions
     from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.machine_pools import Carried
 
 
 _ADD_NODE = """Examples:
@@ -90,6 +91,12 @@ def add_node(
         bool, typer.Option("--keep-going", help="Continue with the hosts or servers that pass preflight.")
     ] = False,
     pool: Annotated[str, typer.Option(help="The pool to add the nodes to.", autocompletion=names.pools)] = "",
+    label: Annotated[
+        list[str], typer.Option(metavar="KEY=VALUE", help="A label for the Nodes; it is written to node_labels.")
+    ] = [],  # noqa: B006 - never changed
+    taint: Annotated[
+        list[str], typer.Option(metavar="KEY=VALUE:EFFECT", help="A taint for the Nodes; it is written to node_taints.")
+    ] = [],  # noqa: B006 - never changed
     count: Annotated[int, typer.Option(min=1, help="Managed cluster: the same as scale --to +N.")] = 1,
     autoscaler: Autoscaler = None,
     rollback: Rollback = False,
@@ -111,8 +118,13 @@ def add_node(
         if managed is None or not hosts:
             server_flags.must_be_unset()
         if managed is None:
+            from scaler.app.workers.named_hosts import parse_marks
+
             _require_hosts(hosts, pool)
-            _add_hosts(command, host_flags.parse_hosts(hosts), pool or None, keep_going=keep_going)
+            marks = parse_marks(label, taint)
+            _add_hosts(command, host_flags.parse_hosts(hosts), pool or None, marks, keep_going=keep_going)
+        elif label or taint:
+            _refuse({"--label": label, "--taint": taint}, "the nodes of a managed cluster get those of their pool")
         elif not pool:
             raise InputError(
                 f"cluster {managed.name} is of kind {managed.settings.kind}: name the pool with --pool",
@@ -143,13 +155,15 @@ def _require_hosts(hosts: Sequence[str], pool: str) -> None:
         )
 
 
-def _add_hosts(command: ChangeCommand, given: Sequence[str | Host], pool: str | None, *, keep_going: bool) -> None:
+def _add_hosts(
+    command: ChangeCommand, given: Sequence[str | Host], pool: str | None, marks: Carried | None, *, keep_going: bool
+) -> None:
     """Add workers to a self-managed cluster; each of ``given`` is a name in the inventory, or a new host."""
     from scaler.app.new_hosts import format_names
     from scaler.app.workers import add, named_hosts
 
     def choose_hosts(cluster: Cluster) -> Sequence[Host]:
-        return named_hosts.choose(cluster, given, pool)
+        return named_hosts.choose(cluster, given, pool, marks)
 
     def plan_and_run(session: Session, chosen_hosts: Sequence[Host]) -> None:
         prepared = add.prepare(session, chosen_hosts, keep_going=keep_going, progress=command.report.say)

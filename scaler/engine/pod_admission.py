@@ -8,7 +8,6 @@ from scaler.errors import PreflightError
 from scaler.gateways.kube import KubeError
 from scaler.gateways.local.scaler_process import runs_as_job
 from scaler.model.findings import Finding
-from scaler.model.machine_pools import labels_and_taints
 from scaler.model.state import Taint
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
@@ -197,10 +196,8 @@ def _taints_of_joining_nodes(session: Connected, plan: Plan) -> list[tuple[Taint
     for name in largest_batch:
         # A new node is still cordoned during its smoke tests.
         taints = [startup_taint.TAINT, CORDON] if name in nodes_with_startup_taint else [CORDON]
-        pool_name = plan.host(name).pool
-        # The failure domain affects only the labels.
-        pool_taints = labels_and_taints(session.cluster.settings.pools, pool_name, failure_domain=None).taints
+        carried = session.cluster.carried_by(plan.host(name))
         # Convert the taints of the inventory to the type that Nodes have.
-        taints += [Taint.model_validate(taint.model_dump()) for taint in pool_taints]
+        taints += [Taint.model_validate(taint.model_dump()) for taint in carried.taints]
         taints_per_node.append(tuple(taints))
     return taints_per_node

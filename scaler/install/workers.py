@@ -14,6 +14,7 @@ from scaler.discovery import find_modules
 from scaler.drivers import cni
 from scaler.errors import IntegrityError, PreflightError, ScalerError, StepError
 from scaler.gateways.ansible.payload import CACHE
+from scaler.gateways.ansible_reader.client import VaultError
 from scaler.gateways.clock import retry
 from scaler.gateways.inventory import node_inputs
 from scaler.gateways.kube import kubeconfig, nodes, resources
@@ -21,7 +22,6 @@ from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.local import safe_yaml, user_files
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import run
-from scaler.gateways.local.vault import VaultError
 from scaler.gateways.ssh import host_script
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.gateways.timeouts import Exact, limit_text, scaled_int

@@ -17,11 +17,14 @@ from scaler.model.durations import TimeoutFactor
 from scaler.model.endpoints import join_host_port, split_pair
 from scaler.model.hooks import Hook
 from scaler.model.machine_pools import (
+    ZONE_LABEL,
     Carried,
+    HostLabels,
     LabelValue,
     MachinePool,
     NodeVariables,
     PoolName,
+    Taints,
     labels_and_taints,
     merge_fields,
 )
@@ -51,12 +54,13 @@ from scaler.model.power import Power
 from scaler.model.registries import Registries, RegistryAccess, merge_registries
 from scaler.model.runtime import NoProxy, Proxy, RegistryMirrors
 from scaler.model.ssh_ways import SshWay
+from scaler.model.state import MASTER_ROLES
 from scaler.model.summaries import host_list, shown
 from scaler.model.verify_pods import VerifyPods
 from scaler.model.worker_backends import WorkerBackend
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
 DEFAULT_PYTHON = "/usr/bin/python3"
 # The variables with the size of a node's pod CIDR, in the order of ``Settings.pod_networks``.
@@ -67,7 +71,7 @@ FailureDomain = Annotated[LabelValue, Field(min_length=1), BeforeValidator(numbe
 
 
 def program_or_none(value: object) -> str | None:
-    """Return ``value`` if it is the name or path of a program, and no command line or Jinja expression."""
+    """Return ``value`` if it is the name or path of a program, and no command line."""
     return value if isinstance(value, str) and re.fullmatch(r"[\w/][\w/.+-]*", value) else None
 
 
@@ -145,7 +149,7 @@ class Host(Subject):
     ``node_ip`` is the host's address in the cluster, if the operator gave one beside the address for SSH. A host with
     only a DNS name has ``resolved_ip``, from its Node or from DNS, or else the reason in ``unresolved``. Without
     ``arch``, a host has the cluster's architecture. ``node_ip6`` is its IPv6 address in a dual-stack cluster, if the
-    operator chose one.
+    operator chose one. A host on standby ``has_workers_login`` if its login comes from the workers' groups.
     """
 
     name: NodeName
@@ -159,8 +163,31 @@ class Host(Subject):
     resolved_ip: Address | None = None
     unresolved: str = Field(default="", exclude=True)
     arch: Architecture | None = None
+    node_labels: HostLabels = Field(default={}, exclude_if=lambda labels: not labels)
+    node_taints: Taints = Field(default=(), exclude_if=lambda taints: not taints)
+    has_workers_login: bool = Field(default=False, exclude=True)
     # Never part of a journal or a plan.
     power: Power | None = Field(default=None, exclude=True, repr=False)
+
+    @model_validator(mode="after")
+    def _has_one_zone(self) -> Host:
+        if self.failure_domain and self.node_labels.get(ZONE_LABEL, self.failure_domain) != self.failure_domain:
+            raise ValueError(f"node_labels: {ZONE_LABEL} differs from failure_domain {self.failure_domain}")
+        return self
+
+    @property
+    def own_marks(self) -> Carried:
+        """The labels and taints that the host has apart from those of its pool and its failure domain."""
+        return Carried(labels=self.node_labels, taints=self.node_taints)
+
+    def with_marks(self, marks: Carried) -> Host:
+        """Return the host with ``marks`` as its own labels and taints."""
+        return self.model_copy(update={"node_labels": marks.labels, "node_taints": marks.taints})
+
+    def marks(self, pools: Mapping[str, MachinePool], *, master: bool) -> Carried:
+        """Return the labels and taints for the host's Node; a master can have a failure domain, but no pool."""
+        of_place = labels_and_taints(pools, None if master else self.pool, self.failure_domain)
+        return of_place | self.own_marks if self.node_labels or self.node_taints else of_place
 
     @property
     def for_programs(self) -> dict[str, object]:
@@ -448,6 +475,11 @@ class Cluster(Value):
     listed: Cluster | None = Field(default=None, exclude=True, repr=False)
     # The variables that have a value in ``settings``, and none in the inventory's files.
     unwritten_variables: tuple[str, ...] = Field(default=(), exclude=True)
+    # The hosts of the inventory that are in none of the groups above.
+    other_hosts: tuple[str, ...] = Field(default=(), exclude=True)
+    # The rarer names of hosts' variables that the inventory uses, like ansible_ssh_user.
+    variable_names: frozenset[str] = Field(default=frozenset(), exclude=True)
+    has_templates: bool = Field(default=False, exclude=True)
 
     @property
     def written_settings(self) -> Settings:
@@ -565,8 +597,8 @@ class Cluster(Value):
         return self.hosts().get(host.name, self.masters[0]).variables
 
     def carried_by(self, host: Host, *, master: bool = False) -> Carried:
-        """Return the labels and taints for the Node of ``host``; a master can have a failure domain, but no pool."""
-        return labels_and_taints(self.settings.pools, None if master else host.pool, host.failure_domain)
+        """Return the labels and taints for the Node of ``host``."""
+        return host.marks(self.settings.pools, master=master)
 
     def surplus_masters(self) -> set[str]:
         """Return the names of the masters that still run, although the inventory no longer lists them as masters."""
@@ -590,6 +622,14 @@ class Cluster(Value):
             listed = host.listed_as or host.name
             if (other := owner.setdefault(host.name, listed)) != listed:
                 raise ValueError(f"{other} and {listed} would both be the node {host.name}")
+        return self
+
+    @model_validator(mode="after")
+    def _no_worker_has_a_masters_label(self) -> Cluster:
+        roles = {f"node-role.kubernetes.io/{role}" for role in MASTER_ROLES}
+        for host in self.working():
+            if labels := roles.intersection(host.node_labels):
+                raise ValueError(f"host {host.name}: node_labels: {min(labels)} would make the worker a master")
         return self
 
     @model_validator(mode="after")

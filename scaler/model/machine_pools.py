@@ -56,6 +56,12 @@ def _own_key(text: str) -> str:
     return text
 
 
+def _key_of_host(text: str) -> str:
+    if text.startswith("scaler.dev/") and text != GPU_LABEL:
+        raise ValueError("cannot be set: scaler.dev is scaler's own")
+    return text
+
+
 def _value(text: str) -> str:
     if not _VALUE.fullmatch(text):
         raise ValueError(f"is not a label's value (at most {MAX_NAME} letters, digits, '-', '_' and '.')")
@@ -87,7 +93,7 @@ PoolName = Annotated[Word, AfterValidator(_value)]
 
 
 class PoolTaint(Value):
-    """A taint of a pool's Nodes; the inventory has it as for kubectl: ``dedicated=web:NoSchedule``."""
+    """A taint of a pool or a host; the inventory has it as for kubectl: ``dedicated=web:NoSchedule``."""
 
     key: Key
     value: LabelValue = ""
@@ -108,6 +114,9 @@ def _taint(value: object) -> object:
     return {"key": match["key"], "value": match["value"] or "", "effect": match["effect"]}
 
 
+_LabelText = Annotated[LabelValue, BeforeValidator(_text)]
+HostLabels = dict[Annotated[Key, AfterValidator(_key_of_host)], _LabelText]
+Taints = tuple[Annotated[PoolTaint, BeforeValidator(_taint)], ...]
 _UNLESS_EMPTY: Any = Field(default={}, exclude_if=lambda value: not value)
 
 
@@ -138,10 +147,8 @@ class MachinePool(NodeVariables):
 
     min: int = Field(default=0, ge=0)
     max: int | None = Field(default=None, ge=0)
-    labels: dict[Annotated[Key, AfterValidator(_own_key)], Annotated[LabelValue, BeforeValidator(_text)]] = Field(
-        default={}
-    )
-    taints: tuple[Annotated[PoolTaint, BeforeValidator(_taint)], ...] = ()
+    labels: dict[Annotated[Key, AfterValidator(_own_key)], _LabelText] = Field(default={})
+    taints: Taints = ()
     cpu: Quantity | None = None
     memory: Quantity | None = None
     resources: dict[Annotated[str, AfterValidator(_resource)], Quantity] = Field(default={})
@@ -162,10 +169,20 @@ class MachinePool(NodeVariables):
 
 
 class Carried(Value):
-    """The labels and taints of a Node for the pool and the failure domain of its host."""
+    """The labels and taints that the inventory has for a Node."""
 
     labels: dict[str, str] = Field(default={})
     taints: tuple[PoolTaint, ...] = ()
+
+    def __or__(self, other: Carried) -> Carried:
+        """Return both; a Node has one value for each label, and one taint for each key and effect."""
+        taints = {(taint.key, taint.effect): taint for taint in (*self.taints, *other.taints)}
+        return Carried(labels=self.labels | other.labels, taints=tuple(taints.values()))
+
+    def __sub__(self, other: Carried) -> Carried:
+        """Return the labels and taints that ``other`` lacks."""
+        labels = {key: value for key, value in self.labels.items() if other.labels.get(key) != value}
+        return Carried(labels=labels, taints=tuple(taint for taint in self.taints if taint not in other.taints))
 
     def missing(self, node: Node) -> list[str]:
         """Return the labels and taints that ``node`` lacks, as kubectl writes them."""

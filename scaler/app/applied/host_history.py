@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import definitions, limits
-from scaler.gateways.local.places import inventory_files
+from scaler.gateways.inventory.entries import InventoryEntries
+from scaler.gateways.inventory.sources import files_of
 from scaler.model.names import canonical
 
 if TYPE_CHECKING:
@@ -82,9 +83,7 @@ class HostHistory:
 
     def _is_newer_than(self, time: datetime) -> bool:
         """Return whether the list of hosts was generated after ``time``."""
-        path = self._cluster.hosts_file
-        files = inventory_files(path) if path.is_dir() else [path]
-        return any(file.stat().st_mtime > time.timestamp() for file in files)
+        return any(file.stat().st_mtime > time.timestamp() for file in files_of(self._cluster.hosts_file))
 
     def _was_committed(self, started: datetime, reversed_at: datetime, change: InventoryChange, name: str) -> bool:
         """Return whether the hosts file in git had ``change`` of the host when its run ``started``, or got it later."""
@@ -111,10 +110,11 @@ class HostHistory:
 
     def _read_groups(self, revision: str) -> dict[str, set[str]]:
         """Return the hosts of each group in the hosts file of ``revision``; none if that cannot be parsed."""
-        path = self._cluster.hosts_file
-        text = self._git.text_at(revision).removeprefix("\N{BYTE ORDER MARK}")
+        entries = InventoryEntries()
         try:
-            members = limits.members(definitions.read_entries(path, text))
+            for file in files_of(self._cluster.hosts_file):
+                definitions.add_entries(entries, file, self._git.text_at(revision, file.resolve()))
+            members = limits.members(entries)
         except InputError:
             return {}
         return {group: set(map(_without_port, names)) for group, names in members.items()}

@@ -92,6 +92,8 @@ class SettingsHistory:
         causes = edited & {name, UNREADABLE}
         if name not in causes or name.startswith("/"):
             causes |= edited & _ASSIGNMENTS
+        if not causes and name in copy.looked_up:
+            return not self._is_job and copy.is_at(applied.origin)
         if self._was_edited_here(applied, causes):
             return True
         if needs_order and name in applied.unordered:

@@ -69,7 +69,7 @@ class InventoryValues:
         for group, names in names_by_group(cluster).items():
             for name in sorted(names):
                 host = hosts[name]
-                alike[group, host.pool, host.failure_domain, repr(host.variables)].append(name)
+                alike[group, host.pool, host.failure_domain, repr([host.variables, _marks_of(host)])].append(name)
         self.hosts = tuple(
             HostValues(group=group, hosts=tuple(names), values=self._digests_of(hosts[names[0]], group))
             for (group, *_), names in alike.items()
@@ -77,7 +77,7 @@ class InventoryValues:
 
     def _digests_of(self, host: Host, group: str) -> dict[str, str]:
         cluster = self._cluster
-        values = self._shared | host.variables
+        values = self._shared | host.variables | _marks_of(host)
         values |= {"pool": host.pool, "pools": cluster.pool_of(host), "failure_domain": host.failure_domain}
         for access in cluster.registries_of(host).values():
             if access.password_variable:
@@ -89,6 +89,10 @@ class InventoryValues:
         for name, value in values.items():
             digests[name] = digest(cluster.name, json.dumps(value, sort_keys=True, default=_to_json))
         return digests
+
+
+def _marks_of(host: Host) -> dict[str, object]:
+    return host.model_dump(mode="json", include={"node_labels", "node_taints"})
 
 
 def by_host(groups: Iterable[HostValues]) -> ValuesByHost:

@@ -9,7 +9,7 @@ from scaler.app.applied.values import InventoryValues, digest, read_text
 from scaler.engine.shared.origin import read_origin
 from scaler.gateways.inventory import connections, definitions, power, variables
 from scaler.gateways.inventory.definitions import GROUPS, UNREADABLE
-from scaler.gateways.inventory.sources import SourceKind, kind_of
+from scaler.gateways.inventory.sources import SourceKind, files_of, kind_of
 from scaler.gateways.local.git import FileHistory
 
 if TYPE_CHECKING:
@@ -42,7 +42,9 @@ class WorkingCopy:
     @cached_property
     def is_dynamic(self) -> bool:
         """Whether a program or a plugin lists the hosts for each command."""
-        return kind_of(self.cluster.hosts_file) in {SourceKind.PROGRAM, SourceKind.PLUGIN}
+        return any(
+            kind_of(file) in {SourceKind.PROGRAM, SourceKind.PLUGIN} for file in files_of(self.cluster.hosts_file)
+        )
 
     @cached_property
     def is_in_git(self) -> bool:
@@ -72,6 +74,12 @@ class WorkingCopy:
     def definitions(self) -> dict[str, str]:
         """The digest of each setting's text on the disk."""
         return self._digests(self._files, {})
+
+    @cached_property
+    def looked_up(self) -> frozenset[str]:
+        """The settings with a lookup, whose values may differ between a shell and a timer."""
+        found = definitions.read({label: self._read_text(path) for label, path in self._files.items()})
+        return frozenset(name for name, text in found.items() if definitions.has_lookup(text))
 
     @cached_property
     def untracked(self) -> frozenset[str]:

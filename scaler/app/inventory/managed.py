@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import json
+import re
 import shlex
 from typing import TYPE_CHECKING
 
 from pydantic import ValidationError
 
 from scaler import assets
-from scaler.app.inventory.new import with_variable
 from scaler.errors import InputError
+from scaler.gateways.inventory.literals import as_text
 from scaler.gateways.local import git_ignore
-from scaler.gateways.local.cloud_inventory import VARIABLES
+from scaler.gateways.local.cloud_variables import VARIABLES
 from scaler.gateways.local.files import new_directory, write_atomically
 from scaler.model.base import input_error
 from scaler.model.clouds import KINDS, MANAGED, Aks, CloudCluster, Eks, Gke
@@ -77,3 +79,14 @@ def _kubeconfig_step(cluster: CloudCluster) -> str:
             return f"az aks get-credentials --name {name} {place} --file {path}"
         case _:
             return f"# Download the cluster's kubeconfig from the cloud's console to {path}"
+
+
+def with_variable(text: str, name: str, value: object) -> str:
+    """Set a variable in the example, which has each with its explanation: set, or as a comment."""
+    line = f"{name}: {json.dumps(as_text(value), ensure_ascii=False)}"  # JSON is YAML
+    changed, count = re.subn(rf"^(# )?{re.escape(name)}:.*$", lambda _: line, text, count=1, flags=re.MULTILINE)
+    if not count:
+        raise InputError(
+            f"unknown variable {name}", hint="inventories/example-cloud/group_vars/all.yml explains all of them"
+        )
+    return changed

@@ -19,6 +19,8 @@ from scaler.app.inventories import directory_of
 from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import connections, host_lists
+from scaler.gateways.inventory.literals import as_text
+from scaler.gateways.inventory.variables import all_names, unknown
 from scaler.gateways.local import git_ignore, releases, safe_yaml
 from scaler.gateways.local.files import new_directory, write_atomically
 from scaler.gateways.local.places import roots
@@ -40,6 +42,7 @@ if TYPE_CHECKING:
 LETTERS = {"masters": "m", "etcd": "e", "loadbalancers": "lb", "workers": "w", "standby": "w"}
 _FILES = ("pki_dir", "admin_kubeconfig", "binaries_manifest", "known_hosts")
 _NETWORKS = {"pod_cidr": "10.244.0.0/16", "service_cidr": "10.96.0.0/16", "cluster_dns": "10.96.0.10"}
+_MANUAL = "reference/inventory.md"
 _FILE_ENDINGS = (".txt", ".csv", ".list", ".lst", ".ini", ".yml", ".yaml", ".json")
 
 
@@ -237,8 +240,8 @@ def place(name: str) -> Path:
 def write(directory: Path, draft: Draft) -> Cluster:
     """Write the inventory, read it as every command does, and only then give it its name."""
     names = dict.fromkeys(name for group in draft.groups.values() for name in group)
-    if unknown := sorted(draft.node_ips.keys() - names):
-        raise InputError(f"--node-ip: there is no host {unknown[0]}", hint=f"the hosts are {', '.join(names)}")
+    if absent := sorted(draft.node_ips.keys() - names):
+        raise InputError(f"--node-ip: there is no host {absent[0]}", hint=f"the hosts are {', '.join(names)}")
     if draft.missing:
         options = " ".join(f"--set {each}=…" for each in draft.missing)
         raise InputError(f"the API does not report {', '.join(draft.missing)}", hint=f"add {options}")
@@ -274,11 +277,13 @@ def _files(directory: Path, draft: Draft) -> dict[str, str]:
     text = jinja2.Template(template, undefined=jinja2.StrictUndefined, keep_trailing_newline=True).render(
         name=directory.name, hosts=lines, **groups
     )
-    variables = (assets.INVENTORIES / "example" / "group_vars" / "all.yml").read_text(encoding="utf-8")
-    variables = variables.replace("inventories/example/", f"{directory}/")
-    for name, value in {"cluster_name": directory.name, **draft.variables}.items():
-        variables = with_variable(variables, name, value)
-    found = {"hosts.yml": text, "group_vars/all.yml": variables}
+    values = {"cluster_name": directory.name, **draft.variables}
+    if wrong := unknown(values, all_names()):
+        raise InputError(f"unknown variable {wrong[0]}", hint=f"{assets.page(_MANUAL)} has all variables")
+    # JSON is YAML.
+    rows = [f"{name}: {json.dumps(as_text(value), ensure_ascii=False)}\n" for name, value in values.items()]
+    header = f"---\n# The cluster's variables. All others, with their defaults: {assets.page(_MANUAL)}\n"
+    found = {"hosts.yml": text, "group_vars/all.yml": "".join([header, *rows])}
     return {**found, "admin.kubeconfig": draft.kubeconfig} if draft.kubeconfig else found
 
 
@@ -286,12 +291,3 @@ def _text(word: str) -> str:
     """Return a name or an address for YAML, in quotes unless it is text without them."""
     plain = re.fullmatch(r"[a-z0-9][-a-z0-9.]*", word) and safe_yaml.load(word, word) == word
     return word if plain else json.dumps(word)
-
-
-def with_variable(text: str, name: str, value: object) -> str:
-    """Set a variable in the example, which has each with its explanation: set, or as a comment."""
-    line = f"{name}: {json.dumps(value, ensure_ascii=False)}"  # JSON is YAML
-    changed, count = re.subn(rf"^(# )?{re.escape(name)}:.*$", lambda _: line, text, count=1, flags=re.MULTILINE)
-    if not count:
-        raise InputError(f"unknown variable {name}", hint="inventories/example/group_vars/all.yml explains all of them")
-    return changed

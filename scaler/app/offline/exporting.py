@@ -8,8 +8,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.inventory import digests
-from scaler.app.offline import needs, without_vault
+from scaler.app.offline import needs
 from scaler.errors import InputError, IntegrityError, UnreachableError
+from scaler.gateways.ansible_reader.client import PLACEHOLDER
 from scaler.gateways.inventory import node_inputs
 from scaler.gateways.local import image_archives, offline_archive, releases, skopeo
 from scaler.gateways.local.files import private_directory, sha256
@@ -184,6 +185,6 @@ def _registry_access(cluster: Cluster) -> dict[str, dict[str, str]]:
                     entry.setdefault("pem", node_inputs.read_certificates(cluster.local_path(access.ca), server))
             with suppress(InputError):
                 password = node_inputs.read_password(server, access)
-                if access.username and "password" not in entry and password != without_vault.PLACEHOLDER:
+                if access.username and "password" not in entry and password != PLACEHOLDER:
                     entry.update(username=access.username, password=password)
     return found

@@ -12,6 +12,7 @@ from scaler.app.applied.values import read_text
 from scaler.app.runs import plain_secrets
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.inventory import fenced
+from scaler.gateways.inventory.sources import files_of
 from scaler.gateways.kube import endpoint
 from scaler.gateways.local.git import FileHistory, WorkTree
 from scaler.gateways.local.process import ProcessError
@@ -48,7 +49,7 @@ def _declared_edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
 
 def _common_files(cluster: Cluster, plan: Plan) -> list[Path]:
     """Return the files that list hosts or get variables, and those with api_endpoint if ``plan`` may change that."""
-    files = [cluster.hosts_file, fenced.path_of(cluster), *node_variables.files_to_write(cluster)]
+    files = [*files_of(cluster.hosts_file), fenced.path_of(cluster), *node_variables.files_to_write(cluster)]
     if cluster.settings.installer_inventory:
         files.append(cluster.settings.installer_inventory)
     if plan.rolls_back or any(move.setting == "api_endpoint" for move in plan.endpoint_moves):
@@ -70,7 +71,6 @@ class Committer:
         self._tree = WorkTree(cluster.hosts_file.resolve())
         self._edits = _declared_edits(cluster, plan)
         paths = [*_common_files(cluster, plan), *self._edits.files]
-        # scaler edits no inventory that is a directory.
         distinct_files = dict.fromkeys(path.resolve() for path in paths if path.is_file())
         self._left_out = {path.resolve(): reason for path, reason in self._edits.left_out.items()}
         self._files = self._tree.tracked(file for file in distinct_files if file not in self._left_out)

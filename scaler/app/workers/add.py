@@ -10,7 +10,7 @@ from scaler.app import addresses
 from scaler.app.joining import amendments
 from scaler.app.workers import lost_names
 from scaler.app.workers.examination import Examination, examine
-from scaler.errors import PreflightError
+from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
 from scaler.gateways.inventory import preview
 from scaler.model import versions
@@ -58,6 +58,7 @@ def prepare(
     check_version_skew(cluster, state)
     examined = examine(session, hosts, state, progress, keep_going=keep_going)
 
+    _must_not_relabel(cluster, [host for host in hosts if examined.host_states[host.name] is NodeState.PRESENT])
     candidates = [host for host in hosts if examined.host_states[host.name] is not NodeState.PRESENT]
     refused = refusals(examined.findings)
     passing_names = [host.name for host in candidates if host.name not in refused]
@@ -71,6 +72,16 @@ def prepare(
     accepted = [host for host in hosts if host.name not in refused]
     plan = plan_join(session, state, accepted, examined)
     return CheckedPlan(plan, examined.findings, refused)
+
+
+def _must_not_relabel(cluster: Cluster, workers: Sequence[Host]) -> None:
+    """Refuse --label and --taint for ``workers`` that have joined already: a taint can evict their pods."""
+    listed = cluster.hosts()
+    if names := host_list(host.name for host in workers if host.own_marks != listed[host.name].own_marks):
+        raise InputError(
+            f"{names}: already a worker; --label and --taint are for hosts that join",
+            hint=f"set node_labels and node_taints in {cluster.hosts_file}, then run: scaler apply",
+        )
 
 
 def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], examined: Examination) -> Plan:

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pydantic import Field, ValidationError
+
 from scaler.app import new_hosts
 from scaler.app.workers.scale import find_pool
 from scaler.errors import GuardError, InputError
 from scaler.gateways.inventory import preview
+from scaler.model.base import Value, input_error
+from scaler.model.machine_pools import Carried, HostLabels, Taints
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
@@ -16,8 +20,13 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
 
 
-def choose(cluster: Cluster, given: Sequence[str | Host], pool: str | None) -> list[Host]:
-    """Return the ``given`` hosts, in ``pool`` if there is one; none of them is contacted.
+class _Options(Value):
+    labels: HostLabels = Field(alias="--label")
+    taints: Taints = Field(alias="--taint")
+
+
+def choose(cluster: Cluster, given: Sequence[str | Host], pool: str | None, marks: Carried | None = None) -> list[Host]:
+    """Return the ``given`` hosts, in ``pool`` if there is one, and with more ``marks``; none of them is contacted.
 
     Raises InputError if the inventory contradicts the command line, and GuardError if the pool would exceed its max.
     """
@@ -26,7 +35,24 @@ def choose(cluster: Cluster, given: Sequence[str | Host], pool: str | None) -> l
     if pool:
         hosts = [_put_into_pool(cluster, host, pool) for host in hosts]
         _must_fit_into_pool(cluster, hosts, pool)
-    return _with_future_settings(cluster, hosts)
+        hosts = _with_settings_of_pool(cluster, hosts)
+    return [host.with_marks(host.own_marks | marks) for host in hosts] if marks else hosts
+
+
+def parse_marks(labels: Sequence[str], taints: Sequence[str]) -> Carried | None:
+    """Return the values of --label and --taint; raises InputError."""
+    pairs = [label.partition("=") for label in labels]
+    for key, equals, _ in pairs:
+        if not equals:
+            raise InputError(f"--label {key}: is not KEY=VALUE", hint=f"for an empty value, write --label {key}=")
+    given = {key: value for key, _, value in pairs}
+    if twice := next((key for key, _, value in pairs if given[key] != value), None):
+        raise InputError(f"--label {twice} is given with two values")
+    try:
+        marks = _Options.model_validate({"--label": given, "--taint": taints})
+    except ValidationError as e:
+        raise input_error("the command line", e, names={"[key]": ""}) from e
+    return Carried(labels=marks.labels, taints=marks.taints) if labels or taints else None
 
 
 def _put_into_pool(cluster: Cluster, host: Host, pool: str) -> Host:
@@ -57,22 +83,16 @@ def _must_fit_into_pool(cluster: Cluster, hosts: Sequence[Host], pool: str) -> N
         )
 
 
-def _with_future_settings(cluster: Cluster, hosts: list[Host]) -> list[Host]:
-    """Return ``hosts``; new ones have the settings that the inventory will give them, as from group_vars/workers."""
+def _with_settings_of_pool(cluster: Cluster, hosts: list[Host]) -> list[Host]:
+    """Return ``hosts``; those that the inventory lacks have the settings that their pool gives them, like its BMCs'."""
     listed = cluster.hosts()
     edited = [host for host in hosts if host.name not in listed or host.pool != listed[host.name].pool]
-    future = preview.with_members(cluster, edited, "workers") if edited else None
-    if future is None:
-        return hosts
-    entries = future.hosts()
-    completed = {host.name: host for host in hosts}
+    future = preview.inherited(cluster, edited, "workers") if edited else {}
     for host in edited:
-        entry = entries.get(host.name)
-        if entry is None or entry.address != host.address or host.pool not in {None, entry.pool}:
+        if future[host.name].pool != host.pool:
             raise InputError(
-                f"{host.name}: variables in {cluster.directory} give it another name, address or pool",
+                f"{host.name}: variables in {cluster.directory} give it another pool",
                 hint=f"correct them in host_vars or {cluster.hosts_file.name}, or choose another name",
             )
-        if host.name not in listed:
-            completed[host.name] = new_hosts.with_settings_of(host, entry)
-    return list(completed.values())
+    new = future.keys() - listed.keys()
+    return [host.model_copy(update={"power": future[host.name].power}) if host.name in new else host for host in hosts]

@@ -11,10 +11,10 @@ from yaml import YAMLError
 
 from scaler.drivers.installer.update import InventoryLine
 from scaler.errors import InputError
-from scaler.gateways.inventory import limits, ranges, sources, writing
+from scaler.gateways.inventory import edits, limits, ranges, sources
 from scaler.gateways.inventory.entries import InventoryEntries
 from scaler.gateways.inventory.ini_file import IniFile
-from scaler.gateways.inventory.yaml_file import YamlEntry, YamlFile, hosts_of
+from scaler.gateways.inventory.yaml_file import YamlEntry, YamlFile
 from scaler.gateways.local import text
 from scaler.gateways.local.files import replace, write_atomically
 from scaler.model.names import canonical, is_address
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.drivers.installer.base import ClusterTool, RoleChange, Variables
-    from scaler.gateways.inventory.writing import File
+    from scaler.gateways.inventory.edits import File
     from scaler.model.inventory import Host
 
 ROLES = ("masters", "etcd", "workers")
@@ -80,16 +80,11 @@ class Inventory:
         self.installer, self.path, self._document = installer, document.path, document
         self._members = limits.members(document.entries)
         self._variables: dict[str, dict[str, str]] = {}
-        # The groups that hosts have by a range which cannot be split, like rack[a:f].
-        self._in_ranges: dict[str, set[str]] = {}
         for entry in document.entries.hosts:
             # Expressions are not evaluated.
             literal = {each.name: each.text for each in entry.variables if each.text and "{{" not in each.text}
-            plain = set(hosts_of(entry.pattern))
             for name in ranges.expand(entry.pattern):
                 self._variables.setdefault(name, {}).update(literal)
-                if name not in plain:
-                    self._in_ranges.setdefault(name, set()).add(entry.group)
         self._by_address = {address: name for name in self._variables if (address := self.address(name))}
         self._by_node = {self.node_name(name): name for name in self._variables}
         self._by_target = {self.target(name): name for name in self._variables}
@@ -147,7 +142,7 @@ class Inventory:
         old, new = self._document.file(), self._document.file()
         try:
             lines = tuple(line for each in changes for line in (self._add if each.joins else self._delete)(new, each))
-            safe = writing.others_are_equal(old, new, {line.host for line in lines})
+            safe = edits.others_are_equal(old, new, {line.host for line in lines})
         except YAMLError:
             safe = False
         if not safe:
@@ -194,13 +189,13 @@ class Inventory:
         self._must_not_conflict(change)
         name, variables = self._entry(change)
         had = self._roles(file, name)
-        defined = [] if self._groups_of(file, name) else self._definitions()
+        defined = [] if file.groups_of(name) else self._definitions()
         for role in (*defined, *change.roles):
             # With [etcd:children], a host can get one role with another.
             if role not in self._roles(file, name):
                 group = role if role in defined else self.group(role)
                 entry = YamlEntry([self.installer.ini_line(name, variables)], "")
-                place = writing.place_of(file, group, self.installer.groups["masters"])
+                place = edits.place_of(file, group, self.installer.groups["masters"])
                 file.put(place, entry if self._document.ini else file.entry(name, variables))
                 yield self._line(group, name, variables, joins=True)
                 variables = {}
@@ -222,8 +217,8 @@ class Inventory:
         groups = self._with_children(group for role in change.roles for group in self.installer.groups.get(role, ()))
         if not stays:
             groups |= self._with_children(self.installer.cluster_groups)
-        if change.dead or self._groups_of(file, name) <= {*groups, *_DEFINITIONS}:
-            groups = self._groups_of(file, name)
+        if change.dead or file.groups_of(name) <= {*groups, *_DEFINITIONS}:
+            groups = file.groups_of(name)
         file.split(name, groups)
         while place := next((each for each in file.places(name) if each[-2] in groups), None):
             own = file.keys((*place, name))
@@ -235,8 +230,8 @@ class Inventory:
                 file.take(place, name, comments=False)
         if self._roles(file, name) != stays:
             raise InputError(
-                f"{self.path}: {name} is in a range or a child group that it cannot leave alone",
-                hint="write the hosts of that range or group one by one",
+                f"{self.path}: {name} is in a child group that it cannot leave alone",
+                hint="write the hosts of that group one by one",
             )
 
     def _must_not_conflict(self, change: RoleChange) -> None:
@@ -275,11 +270,8 @@ class Inventory:
         variables = self._variables[name]
         return canonical(variables.get("ansible_host") or variables.get("ansible_ssh_host") or name)
 
-    def _groups_of(self, file: File, name: str) -> set[str]:
-        return file.groups_of(name) | self._in_ranges.get(name, set())
-
     def _roles(self, file: File, name: str) -> set[str]:
-        groups = self._groups_of(file, name)
+        groups = file.groups_of(name)
         return {role for role in ROLES if groups & self._with_children(self.installer.groups[role])}
 
     def _with_children(self, groups: Iterable[str]) -> set[str]:

@@ -29,6 +29,7 @@ from scaler.gateways.ansible.launcher import Launcher
 from scaler.gateways.local.process import LOCALE
 from scaler.gateways.ssh import openssh
 from scaler.gateways.ssh.hops import with_real_login
+from scaler.gateways.ssh.typed_passwords import TYPED
 from scaler.gateways.timeouts import factor, scaled_int
 from scaler.model.logs import cause
 
@@ -275,7 +276,7 @@ def _inventory(
 
 
 def _of_host(host: Host) -> dict[str, Any]:
-    connection = with_real_login(host).connection
+    connection = TYPED.completed(with_real_login(host).connection)
     facts: dict[str, Any] = {
         "node_ip": host.address,
         "ansible_host": connection.address,

@@ -8,19 +8,19 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
-from scaler.gateways.local import jinja, ssh_arguments
+from scaler.gateways.local import ssh_arguments
 from scaler.model.endpoints import join_host_port
 from scaler.model.ssh_ways import NO_PROXY, USUAL_CONFIG, SshWay
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
-# Each field with its variables; the first one that is set counts.
+# Each field with its variables; as for Ansible, the last one that is set counts.
 VARIABLES = {
     "address": ("ansible_host", "ansible_ssh_host"),
     "user": ("ansible_user", "ansible_ssh_user"),
     "port": ("ansible_port", "ansible_ssh_port"),
-    "key": ("ansible_ssh_private_key_file", "ansible_private_key_file"),
+    "key": ("ansible_private_key_file", "ansible_ssh_private_key_file"),
     "jump": ("ssh_jump",),
     "jump_user": ("ssh_jump_user",),
     "python": ("ansible_python_interpreter",),
@@ -28,12 +28,13 @@ VARIABLES = {
     "password": ("ansible_password", "ansible_ssh_pass", "ansible_ssh_password"),
     "sudo_password": ("ansible_become_password", "ansible_become_pass", "ansible_sudo_pass"),
 }
+# The variable that scaler writes and names for each field.
+USUAL_NAMES = {field: names[0] for field, names in VARIABLES.items()} | {"key": "ansible_ssh_private_key_file"}
+_SYNONYMS = {name: names for names in VARIABLES.values() for name in names}
 # Without a value these mean "none", which overrides a group's value; the others would silently get their defaults.
 _OPTIONAL = ("key", "jump", "sudo_exe", "password", "sudo_password")
 _PASSWORDS = ("password", "sudo_password")
 _ARGUMENTS = ("ansible_ssh_common_args", "ansible_ssh_extra_args", "ansible_ssh_args")
-# An option of ssh with its name, and a value in which an expression may have blanks.
-_SSH_OPTION = re.compile(r"""-o\s*["']?(\w+)[= ](?:\{\{.*?\}\}|\S)*""")
 _KEY = "use a key without a passphrase, or load it into ssh-agent"
 # Variables that scaler cannot honour: the values that mean what scaler does anyway, and what to use instead.
 _FIXED = {
@@ -57,11 +58,27 @@ _INSTEAD = {
 
 def address(where: str, name: str, values: Mapping[str, Any]) -> Any:  # noqa: ANN401 - not validated yet
     """Return the address for SSH of host ``name``; as for Ansible, a host without one is at its name."""
-    given = next((values[each] for each in VARIABLES["address"] if values.get(each) is not None), None)
-    if given is None:
-        must_have_values(where, VARIABLES["address"], values)
-        return name
-    return jinja.OWN_NAME.sub(lambda _: name, given) if isinstance(given, str) else given
+    if variable := _in_use(VARIABLES["address"], values):
+        return values[variable]
+    must_have_values(where, VARIABLES["address"], values)
+    return name
+
+
+def _in_use(synonyms: Sequence[str], values: Mapping[str, Any]) -> str | None:
+    return next((name for name in reversed(synonyms) if values.get(name) is not None), None)
+
+
+def usable_defaults(configured: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the variables of ansible.cfg without a Python that is no path: scaler finds one itself."""
+    python = USUAL_NAMES["python"]
+    is_path = re.fullmatch(r"/\S+", configured.get(python, ""))
+    return {name: value for name, value in configured.items() if name != python or is_path}
+
+
+def with_defaults(values: dict[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
+    """Return ``values`` with each of the ``defaults`` that is not set there by any of its names."""
+    unset = (name for name in defaults if values.keys().isdisjoint(_SYNONYMS.get(name, (name,))))
+    return values | {name: defaults[name] for name in unset}
 
 
 def fields(where: str, values: Mapping[str, Any], directory: Path = Path()) -> dict[str, Any]:
@@ -69,8 +86,7 @@ def fields(where: str, values: Mapping[str, Any], directory: Path = Path()) -> d
     _must_be_supported(where, values)
     found = {}
     for field, variables in VARIABLES.items():
-        given = next((variable for variable in variables if values.get(variable) is not None), None)
-        if given:
+        if given := _in_use(variables, values):
             found[field] = _password(values[given]) if field in _PASSWORDS else values[given]
         elif field not in _OPTIONAL:
             must_have_values(where, variables, values)
@@ -81,26 +97,6 @@ def fields(where: str, values: Mapping[str, Any], directory: Path = Path()) -> d
         return found
     login = {field: value for field, value in found.items() if field not in {"jump", "jump_user"}}
     return login | way_fields(way, login)
-
-
-def values_in_use(values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return ``values`` without overridden synonyms, the options of ssh that scaler ignores, and the program for sudo.
-
-    If the value for that program is no name or path, scaler uses sudo.
-    """
-    unused = set(VARIABLES["sudo_exe"])
-    for synonyms in VARIABLES.values():
-        given = [name for name in synonyms if values.get(name) is not None]
-        unused.update(given[1:])
-    used = {name: value for name, value in values.items() if name not in unused}
-    for name in _ARGUMENTS:
-        if isinstance(used.get(name), str):
-            used[name] = _SSH_OPTION.sub(_unless_harmless, used[name])
-    return used
-
-
-def _unless_harmless(option: re.Match[str]) -> str:
-    return "" if ssh_arguments.is_harmless(option[1].lower()) else option[0]
 
 
 def way_fields(way: SshWay, given: Iterable[str]) -> dict[str, Any]:
@@ -123,8 +119,9 @@ def must_have_values(where: str, variables: Iterable[str], values: Mapping[str, 
 
 
 def _must_be_supported(where: str, values: Mapping[str, Any]) -> None:
+    is_root = values.get(_in_use(VARIABLES["user"], values) or "", "root") == "root"
     for variable, (accepted, instead) in _FIXED.items():
-        value = values.get(variable)
+        value = None if is_root and variable == "ansible_become_method" else values.get(variable)
         if value and str(value).removeprefix("ansible.builtin.") not in accepted:
             shown = f"{variable}: {value}" if accepted else variable
             raise InputError(f"{where}: {shown} is not supported", hint=instead)
@@ -137,7 +134,7 @@ def _password(value: object) -> str | None:
 
 def _way(where: str, values: Mapping[str, Any], directory: Path) -> SshWay | None:
     """Return the way to a host; None if it is direct, or if ssh_jump and ssh_jump_user describe all of it."""
-    options = _way_options(where, values, directory)
+    options = _way_options(where, values)
     config = _config(values.get("use_ssh_config"), options, directory)
     key = ssh_arguments.local_file(str(values["ssh_jump_key"]), directory) if values.get("ssh_jump_key") else None
     if values.get("ssh_jump") is not None:
@@ -155,16 +152,14 @@ def _way(where: str, values: Mapping[str, Any], directory: Path) -> SshWay | Non
     return SshWay(config=config) if config else None
 
 
-def _way_options(where: str, values: Mapping[str, Any], directory: Path) -> list[tuple[str, str, str]]:
+def _way_options(where: str, values: Mapping[str, Any]) -> list[tuple[str, str, str]]:
     """Return source, name and value of -F and the proxies, the one that counts first; refuse what would be ignored."""
     found = []
     for variable in _ARGUMENTS:
         source = f"{where}: {variable}"
-        # Without its blanks, the expression stays in one word.
-        arguments = jinja.INVENTORY_DIR.sub("{{inventory_dir}}", str(values.get(variable) or ""))
-        for option, value in reversed(ssh_arguments.parse(source, arguments)[0]):
+        for option, value in reversed(ssh_arguments.parse(source, str(values.get(variable) or ""))[0]):
             if option in {"-F", *ssh_arguments.PROXIES}:
-                found.append((source, option, value.replace("{{inventory_dir}}", str(directory.absolute()))))
+                found.append((source, option, value))
             elif not ssh_arguments.is_harmless(option):
                 other = "scaler supports -F, ProxyJump and ProxyCommand there; leave the option out"
                 hint = f"set {_INSTEAD[option]}" if option in _INSTEAD else other

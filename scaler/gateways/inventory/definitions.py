@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from contextlib import suppress
 from functools import lru_cache
@@ -12,8 +13,8 @@ import yaml
 
 from scaler.errors import InputError
 from scaler.gateways.inventory.entries import InventoryEntries, YamlDocument
-from scaler.gateways.inventory.sources import OWN_FILE, VAULT, SourceKind, is_variables, kind_of_text
-from scaler.gateways.local.places import inventory_files, playbook_directory
+from scaler.gateways.inventory.sources import VAULT, SourceKind, files_of, is_variables, kind_of_text
+from scaler.gateways.local.places import OWN_FILE, own_file, playbook_directory
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -24,16 +25,16 @@ if TYPE_CHECKING:
 GROUPS = "(groups)"
 UNREADABLE = "(unreadable)"
 _HOSTS = "hosts"
+_TEMPLATE = re.compile(r"\{\{.*?\}\}|\{%.*?%\}")
 _DIRECTORIES = ("group_vars", "host_vars")
 
 
 def roots_of(cluster: Cluster) -> dict[Path, Path]:
     """Return the inventory's files and directories, each by a label that is the same in every copy."""
-    roots = {Path(OWN_FILE): cluster.directory / OWN_FILE}
-    hosts_file = cluster.hosts_file
-    for file in inventory_files(hosts_file) if hosts_file.is_dir() else [hosts_file]:
+    roots = {Path(OWN_FILE): own_file(cluster.directory)}
+    for file in files_of(cluster.hosts_file):
         roots[Path(_HOSTS, file.name)] = file
-    working_directory = playbook_directory()
+    working_directory = playbook_directory(cluster.directory)
     for name in _DIRECTORIES:
         roots[Path(name)] = cluster.directory / name
         if working_directory and working_directory != cluster.directory:
@@ -67,7 +68,7 @@ def last_modified_ns(cluster: Cluster) -> int:
     """Return when the hosts file or group_vars were last changed; no edit moves that time back."""
     newest = 0
     paths = dict(_walk(Path("group_vars"), cluster.directory / "group_vars"))
-    for path in (cluster.hosts_file, cluster.directory / OWN_FILE, *paths.values()):
+    for path in (*files_of(cluster.hosts_file), own_file(cluster.directory), *paths.values()):
         with suppress(OSError):
             newest = max(newest, path.stat().st_mtime_ns)
     return newest
@@ -79,7 +80,22 @@ def read(texts: Mapping[Path, str]) -> dict[str, str]:
     for label, text in texts.items():
         for name, definition in _read_file(label, text):
             found[name].append(f"{label} {definition}")
-    return {name: "\n".join(sorted(lines)) for name, lines in found.items()}
+    own = {name: "\n".join(sorted(lines)) for name, lines in found.items()}
+    return {name: "\n".join(own[each] for each in _with_references(name, own)) for name in own}
+
+
+def _with_references(name: str, definitions: Mapping[str, str]) -> list[str]:
+    """Return ``name``, and the variables to which its templates may refer, also indirectly."""
+    names = [name]
+    for each in names:
+        words = (word for template in _TEMPLATE.findall(definitions[each]) for word in re.findall(r"\w+", template))
+        names += sorted((definitions.keys() & words) - set(names))
+    return names
+
+
+def has_lookup(definition: str) -> bool:
+    """Return whether a variable with this definition depends on more than the inventory's files."""
+    return any(re.search(r"\b(lookup|query|q)\s*\(", template) for template in _TEMPLATE.findall(definition))
 
 
 @lru_cache(maxsize=4096)
@@ -90,17 +106,19 @@ def _read_file(label: Path, text: str) -> list[tuple[str, str]]:
     if not text.startswith(VAULT):
         with suppress(InputError):
             if label.parts[0] == _HOSTS:
-                return list(_definitions_in(read_entries(label, text)))
+                return list(_definitions_in(add_entries(InventoryEntries(), label, text)))
             document = YamlDocument(label, text)
             return [(variable.name, _text_of(variable.value)) for variable in document.variables(document.root)]
     return [(UNREADABLE, text)]
 
 
-def read_entries(path: Path, text: str) -> InventoryEntries:
-    """Return the entries of a hosts file; none if a program or a plugin lists them. Raises InputError."""
-    entries = InventoryEntries()
+def add_entries(entries: InventoryEntries, path: Path, text: str) -> InventoryEntries:
+    """Return ``entries`` with those of a hosts file; a program or a plugin has none. Raises InputError."""
+    text = text.removeprefix("\N{BYTE ORDER MARK}")
     kind = kind_of_text(path, text)
-    if kind is SourceKind.YAML:
+    if kind is SourceKind.ENCRYPTED:
+        raise InputError(f"{path} is {kind.value}")
+    if kind is SourceKind.YAML and text:
         entries.add_yaml(path, text)
     elif kind is SourceKind.INI:
         entries.add_ini(path, text)

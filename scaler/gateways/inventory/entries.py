@@ -27,7 +27,7 @@ _NOT_TEXT = {
     for tag, kind in (("int", "a number"), ("float", "a number"), ("bool", "a boolean"))
 }
 _TEXT_VARIABLES = {
-    *("failure_domain", "k8s_nodename"),
+    *("failure_domain", "k8s_nodename", "node_name"),
     *(name for field in ("user", "jump_user", "password", "sudo_password") for name in connections.VARIABLES[field]),
 }
 # Long text counts as one more value for every 100 characters.
@@ -79,9 +79,8 @@ class Child(NamedTuple):
 
 @dataclass
 class InventoryEntries:
-    """The entries of all files that were added, in their order; Ansible accepts those that are ``well_formed``."""
+    """The entries of all files that were added, in their order."""
 
-    well_formed: bool = True
     groups: list[str] = field(default_factory=list)
     hosts: list[HostEntry] = field(default_factory=list)
     children: list[Child] = field(default_factory=list)
@@ -90,9 +89,8 @@ class InventoryEntries:
     def add_ini(self, path: Path, content: str) -> None:
         """Add an inventory in INI format."""
         file = IniFile(content)
-        self.well_formed &= file.is_well_formed()
         self.groups += file.keys(())
-        for line in sorted(file.content, key=file.effective_line):
+        for line in file.content:
             place = f"{path}:{line.number + 1}"
             if line.kind == "hosts":
                 last = variables_of(line)
@@ -112,7 +110,6 @@ class InventoryEntries:
         if not content.strip():
             raise InputError(f"{path} is empty")
         file = YamlDocument(path, content)
-        self.well_formed &= bool(pairs(file.root))
         self._add_groups(file, file.root, "")
 
     def _add_groups(self, file: YamlDocument, node: Any, parent: str) -> None:  # noqa: ANN401 - any kind of node
@@ -172,6 +169,8 @@ class YamlDocument:
         for key, value in sorted(pairs(node), key=lambda pair: pair[0].tag != _MERGE):
             if not isinstance(key, yaml.ScalarNode):
                 raise InputError(f"{self._place(key)}: a name begins with [ or {{", hint="put it in quotes")
+            if any(isinstance(inner, yaml.MappingNode) for inner, _ in pairs(value)):
+                raise InputError(f"{self._place(key)}: {key.value}: begins with {{{{", hint="put the value in quotes")
             if key.tag == _MERGE:
                 for each in reversed(value.value) if isinstance(value, yaml.SequenceNode) else [value]:
                     found.update(self._merged(each))

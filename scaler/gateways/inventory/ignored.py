@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
 
 _SHOWN = 10
+BECOME_VARIABLES = ("ansible_become", "ansible_become_flags", "ansible_sudo_flags")
 
 
 class IgnoredHost(NamedTuple):
@@ -23,13 +24,12 @@ class IgnoredHost(NamedTuple):
     groups: list[str]
 
 
-def hosts(inventory: Mapping[str, Any], used: Collection[str]) -> list[IgnoredHost]:
-    """Return the hosts in the output of ansible-inventory that are not ``used``."""
+def hosts(inventory: Mapping[str, Any], addresses: Mapping[str, str], used: Collection[str]) -> list[IgnoredHost]:
+    """Return the hosts of the groups ``inventory`` that are not ``used``."""
     found = dict[str, IgnoredHost]()
     for group, names in groups.with_hosts(inventory).items():
         for name in (name for name in names if name not in used):
-            address = inventory["_meta"]["hostvars"].get(name, {}).get("ansible_host")
-            host = IgnoredHost(name, address if isinstance(address, str) else name, [])
+            host = IgnoredHost(name, addresses.get(name, name), [])
             found.setdefault(name, host).groups.append(group)
     return list(found.values())
 
@@ -39,7 +39,6 @@ def warnings(
 ) -> Iterator[Finding]:
     """Yield a warning for each group with hosts that are in no known group, or that seem meant for an empty one.
 
-    Then yield one for each become variable that scaler ignores.
     ``names`` and ``inside`` have the name in the inventory and the hosts of each known group.
     """
     known = {name for members in inside.values() for name in members}
@@ -52,10 +51,10 @@ def warnings(
         elif meant and not inside[meant] and group not in names.values():
             advice = f"did you mean '{names[meant]}', which is empty?"
             yield Finding.action("group-unknown", f"{some(members)}: in the unknown group '{group}'", fix=advice)
-    yield from _become_warnings({name: inventory["_meta"]["hostvars"].get(name, {}) for name in sorted(known)})
 
 
-def _become_warnings(variables_by_host: Mapping[str, Mapping[str, Any]]) -> Iterator[Finding]:
+def become_warnings(variables_by_host: Mapping[str, Mapping[str, Any]]) -> Iterator[Finding]:
+    """Yield a warning for each become variable that scaler ignores."""
     hosts_by_warning: dict[str, list[str]] = {}
     for host, values in variables_by_host.items():
         for variable, value in values.items():
@@ -72,9 +71,7 @@ def _why_ignored(variable: str, value: object) -> str:
     if value is None or value == "":
         return ""
     if variable.endswith("_exe"):
-        return (
-            "" if program_or_none(value) else "scaler uses sudo; set it to a name or path, without arguments or Jinja"
-        )
+        return "" if program_or_none(value) else "scaler uses sudo; set it to a name or path, without arguments"
     if variable == "ansible_become":
         return "scaler needs root, and uses sudo" if str(value).lower() in {"false", "no", "off", "0"} else ""
     if variable in connections.NAMES or set(str(value).split()) <= {"root", "-H", "-S", "-n"}:

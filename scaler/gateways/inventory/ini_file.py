@@ -12,7 +12,8 @@ from functools import lru_cache
 from itertools import accumulate, groupby
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from scaler.gateways.inventory.yaml_file import YamlEntry, hosts_of, without
+from scaler.gateways.inventory.ranges import expand, without
+from scaler.gateways.inventory.yaml_file import YamlEntry
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -20,14 +21,14 @@ if TYPE_CHECKING:
     from scaler.gateways.inventory.yaml_file import Place
 
 _HEADER = re.compile(r"\s*\[([^\]:\s]+)(?::(\w+))?\]\s*(?:[#;].*)?")
-_KINDS = ("hosts", "children", "vars")
-_PLAIN_HEADER = re.compile(rf"\s*\[[^\]:]+(?::(?:{'|'.join(_KINDS)}))?\]\s*(?:#|$)")
 _UNQUOTED = re.compile(r"[\w.:,=/@~\[\] \t\r\n-]*")
 _COMMENT = re.compile(r"\s*[#;]")
 # A host that is commented out is not a comment of the next host.
 _COMMENTED_OUT = re.compile(r"\s*[#;]+\s*(?:\S+\s+\w+=|\S*\d\S*\s*$)")
+# A word with the blanks before it, or the rest of the line.
+_WORD = re.compile(r"""\s*(?:[^\s'"\\#]|\\.|'[^']*'|"(?:[^"\\]|\\.)*")+|.+""")
 _PORT = re.compile(r":\d+$")
-_LITERAL = re.compile(r"True|False|None|[-+]?\d\w*(?:[-+.]\w*)?")
+_LITERAL = re.compile(r"True|False|None|[-+]?\d\w*(?:[-+.]\w*)?|[\"'\[({].*")
 
 
 class IniLine(NamedTuple):
@@ -83,7 +84,11 @@ class IniFile:
 
     def groups_of(self, name: str) -> set[str]:
         """Return the groups that have the host ``name``, by its own name or by a range."""
-        return {line.group for line in self._hosts() if name in hosts_of(line.name)}
+        return {line.group for line in self._hosts() if name in expand(line.name)}
+
+    def children(self, group: str) -> list[str]:
+        """Return the child groups of ``group``."""
+        return [line.child for line in self.content if (line.group, line.kind) == (group, "children")]
 
     def keys(self, place: Place) -> list[str]:
         """Return the names at ``place``: of groups, of the sections, hosts or children of one, or of variables."""
@@ -122,12 +127,13 @@ class IniFile:
             at = len(self._lines)
         self._replace(at, at, entry.lines)
 
-    def set_variable(self, place: Place, name: str, variable: str, value: str) -> None:
-        """Set a ``variable`` that the host ``name`` at ``place`` does not have yet."""
-        line = next(line for line in self._hosts(place[0]) if line.name == name)
-        text = self._lines[line.number].rstrip("\r\n")
-        words = f"{line.words[0]} {variable}={_literal(value)}"
-        self._replace(line.number, line.number + 1, [text.replace(line.words[0], words, 1)])
+    def set_variable(self, place: Place, name: str, variable: str, value: object) -> None:
+        """Set a ``variable`` of the host ``name`` at ``place``; None deletes it."""
+        for number, line in enumerate(line for line in self._hosts(place[0]) if line.name == name):
+            first, *others = _WORD.findall(self._lines[line.number].rstrip("\r\n"))
+            words = [word for word in others if not word.lstrip().startswith(f"{variable}=")]
+            new = "" if value is None or number else f" {variable}={_literal(value)}"
+            self._replace(line.number, line.number + 1, ["".join([first, new, *words])])
 
     def merge(self, name: str, source: Place, target: Place) -> None:
         """Move ``name`` from ``source`` to ``target``: add its comments, and the variables that it lacks there."""
@@ -155,7 +161,7 @@ class IniFile:
         found: dict[Place, Any] = {}
         for line in self.content:
             inside = found.setdefault((line.group, line.kind), [])
-            hosts = hosts_of(line.name) if line.kind == "hosts" else [line.words[0]]
+            hosts = expand(line.name) if line.kind == "hosts" else [line.words[0]]
             inside += [(host, *line.words[1:]) for host in hosts if line.kind != "hosts" or host not in names]
         return {place: inside for place, inside in found.items() if inside}
 
@@ -163,39 +169,9 @@ class IniFile:
         """Return the variables of the host ``name`` in the file; if there are two values, the later one counts."""
         found: dict[str, Any] = {}
         for line in self._hosts():
-            if name in hosts_of(line.name):
+            if name in expand(line.name):
                 found |= variables_of(line)
         return found
-
-    def line_of(self, name: str, groups: Collection[str]) -> int:
-        """Return the line of the host ``name``, or else that of the first of ``groups``."""
-        lines = [line.number for line in self._hosts() if name in hosts_of(line.name)]
-        lines += [number for (group, _), number in self._headers.items() if group in groups]
-        return lines[0] + 1 if lines else 1
-
-    def is_well_formed(self) -> bool:
-        """Return whether Ansible finds no mistake in the lines, and no host has a port beside its name."""
-        declared = {"all", "ungrouped", *(group for group, kind in self._headers if kind != "vars")}
-        headers = (found for text in self._lines if (found := _HEADER.fullmatch(text.rstrip())))
-        if self._bom or not all(_PLAIN_HEADER.match(each[0]) and each[1] in declared for each in headers):
-            return False
-
-        def is_plain(line: IniLine) -> bool:
-            if line.kind == "children":
-                return line.child in declared and line.words[0].partition("#")[0].rstrip() == line.child
-            if line.kind == "vars":
-                return "=" in line.words[0]
-            quoted = _split(self._lines[line.number])
-            return bool(quoted) and line.name == line.words[0] and all("=" in word for word in line.words[1:])
-
-        return all(map(is_plain, self.content))
-
-    def effective_line(self, line: IniLine) -> int:
-        """Return the number of the line at which Ansible applies ``line``: it adds a child once that is declared."""
-        if line.kind != "children":
-            return line.number
-        first = {kind: self._headers.get((line.child, kind), len(self._lines)) for kind in _KINDS}
-        return line.number if min(first.values()) < line.number else min(first["hosts"], first["children"])
 
     def _read(self) -> None:
         self._headers: dict[tuple[str, str], int] = {}
@@ -227,7 +203,7 @@ class IniFile:
 
 def _literal(value: object) -> str:
     """Return ``value`` as a word that Ansible reads back: it takes ``1.10`` for a number, even in quotes."""
-    ambiguous = isinstance(value, str) and _LITERAL.fullmatch(value)
+    ambiguous = isinstance(value, dict | list) or (isinstance(value, str) and _LITERAL.fullmatch(value))
     return shlex.quote(json.dumps(value) if ambiguous else str(value))
 
 

@@ -12,28 +12,32 @@ from scaler.model.base import input_error
 from scaler.model.power import Power
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Mapping
 
 NAMES = frozenset(Power.model_fields)
+DETAILS = NAMES - {"power"}
 
 
-def from_pools(hosts: Mapping[str, dict[str, Any]]) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Yield each host's variables with the power settings of its pool, where it has none of its own.
+def has_driver(values: Mapping[str, Any], pools: object) -> bool:
+    """Return whether the host with ``values`` can be powered on and off."""
+    return bool({**_of_pool(values, pools), **values}.get("power", "none") != "none")
 
-    The pools lose theirs: the cluster's settings are printed and sent to playbooks, and must have no password.
-    """
-    # Mostly all hosts share one value.
-    shared = {id(pools): pools for each in hosts.values() if isinstance(pools := each.get("pools"), dict)}
-    stripped = {key: {name: _without_power(pool) for name, pool in pools.items()} for key, pools in shared.items()}
-    stripped = {key: pools for key, pools in stripped.items() if pools != shared[key]}
-    for host, values in hosts.items():
-        if pools := stripped.get(id(values.get("pools"))):
-            pool = values["pools"].get(str(values.get("pool")))
-            inherited = {name: pool[name] for name in NAMES if isinstance(pool, dict) and name in pool}
-            values = {**inherited, **values, "pools": pools}  # noqa: PLW2901
-        # Other tools have variables like power_password too, which need not be decrypted.
-        unused = values.get("power", "none") == "none" and not NAMES.isdisjoint(values)
-        yield host, _without_power(values) if unused else values
+
+def with_pool(values: dict[str, Any], pools: object) -> dict[str, Any]:
+    """Return a host's variables with the power settings of its pool, where it has none of its own."""
+    if has_driver(values, pools):
+        return {**_of_pool(values, pools), **values}
+    return values if NAMES.isdisjoint(values) else dict(_without_power(values))
+
+
+def without_settings(pools: object) -> object:
+    """Return the variable ``pools`` without power settings."""
+    return {name: _without_power(pool) for name, pool in pools.items()} if isinstance(pools, dict) else pools
+
+
+def _of_pool(values: Mapping[str, Any], pools: object) -> dict[str, Any]:
+    pool = pools.get(str(values.get("pool"))) if isinstance(pools, dict) else None
+    return {name: pool[name] for name in NAMES & pool.keys()} if isinstance(pool, dict) else {}
 
 
 def _without_power(values: Any) -> Any:  # noqa: ANN401 - not validated yet
@@ -48,7 +52,7 @@ def build(where: str, values: Mapping[str, Any], directory: Path) -> Power:
         if not isinstance(text, str) or "\0" in text:
             raise InputError(
                 f"{where}: {name} is no text",
-                hint="put the value itself there, in quotes; encrypt a password with ansible-vault encrypt_string",
+                hint="put it in quotes",
             )
         # As from echo | ansible-vault encrypt_string.
         given[name] = text.removesuffix("\n")

@@ -1,19 +1,28 @@
-"""Read an inventory as it will be once new hosts are written into it; its own files are not changed."""
+"""Read an inventory as it will be once hosts have joined its groups; its files are not changed."""
 
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError, all_mistakes
-from scaler.gateways.inventory import reading, writing
-from scaler.gateways.local.files import private_directory
+from scaler.gateways.inventory import connections, moves, reading
+from scaler.gateways.inventory.ansible import Request
+from scaler.gateways.inventory.sources import files_of
 from scaler.gateways.local.places import playbook_directory
+from scaler.model.names import canonical
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
+
+    # Returns the name and more variables for a host that is not in the inventory yet.
+    NewEntry = Callable[[Host], tuple[str, Mapping[str, Any]]]
+
+# A change reads the same edit for its plan, for its checks and before it writes; each reading has new settings.
+_recent: list[tuple[object, object, reading.Inspected]] = []
+_KEPT = 4
 
 
 def as_members(cluster: Cluster, hosts: Sequence[Host], group: str) -> list[Host]:
@@ -25,12 +34,13 @@ def as_members(cluster: Cluster, hosts: Sequence[Host], group: str) -> list[Host
     moving = [host for host in hosts if host.name not in members]
     if cluster.listed or not moving or not _may_get_other_variables(cluster, moving):
         return list(hosts)
-    future = with_members(cluster, moving, group)
-    if future is None and len(moving) > 1:
-        # A host that cannot be moved must not keep the others from their variables.
-        return [as_members(cluster, [host], group)[0] for host in hosts]
-    entries = future.hosts() if future else {}
-    return [_with_variables_of(host, entries.get(host.name, host)) for host in hosts]
+    try:
+        future = inherited(cluster, moving, group)
+    except moves.CannotEditError:
+        # The check of the plan reports it. A host that cannot be moved must not keep the others from their variables.
+        return [as_members(cluster, [host], group)[0] for host in hosts] if len(moving) > 1 else list(hosts)
+    listed = cluster.hosts()
+    return [_with_variables_of(host, future.get(host.name, host), listed.get(host.name)) for host in hosts]
 
 
 def spares_as_workers(cluster: Cluster, pool: str | None = None) -> tuple[list[Host], dict[str, str]]:
@@ -52,51 +62,85 @@ def _may_get_other_variables(cluster: Cluster, hosts: Sequence[Host]) -> bool:
     """Return whether reading the inventory again, which is slow for a large one, can make a difference."""
     listed = cluster.hosts()
     # Only the inventory sets an architecture.
-    if any(host.name not in listed and host.arch is None for host in hosts):
+    if cluster.has_templates or any(host.name not in listed and host.arch is None for host in hosts):
         return True
-    for directory in filter(None, (cluster.directory, playbook_directory())):
+    for directory in filter(None, (cluster.directory, playbook_directory(cluster.directory))):
         if any(path.stem != "all" for path in directory.glob("group_vars/*")):
             return True
-    return cluster.hosts_file.is_file() and b"vars" in cluster.hosts_file.read_bytes()
+    return any(b"vars" in file.read_bytes() for file in files_of(cluster.hosts_file))
 
 
-def _with_variables_of(host: Host, entry: Host) -> Host:
-    fields = {"variables": entry.variables, "failure_domain": entry.failure_domain, "arch": entry.arch}
-    return host.model_copy(update={**fields, "pool": host.pool or entry.pool})
+def _with_variables_of(host: Host, future: Host, listed: Host | None) -> Host:
+    fields: dict[str, object] = {field: getattr(future, field) for field in ("variables", "failure_domain", "arch")}
+    if listed and listed.has_workers_login and listed.connection == host.connection:
+        fields["connection"] = future.connection
+    given = host.own_marks - listed.own_marks if listed else host.own_marks
+    return host.model_copy(update={**fields, "pool": host.pool or future.pool}).with_marks(future.own_marks | given)
 
 
-def with_members(cluster: Cluster, hosts: Sequence[Host], group: str) -> Cluster | None:
-    """Return the cluster with ``hosts`` in ``group``; they then have the variables of their groups and their pool.
+def bare_entry(cluster: Cluster, host: Host, new_entry: NewEntry | None = None) -> moves.Entry:
+    """Return the entry that says only which machine ``host`` is, and which pool it joins."""
+    listed = cluster.hosts().get(host.name)
+    pool = {"pool": host.pool} if host.pool and not (listed and listed.pool) else {}
+    if listed or host.listed_as in cluster.other_hosts:
+        return moves.Entry(host.listed_as or host.name, {}, pool)
+    name, more = new_entry(host) if new_entry else (host.listed_as or host.name, {})
+    if (
+        "node_name" in cluster.variable_names
+        and not more
+        and cluster.masters[0].listed_as == cluster.masters[0].address
+    ):
+        # The team's playbooks take the address from the name.
+        name, more = host.address, {"node_name": host.name}
+    addresses = {"ansible_host": host.connection.address} | ({"node_ip": host.node_ip} if host.node_ip else {})
+    # Only a login that differs from the inherited one is written.
+    more = {variable: value for variable, value in more.items() if variable not in connections.NAMES}
+    return moves.Entry(name, addresses | more, pool)
 
-    Returns None if scaler cannot edit the inventory; the check of the plan reports why. Raises InputError if the edited
-    inventory would have a mistake.
+
+def inherited(cluster: Cluster, hosts: Sequence[Host], group: str) -> dict[str, Host]:
+    """Return ``hosts`` by their names, as the inventory has them in ``group`` with only their bare entries."""
+    entries = [bare_entry(cluster, host) for host in hosts]
+    return dict(zip((host.name for host in hosts), joined(cluster, entries, group), strict=True))
+
+
+def of_other_groups(cluster: Cluster, name: str, group: str) -> Host | None:
+    """Return a host that the inventory has in none of scaler's groups, as it will be in ``group``."""
+    listed = next((other for other in cluster.other_hosts if canonical(other) == canonical(name)), None)
+    if listed is None:
+        return None
+    (host,) = joined(cluster, [moves.Entry(listed, {}, {})], group)
+    return host.model_copy(update={"listed_as": listed})
+
+
+def joined(cluster: Cluster, entries: Sequence[moves.Entry], group: str) -> list[Host]:
+    """Return the hosts of ``entries`` once they are written into ``group``.
+
+    Raises CannotEditError if scaler cannot write them, and InputError if the inventory would then have a mistake.
     """
-    original = cluster.hosts_file
-    if not original.is_file():
-        return None
-    with private_directory() as directory:
-        copy = directory / original.name
-        copy.write_bytes(original.read_bytes())
-        # Ansible searches these beside the file.
-        for name in ("group_vars", "host_vars", "vars_plugins"):
-            (directory / name).symlink_to(cluster.directory.absolute() / name)
-        try:
-            writing.move(cluster.model_copy(update={"hosts_file": copy}), hosts, group)
-        except InputError:
-            return None
-        try:
-            edited = reading.inspect(copy, cluster.directory)
-            if edited.mistakes:
-                raise all_mistakes(edited.mistakes)
-        except InputError as e:
-            mistakes = e.message.replace(str(copy), str(original))
-            raise InputError(
-                f"with the new hosts in '{cluster.group_name(group)}', the inventory would be invalid: {mistakes}",
-                hint=f"put them under '{cluster.group_name('standby')}' with these variables, then add them by name",
-            ) from e
-    if edited.cluster is None:
-        return None
-    # The reader does not resolve the SSH aliases of many workers.
-    addresses = {host.connection.address: host.address for host in hosts if host.connection.ssh_config}
-    skipped = [host for host in edited.cluster.workers if host.unresolved and host.connection.address in addresses]
-    return edited.cluster.with_hosts(host.at(addresses[host.connection.address]) for host in skipped)
+    names = [entry.name for entry in entries]
+    edited = read(cluster, moves.join(cluster, entries, group), names)
+    if edited.mistakes:
+        raise InputError(
+            f"with {', '.join(names)} in '{cluster.group_name(group)}', the inventory would be invalid: "
+            + all_mistakes(edited.mistakes).message,
+            hint=edited.mistakes[0].hint or "correct these variables, then run the same command again",
+        )
+    members = {host.listed_as or host.name: host for host in edited.groups[group]}
+    return [members[name] for name in names]
+
+
+def read(cluster: Cluster, moved: moves.Moved, names: Sequence[str]) -> reading.Inspected:
+    """Return the inventory after an edit, with no other workers and hosts on standby than ``names``."""
+    key = (moved.texts, list(names))
+    for settings, other_key, inspected in _recent:
+        if settings is cluster.settings and other_key == key:
+            return inspected
+    inspected = reading.inspect(cluster.hosts_file, Request(moved.texts, only={*names, *_first_worker(cluster)}))
+    _recent[:] = [(cluster.settings, key, inspected), *_recent[: _KEPT - 1]]
+    return inspected
+
+
+def _first_worker(cluster: Cluster) -> list[str]:
+    """Return a worker, from whose groups some variables of the whole cluster may come."""
+    return [host.listed_as or host.name for host in cluster.working()[:1]]

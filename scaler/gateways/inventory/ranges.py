@@ -28,6 +28,19 @@ def expand(pattern: str) -> list[str]:
     return ["".join(each) for each in product(*parts)]
 
 
+def without(pattern: str, name: str) -> list[str]:
+    """Return the names that replace a range with the host ``name``: ranges of the others, and then ``name``."""
+    if pattern == name or name not in expand(pattern):
+        return []
+    head, inside, tail = _BRACKETS.split(pattern, maxsplit=2)
+    texts, step = _texts(inside), inside.split(":")[2:]
+    number = next(n for n, text in enumerate(texts) if name in expand(head + text + tail))
+    sides = [side for side in (texts[:number], texts[number + 1 :]) if side]
+    others = [f"[{':'.join([side[0], side[-1], *step])}]" if side[1:] else side[0] for side in sides]
+    own = head + texts[number] + tail
+    return [*(head + other + tail for other in others), *(without(own, name) or [name])]
+
+
 def _texts(inside: str) -> list[str]:
     first = inside.partition(":")[0]
     return [str(item).zfill(len(first) if first.startswith("0") else 0) for item in _items(inside)]

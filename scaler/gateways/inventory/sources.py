@@ -2,28 +2,31 @@
 
 from __future__ import annotations
 
-import codecs
 import hashlib
 import re
 from enum import Enum
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING
+
+import yaml
+from pydantic import ValidationError
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import limits, ranges, variables
 from scaler.gateways.inventory.entries import InventoryEntries, YamlDocument
 from scaler.gateways.inventory.groups import GROUPS
+from scaler.gateways.inventory.layout import NAMES as LAYOUT_NAMES
+from scaler.gateways.inventory.layout import Layout
 from scaler.gateways.local import safe_yaml, text, vault
-from scaler.gateways.local.places import IGNORED, inventory_files, playbook_directory
+from scaler.gateways.local.places import IGNORED, OWN_FILE, own_file, playbook_directory
+from scaler.model.base import input_error
 from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from scaler.gateways.inventory.entries import WrittenVariable
 
-# A file for scaler's variables beside an inventory whose group_vars belong to another tool.
-OWN_FILE = "scaler.yml"
 VAULT = vault.HEADER
 _SECTION = re.compile(r"^\[[^\]\s]+\]\s*(?:[#;].*)?$", re.MULTILINE)
 _PROGRAMS = (b"#!", b"\x7fELF")
@@ -41,15 +44,8 @@ class SourceKind(Enum):
     INI = "ini"
     PROGRAM = "a program"
     PLUGIN = "the configuration of an inventory plugin"
+    ENCRYPTED = "encrypted with Ansible Vault"
     DIRECTORY = "a directory of several inventory files"
-
-
-class VariablesFile(NamedTuple):
-    """A file in group_vars or host_vars; the variables of an ``encrypted`` one are not known."""
-
-    owner: str
-    variables: list[WrittenVariable]
-    encrypted: Path | None = None
 
 
 def kind_of(path: Path) -> SourceKind:
@@ -66,59 +62,73 @@ def kind_of_text(path: Path, content: str) -> SourceKind:
     """Return the kind of the file ``path``, which has ``content``."""
     if content.startswith("#!"):
         return SourceKind.PROGRAM
+    if content.startswith(VAULT):
+        return SourceKind.ENCRYPTED
     if path.suffix == ".ini" or _SECTION.search(content.replace("\r", "\n")):
         return SourceKind.INI
     return SourceKind.PLUGIN if re.search(r"^plugin\s*:", content, re.MULTILINE) else SourceKind.YAML
 
 
-def digest(path: Path) -> str:
-    """Return the SHA-256 of an inventory's file, or of all files if it is a directory."""
-    files = inventory_files(path) if path.is_dir() else [path]
-    return hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
+def files_of(path: Path) -> list[Path]:
+    """Return the file ``path``, or the files that Ansible reads as inventories in the directory ``path``."""
+    return _files(path, lambda each: not _NO_INVENTORY.search(each.name))
+
+
+def digest(path: Path, texts: Mapping[Path, str] | None = None) -> str:
+    """Return the SHA-256 of an inventory's file, or of all files if it is a directory; ``texts`` replace files."""
+    contents = (texts[file].encode() if texts and file in texts else file.read_bytes() for file in files_of(path))
+    return hashlib.sha256(b"".join(contents)).hexdigest()
 
 
 class Sources:
     """The files of an inventory, within the limits, and free of mistakes that Ansible would report badly or not at all.
 
-    ``marked`` are files in INI format with a byte order mark, which Ansible cannot read as they are. ``own``
-    has the variables of scaler.yml if there is one, as Ansible would return them, and ``own_places`` their lines.
-    ``group_vars`` and ``host_vars`` have the files in each of ``directories``, each with its group or host.
+    Only Ansible says what they mean. ``texts`` replace the content of files. ``own`` has the names in scaler.yml if
+    there is one, and ``own_places`` their lines. ``directories`` are those with group_vars and host_vars.
     ``unmatched`` has the paths there that apply to none of the hosts in the text, each with the name of its owner.
     They are read only if Ansible may find more hosts, and their mistakes are ``deferred`` until those are known.
     """
 
-    def __init__(self, path: Path, directory: Path) -> None:
+    def __init__(self, path: Path, directory: Path, texts: Mapping[Path, str] | None = None) -> None:
+        self.path, self.directory, self.kind = path, directory, kind_of(path)
+        self.texts = dict(texts or {})
         self.encrypted: list[Path] = []
-        self.marked: list[Path] = []
         self.warnings: list[Finding] = []
         self.unmatched: dict[Path, str] = {}
         self.deferred: dict[Path, InputError] = {}
         self._may_have_more = False
-        self.entries = entries = InventoryEntries()
-        for file in _inventories(path):
+        entries = InventoryEntries()
+        for file in files_of(path):
             self._add_inventory(entries, file)
         members, values = limits.members(entries), limits.Values()
         # Ansible splits HOST:PORT.
-        self._may_have_more |= not entries.well_formed or any(":" in name for name in members["all"])
+        self._may_have_more |= any(":" in name for name in members["all"])
         self._members, self._of_groups = members, {group: list(each) for group, each in entries.of_groups.items()}
         self._of_hosts: dict[str, list[WrittenVariable]] = {}
         for group, shared in entries.of_groups.items():
             values.add(shared, len(members.get(group, ())))
             _must_be_unambiguous(f"group {group}", shared)
         self._add_hosts(entries, values)
-        self.playbook_directory = playbook_directory()
-        self.directories = list(dict.fromkeys([directory, self.playbook_directory or directory]))
-        self.group_vars: list[list[VariablesFile]] = []
-        self.host_vars: list[list[VariablesFile]] = []
+        self.directories = list(dict.fromkeys([directory, playbook_directory(directory) or directory]))
         for each in self.directories:
             self._add_variables(each, values)
-        self.own: dict[str, Any] | None = None
+        self.own_file = own_file(directory)
+        self.own: list[str] | None = None
+        self.layout = Layout()
         self.own_places: dict[str, str] = {}
         self._of_own_file: list[WrittenVariable] = []
-        if (directory / OWN_FILE).is_file():
-            self._add_own(directory / OWN_FILE, values)
+        if self.own_file.is_file():
+            self._add_own(values)
         if (misnamed := (directory / OWN_FILE).with_suffix(".yaml")).exists():
             self.warnings.append(ignored_file(misnamed, f"scaler reads only {OWN_FILE}"))
+
+    def must_own_its_file(self) -> None:
+        """Raise InputError if scaler.yml has the variables of another inventory in the same directory."""
+        if self.layout.file and self.directory / self.layout.file != self.path:
+            raise InputError(
+                f"{self.own_file} belongs to {self.directory / self.layout.file}, not to {self.path}",
+                hint="scaler needs one directory for each cluster: move this inventory, and link group_vars there",
+            )
 
     def place(self, variable: str, host: str) -> str:
         """Return FILE:LINE where ``host`` gets ``variable`` from; "" if no file shows it."""
@@ -140,36 +150,42 @@ class Sources:
 
     def _add_inventory(self, entries: InventoryEntries, file: Path) -> None:
         kind = kind_of(file)
-        self._may_have_more |= kind in {SourceKind.PLUGIN, SourceKind.PROGRAM}
+        self._may_have_more |= kind not in {SourceKind.YAML, SourceKind.INI}
+        if kind is SourceKind.PROGRAM:
+            return
+        content = self.texts[file].removeprefix("\N{BYTE ORDER MARK}") if file in self.texts else text.read_utf8(file)
         if kind is SourceKind.PLUGIN:
-            safe_yaml.check_limits(file, text.read_utf8(file))
+            safe_yaml.check_limits(file, content)
+        elif kind is SourceKind.ENCRYPTED:
+            self.encrypted.append(file)
         elif kind is SourceKind.YAML:
-            entries.add_yaml(file, text.read_utf8(file))
-        elif kind is SourceKind.INI:
-            entries.add_ini(file, text.read_utf8(file))
-            if text.read_bytes(file).startswith(codecs.BOM_UTF8):
-                self.marked.append(file)
+            entries.add_yaml(file, content)
+        else:
+            entries.add_ini(file, content)
 
     def _add_variables(self, directory: Path, values: limits.Values) -> None:
         groups = {"all", "ungrouped", *GROUPS, *(group for group, hosts in self._members.items() if hosts)}
-        self.group_vars.append(list(self._variables(directory / "group_vars", groups)))
-        self.host_vars.append(list(self._variables(directory / "host_vars", self._members["all"])))
-        for group, found, _ in self.group_vars[-1]:
+        for group, found in self._variables(directory / "group_vars", groups):
             values.add(found, len(self._members.get(group, ())))
             self._of_groups.setdefault(group, []).extend(found)
-        for host, found, _ in self.host_vars[-1]:
+        for host, found in self._variables(directory / "host_vars", self._members["all"]):
             values.add(found, 1)
             self.warnings += _replaced_addresses(host, self._of_hosts.get(host, []), found)
             self._of_hosts.setdefault(host, []).extend(found)
 
-    def _add_own(self, path: Path, values: limits.Values) -> None:
-        content = text.read(path)
-        document = YamlDocument(path, content)
+    def _add_own(self, values: limits.Values) -> None:
+        # Ansible reads only UTF-8.
+        content = self.texts[self.own_file] = text.read(self.own_file)
+        document = YamlDocument(self.own_file, content)
         self._of_own_file = found = document.variables(document.root)
         values.add(found, len(self._members["all"]))
-        loaded = safe_yaml.load(path, content, VariablesLoader) or {}
-        self.own = {each.name: loaded.get(each.name) for each in found}
+        self.own = [each.name for each in found]
         self.own_places = {each.name: each.place for each in found}
+        layout = {each.name: yaml.serialize(each.value) for each in found if each.name in LAYOUT_NAMES}
+        try:
+            self.layout = Layout.model_validate({name: safe_yaml.load(name, each) for name, each in layout.items()})
+        except ValidationError as e:
+            raise input_error(str(self.own_file), e, places=self.own_places) from e
 
     def _add_hosts(self, entries: InventoryEntries, values: limits.Values) -> None:
         """Add the variables beside the hosts' names. A host's own line may override those of its range."""
@@ -183,8 +199,8 @@ class Sources:
         for host, written in own.items():
             _must_be_unambiguous(host, written)
 
-    def _variables(self, directory: Path, owners: set[str]) -> Iterator[VariablesFile]:
-        """Yield each file that Ansible reads in group_vars or host_vars."""
+    def _variables(self, directory: Path, owners: set[str]) -> Iterator[tuple[str, list[WrittenVariable]]]:
+        """Yield the owner and the variables of each plain file that Ansible reads in group_vars or host_vars."""
         by_name = dict[str, list[Path]]()
         for path in sorted(directory.glob("[!.]*"), key=_search_order):
             by_name.setdefault(path.stem if path.suffix in _SUFFIXES else path.name, []).append(path)
@@ -197,16 +213,15 @@ class Sources:
                 if self._may_have_more and is_variables(first):
                     yield from self._read(first, name)
 
-    def _read(self, path: Path, owner: str) -> Iterator[VariablesFile]:
+    def _read(self, path: Path, owner: str) -> Iterator[tuple[str, list[WrittenVariable]]]:
         for file in _files(path, lambda each: is_variables(each) and not (each.suffix and each.is_dir())):
             try:
                 content = text.read_utf8(file)
                 if content.startswith(VAULT):
                     self.encrypted.append(file)
-                    yield VariablesFile(owner, [], file)
                 else:
                     document = YamlDocument(file, content)
-                    yield VariablesFile(owner, document.variables(document.root))
+                    yield owner, document.variables(document.root)
             except InputError as e:
                 if path not in self.unmatched:
                     raise
@@ -217,10 +232,6 @@ class Sources:
 
 def _last(variable: str, written: list[WrittenVariable]) -> str:
     return next((each.place for each in reversed(written) if each.name == variable), "")
-
-
-def _inventories(path: Path) -> list[Path]:
-    return _files(path, lambda each: not _NO_INVENTORY.search(each.name))
 
 
 def _search_order(path: Path) -> tuple[int, str]:
@@ -264,15 +275,3 @@ def _replaced_addresses(
         if (other := old.get(new.name)) and other.text != new.text:
             message = f"{new.place}: {new.name} of {host} is {new.text}, which overrides {other.text} at {other.place}"
             yield Finding.action("address-overridden", message, fix="delete one of them")
-
-
-class VariablesLoader(safe_yaml.Loader):
-    """Reads the tags of Ansible as ansible-inventory prints them."""
-
-
-def _tagged(key: str) -> Any:  # noqa: ANN401 - a constructor of PyYAML
-    return lambda loader, node: {key: loader.construct_scalar(node)}
-
-
-VariablesLoader.add_constructor("!vault", _tagged("__ansible_vault"))
-VariablesLoader.add_constructor("!unsafe", _tagged("__ansible_unsafe"))

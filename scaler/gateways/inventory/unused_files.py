@@ -21,7 +21,7 @@ _FIX = "rename or delete what is not used"
 def check(inventory: Mapping[str, Any], files: Sources) -> Iterator[Finding]:
     """Yield the warnings; raises the mistake in a file whose owner only Ansible's output ``inventory`` shows."""
     owners = {
-        "group_vars": {*groups.GROUPS, *groups.defined(inventory)},
+        "group_vars": {*groups.GROUPS, *inventory},
         "host_vars": {"localhost", *groups.members(inventory, "all")},
     }
     unused = []

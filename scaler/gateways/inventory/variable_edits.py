@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from scaler.errors import InputError
-from scaler.gateways.inventory.sources import OWN_FILE, Sources
+from scaler.gateways.inventory.sources import Sources
 from scaler.gateways.inventory.yaml_file import pairs
 from scaler.gateways.local import text
 from scaler.model.component_versions import VARIABLES
@@ -91,7 +91,7 @@ def files_with_versions(cluster: Cluster) -> list[Path]:
 def _definition(cluster: Cluster, files: Sources, name: str, wanted: Settings) -> list[WrittenVariable]:
     """Return the one definition of ``name``, or none if the variable is not set."""
     found, present = files.definitions(name), getattr(cluster.settings, name)
-    home = cluster.directory / ("group_vars/all.yml" if files.own is None else OWN_FILE)
+    home = cluster.directory / "group_vars/all.yml" if files.own is None else files.own_file
     hint = f"set {name} once, as plain text, in {home}; then run the same command again"
     if found[1:]:
         raise InputError(f"{name} is set more than once: {found[0].place}, {found[1].place}", hint=hint)

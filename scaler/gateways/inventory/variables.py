@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+import re
 from functools import cache
 from itertools import count
 from typing import TYPE_CHECKING, Any
@@ -26,7 +27,7 @@ _TYPES: dict[str, type] = {"str": str, "int": int, "bool": bool, "list": list, "
 # In the INI format these are text.
 _BOOLEANS = {"true": True, "yes": True, "false": False, "no": False}
 # Prefixes of Ansible's own variables, and of an operator's variables for other tools.
-_FOREIGN = ("ansible_", "x_")
+_FOREIGN = ("ansible_", "vault_", "x_")
 # How similar a name must be to a known one to suggest that one.
 _SIMILAR = 0.85
 # Shorter names that differ in one letter are mostly different words, like cni and cri.
@@ -49,7 +50,8 @@ def types() -> dict[str, str]:
 @cache
 def all_names() -> frozenset[str]:
     """Return the names of the variables of the cluster, of the roles and of connections."""
-    return power.NAMES | {*Settings.model_fields, *types(), *connections.NAMES, "kind", "pool", "failure_domain", "ip"}
+    of_hosts = ("pool", "failure_domain", "ip", "node_labels", "node_taints")
+    return power.NAMES | {*Settings.model_fields, *types(), *connections.NAMES, "kind", *of_hosts}
 
 
 def unknown(names: Iterable[str], known: Collection[str]) -> list[str]:
@@ -80,7 +82,7 @@ def unknown_error(places: Mapping[str, str], known: Collection[str], own_file: P
     }
     if len(places) == 1:
         ((name, place),) = places.items()
-        hint = f"did you mean {near[name][0]}?" if near[name] else _foreign(own_file)
+        hint = f"did you mean {near[name][0]}? If not: {_foreign(own_file)}" if near[name] else _foreign(own_file)
         return InputError(f"{place}: unknown variable {name}", hint=hint)
     # Typos come first, since another tool can have hundreds of variables.
     names = sorted(places, key=lambda name: (not near[name], natural_key(places[name])))
@@ -104,6 +106,9 @@ def validate(where: str, values: Mapping[str, Any], roles: Mapping[str, str], se
         value, wanted = values[name], _TYPES[roles[name]]
         if wanted is bool and isinstance(value, str):
             value = _BOOLEANS.get(value.lower(), value)
+        # Lookups return text.
+        if wanted is int and isinstance(value, str) and re.fullmatch(r"0|[1-9][0-9]{0,17}", value):
+            value = int(value)
         why = role_values.problem(name, value) if type(value) is wanted else _wrong_type(value, roles[name])
         if type(value) is not wanted and (form := role_values.form_of(name)):
             why += f"; write it as {form}"

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import yaml
 
+from scaler.gateways.inventory.ranges import expand, without
 from scaler.gateways.local.safe_yaml import Loader
 
 if TYPE_CHECKING:
@@ -30,7 +31,6 @@ _ALIAS = re.compile(r"\s*\*[^\s,\[\]{}]+")
 _COMMA = re.compile(r"[ \t]*,[ \t]*")
 # A host that is commented out is not a comment of the next host.
 _COMMENTED_OUT = re.compile(r"#\s*(?:[\w.\[:\]-]+:\s*(?:\{.*)?$|ansible_\w+:)")
-_RANGE = re.compile(r"([^\[\]]*)\[(\d+):(\d+)\]([^\[\]]*)")
 
 
 class YamlEntry(NamedTuple):
@@ -88,7 +88,11 @@ class YamlFile:
 
     def groups_of(self, name: str) -> set[str]:
         """Return the groups that have the host ``name``, by its own name or by a range."""
-        return {place[-2] for place, written in self.hosts() if name in hosts_of(written)}
+        return {place[-2] for place, written in self.hosts() if name in expand(written)}
+
+    def children(self, group: str) -> list[str]:
+        """Return the child groups of ``group``."""
+        return [place[-1] for place, _ in self.groups() if place[-3:-1] == (group, "children")]
 
     def keys(self, place: Place) -> list[str]:
         """Return the keys of the map at ``place``, none if there is no map."""
@@ -135,13 +139,14 @@ class YamlFile:
             node = pair[1]
         self._insert(node, entry, number)
 
-    def set_variable(self, place: Place, name: str, variable: str, value: str) -> None:
-        """Set a ``variable`` of the host ``name`` at ``place``."""
+    def set_variable(self, place: Place, name: str, variable: str, value: object) -> None:
+        """Set a ``variable`` of the host ``name`` at ``place``; None deletes it."""
         host = (*place, name)
         if variable in self.keys(host):
             self.take(host, variable, comments=False)
-        text = _bare(yaml.safe_dump({variable: value}, default_flow_style=True, **_AS_IS))
-        self.put(host, YamlEntry([text], text))
+        if value is not None:
+            text = _bare(yaml.safe_dump({variable: value}, default_flow_style=True, **_AS_IS))
+            self.put(host, YamlEntry([text], text))
 
     def merge(self, name: str, source: Place, target: Place) -> None:
         """Move ``name`` from ``source`` to ``target``: add its comments, and the variables that it lacks there."""
@@ -169,25 +174,12 @@ class YamlFile:
             each = [text.replace(written, part, 1) for part in parts]
             self._edit((start, end, (", " if node.flow_style else "").join(each)))
 
-    def line_of(self, name: str, groups: Collection[str]) -> int:
-        """Return the line of the host ``name``, or else that of the first of ``groups``."""
-        nodes = [
-            key for place, written in self.hosts() if name in hosts_of(written) for key in self._keys(place, written)
-        ]
-        nodes += [key for place, _ in self.groups() if place[-1] in groups for key in self._keys(place[:-1], place[-1])]
-        return int(nodes[0].start_mark.line) + 1 if nodes else 1
-
-    def _keys(self, place: Place, name: str) -> list[Any]:
-        return [key for key, _ in pairs(self._node(place)) if key.value == name]
-
     def outline(self, names: Collection[str]) -> dict[Place, Any]:
         """Return the parsed content of each group by its place, without the hosts ``names``."""
         found: dict[Place, Any] = {}
         for place, content in self.groups():
             sections = {key.value: _plain(value) for key, value in pairs(content) if key.value != "children"}
-            hosts = {
-                name: value for key, value in (sections.pop("hosts", None) or {}).items() for name in hosts_of(key)
-            }
+            hosts = {name: value for key, value in (sections.pop("hosts", None) or {}).items() for name in expand(key)}
             others = {name: value for name, value in hosts.items() if name not in names}
             found[place] = {**sections, **({"hosts": others} if others else {})}
         return found
@@ -196,7 +188,7 @@ class YamlFile:
         """Return the variables of the host ``name`` in the file; if there are two values, the later one counts."""
         found: dict[str, Any] = {}
         for place, written in self.hosts():
-            if name in hosts_of(written):
+            if name in expand(written):
                 found |= _plain(self._node((*place, written))) or {}
         return found
 
@@ -388,24 +380,3 @@ def _plain(node: Any) -> Any:  # noqa: ANN401 - as above
     if isinstance(node, yaml.SequenceNode):
         return [_plain(value) for value in node.value]
     return None if node is None or node.tag == _NULL else (node.tag, node.value)
-
-
-def hosts_of(written: str) -> list[str]:
-    """Return the hosts of a name in the file: the name itself, or the hosts of a range."""
-    found = _RANGE.fullmatch(written)
-    if not found:
-        return [written]
-    head, first, last, tail = found.groups()
-    return [f"{head}{number:0{len(first)}}{tail}" for number in range(int(first), int(last) + 1)]
-
-
-def without(written: str, name: str) -> list[str]:
-    """Return the names that replace a range with ``name``: the ranges before and after it, and ``name`` itself."""
-    names = hosts_of(written)
-    found = _RANGE.fullmatch(written)
-    if not found or name not in names:
-        return []
-    number, (head, _, _, tail) = names.index(name), found.groups()
-    digits = [each[len(head) : len(each) - len(tail)] for each in names]
-    rest = [part for part in (digits[:number], digits[number + 1 :]) if part]
-    return [f"{head}{f'[{part[0]}:{part[-1]}]' if len(part) > 1 else part[0]}{tail}" for part in rest] + [name]

@@ -3,35 +3,29 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
-from ruamel.yaml import YAML
-from ruamel.yaml.constructor import RoundTripConstructor
 
 from scaler.errors import InputError, all_mistakes
-from scaler.gateways.local import jinja, safe_yaml, text
+from scaler.gateways.ansible_reader.client import READERS
+from scaler.gateways.ansible_reader.evaluated import Evaluated, Source, evaluation_error
+from scaler.gateways.local import cloud_variables, places, text
 from scaler.gateways.timeouts import set_factor
 from scaler.model.base import input_error
-from scaler.model.clouds import BINARY, KINDS, MANAGED, CloudCluster
+from scaler.model.clouds import BINARY, KINDS, MANAGED, Ack, Aks, CloudCluster, Eks, Gke, Tke
 from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping
     from pathlib import Path
 
-VARIABLES = "group_vars/all.yml"
-_SUFFIXES = (".yml", ".yaml", ".json", "")
-# The key at the start of a line, or anywhere with a cloud as its value.
-_KIND = re.compile(rf"""^["']?kind\b|^(?![ \t]*#).*\bkind\W+({"|".join(KINDS)})\b""", re.MULTILINE | re.IGNORECASE)
+    from scaler.gateways.ansible_reader.client import Reader
 
-
-class _DatesAsText(RoundTripConstructor):
-    """Reads dates as text; the model validates them."""
-
-
-_DatesAsText.add_constructor("tag:yaml.org,2002:timestamp", RoundTripConstructor.construct_scalar)
-_DatesAsText.add_constructor("!unsafe", lambda _, node: jinja.LiteralText(node.value))
+# Ansible evaluates variables only for a host.
+_HOST = "managed"
+_SETTINGS = {name for kind in (Ack, Aks, Eks, Gke, Tke) for name in kind.model_fields}
+_FOR_ANSIBLE = re.compile(r"^(?!\s*#).*(\{[{%]|!vault|!unsafe|\$ANSIBLE_VAULT;)", re.MULTILINE)
 
 
 def read(directory: Path) -> CloudCluster | None:
@@ -39,8 +33,8 @@ def read(directory: Path) -> CloudCluster | None:
 
     Raises InputError with every mistake and its path.
     """
-    files = _files(directory)
-    variables = _variables(directory, files)
+    files = cloud_variables.files_of(directory)
+    variables = cloud_variables.read(directory, files)
     kind = variables.get("kind", BINARY)
     if kind == BINARY:
         return None
@@ -52,10 +46,12 @@ def read(directory: Path) -> CloudCluster | None:
             f"{directory}: a cluster of kind {kind} has no hosts.yml: its machines are the cloud's",
             hint="keep the inventories of self-managed and managed clusters in separate directories",
         )
+    texts = {path: text.read(path) for path in files}
+    if any(map(_FOR_ANSIBLE.search, texts.values())):
+        READERS.directory = places.project_directory(directory)
+        variables = READERS.read(file, lambda reader: _evaluate(reader, directory, texts))
     variables["admin_kubeconfig"] = str(directory / str(variables.get("admin_kubeconfig", "admin.kubeconfig")))
     SECRETS.learn_inventory({"all": variables})
-    if templates := [name for variable, value in variables.items() for name in jinja.find(variable, value)]:
-        raise all_mistakes([jinja.error(str(file), name) for name in dict.fromkeys(templates)])
     try:
         settings = MANAGED.validate_python(variables)
     except ValidationError as e:
@@ -73,48 +69,16 @@ def must_have_kubeconfig(cluster: CloudCluster) -> None:
         )
 
 
-def is_managed(directory: Path) -> bool:
-    """Return whether ``directory`` has the inventory of a managed cluster."""
-    return _variables(directory, _files(directory)).get("kind", BINARY) != BINARY
-
-
-def _files(directory: Path) -> list[Path]:
-    """Return the files with the variables, which can have any of the names that Ansible accepts."""
-    base = (directory / VARIABLES).with_suffix("")
-    for suffix in _SUFFIXES:
-        if (file := base.with_suffix(suffix)).is_file():
-            return [file]
-    return sorted(file for file in base.glob("[!.]*[!~]") if file.suffix in _SUFFIXES and file.is_file())
-
-
-def _variables(directory: Path, files: Sequence[Path]) -> dict[str, object]:
-    variables: dict[str, object] = {}
-    try:
-        contents = {file: text.read(file) for file in files}
-        # The files of a self-managed cluster can be large, and are not parsed if they have no kind.
-        if any(map(_KIND.search, contents.values())):
-            for file, content in contents.items():
-                variables |= _parse(file, content)
-    except InputError:
-        if (directory / "hosts.yml").exists():
-            # The code that reads inventories of self-managed clusters has its own limits, and reports any error.
-            return {}
-        raise
-    except OSError as e:
-        raise InputError(f"{e.filename} cannot be read: {e.strerror}") from e
-    return variables
-
-
-def _parse(file: Path, content: str) -> dict[str, object]:
-    # The round-trip loader accepts tags like !vault.
-    yaml = YAML(pure=True)
-    yaml.Constructor = _DatesAsText
-    parsed = safe_yaml.load_with(yaml, file, content)
-    variables = {str(key): value for key, value in parsed.items()} if isinstance(parsed, dict) else {}
-    if "kind" not in variables and "cluster_id" in content.lower() and (found := _KIND.search(content)):
-        line = content.count("\n", 0, found.start()) + 1
-        raise InputError(
-            f"{file}:{line}: the variable kind is not set by this line",
-            hint="write each variable in lower case, not below another key, with a colon and a space: kind: eks",
-        )
-    return variables
+def _evaluate(reader: Reader, directory: Path, texts: Mapping[Path, str]) -> dict[str, Any]:
+    """Return the variables in ``directory``, without those that only serve others; raises InputError."""
+    evaluated = Evaluated(reader, Source(f"{_HOST},", directory, "host_list", texts=texts))
+    referenced = evaluated.referenced([_HOST])
+    names = [
+        [name]
+        for name in evaluated.places([_HOST])
+        if name in _SETTINGS or not (name in referenced or name.startswith(("ansible_", "vault_", "x_")))
+    ]
+    values = evaluated.values([_HOST], names)
+    if errors := values.errors.get(_HOST):
+        raise all_mistakes([evaluation_error(message) for message in errors.values()])
+    return values.by_host[_HOST]

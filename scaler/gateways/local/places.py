@@ -4,18 +4,24 @@ from __future__ import annotations
 
 import os
 import re
+import stat
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import platformdirs
 
 from scaler.errors import InputError
-from scaler.gateways.local import cloud_inventory
+from scaler.gateways.local import cloud_variables, safe_yaml
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
 HOSTS_FILE = "hosts.yml"
+# scaler's variables beside an inventory whose group_vars belong to other playbooks.
+OWN_FILE = "scaler.yml"
+# scaler's other files beside such an inventory; Ansible ignores a hidden directory.
+OWN_DIRECTORY = ".scaler"
 CACHE_VARIABLE = "SCALER_CACHE_DIR"
 # The usual names of inventories, here and in other tools.
 _NAMES = (
@@ -65,20 +71,64 @@ def find(cluster: str, extra: Iterable[Path] = ()) -> Path:
 
 
 def _has_inventory(directory: Path) -> bool:
-    return directory.is_dir() and (bool(inventory_files(directory)) or cloud_inventory.is_managed(directory))
+    return directory.is_dir() and (bool(inventory_files(directory)) or cloud_variables.is_managed(directory))
 
 
-def playbook_directory() -> Path | None:
-    """Return the working directory, whose group_vars and host_vars Ansible adds to an inventory's own.
+def own_file(directory: Path) -> Path:
+    """Return the place of scaler.yml; it is hidden where Ansible would take it for an inventory."""
+    hidden = directory / OWN_DIRECTORY / OWN_FILE
+    return hidden if hidden.is_file() else directory / OWN_FILE
+
+
+def project_directory(directory: Path) -> Path | None:
+    """Return where Ansible reads the inventory in ``directory``: at its ansible.cfg, or None for the working directory.
+
+    A job runs in another directory than the operator's shell, and must get the same values.
+    """
+    with suppress(OSError):
+        if Path("ansible.cfg").is_file():
+            return None
+    with suppress(OSError):
+        owners = {0, directory.stat().st_uid}
+        for above in (directory.absolute(), *directory.absolute().parents):
+            file = above / "ansible.cfg"
+            if file.is_file() and file.stat().st_uid in owners and not _is_public(above):
+                return above
+    return None
+
+
+def playbook_directory(directory: Path) -> Path | None:
+    """Return the directory whose group_vars and host_vars Ansible adds to those of the inventory in ``directory``.
 
     Return None if they belong to an inventory there: they would override the variables of another cluster.
     """
-    try:
+    # After sudo -u, the user may not be allowed to read the working directory.
+    with suppress(OSError):
         here = Path.cwd()
-        return None if any((here / name).is_file() for name in _NAMES) or cloud_inventory.is_managed(here) else here
-    except OSError:
-        # After sudo -u, the user may not be allowed to read it.
-        return None
+        has_variables = (here / "group_vars").is_dir() or (here / "host_vars").is_dir()
+        if has_variables and _is_for_playbooks(here):
+            return here
+    with suppress(OSError):
+        project = project_directory(directory) or Path.cwd()
+        return project if _is_for_playbooks(project) else None
+    return None
+
+
+def _is_for_playbooks(directory: Path) -> bool:
+    has_inventory = any((directory / name).is_file() for name in _NAMES) or cloud_variables.is_managed(directory)
+    return not has_inventory and not _is_public(directory)
+
+
+def _is_public(directory: Path) -> bool:
+    """Return whether every user can put files there; Ansible then ignores an ansible.cfg too."""
+    return bool(directory.stat().st_mode & stat.S_IWOTH)
+
+
+def _adopted_file(directory: Path) -> str:
+    """Return the name of the inventory to which scaler.yml belongs, if it names one; the reader reports mistakes."""
+    with suppress(OSError, InputError, AttributeError):
+        return str(safe_yaml.read(own_file(directory)).get("inventory_file_name", ""))
+    return ""
 
 
 def inventory_files(directory: Path) -> list[Path]:
@@ -86,8 +136,11 @@ def inventory_files(directory: Path) -> list[Path]:
 
     The latter only if there are ``group_vars`` too: any directory has files.
     """
-    usual = [directory / name for name in _NAMES if (directory / name).is_file()]
-    if usual or not (directory / "group_vars").is_dir():
+    adopted = _adopted_file(directory)
+    if adopted not in {"", "."}:
+        return [directory / adopted]
+    usual = [] if adopted else [directory / name for name in _NAMES if (directory / name).is_file()]
+    if usual or not (adopted or (directory / "group_vars").is_dir()):
         return usual[:1] if HOSTS_FILE in {path.name for path in usual} else usual
     ignored = re.compile("|".join(IGNORED))
     return sorted(path for path in directory.iterdir() if path.is_file() and not ignored.search(path.name))
@@ -95,12 +148,14 @@ def inventory_files(directory: Path) -> list[Path]:
 
 def passed_over(place: Path) -> list[Path]:
     """Return the inventory files in the directory ``place`` that are not read, because it has hosts.yml."""
-    usual = [place / name for name in _NAMES if (place / name).is_file()]
+    usual = [place / name for name in _NAMES if (place / name).is_file() and not _adopted_file(place)]
     return [path for path in usual if not path.samefile(usual[0])] if place / HOSTS_FILE in usual else []
 
 
 def inventory_of(place: Path) -> Path:
     """Return what Ansible has to read: the inventory file of a directory, or the directory if it has several."""
+    if _adopted_file(place) == ".":
+        return place
     files = inventory_files(place) if place.is_dir() else [place]
     if not files:
         raise InputError(f"{place} has no inventory", hint=f"scaler needs {place / HOSTS_FILE}")

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import ValidationError
 
 from scaler.errors import InputError
+from scaler.gateways.ansible_reader.client import READERS
 from scaler.model.base import input_error
 from scaler.model.ssh_ways import NO_PROXY, USUAL_CONFIG, SshWay
 
@@ -27,7 +28,9 @@ _TUNING = {
     *("controlmaster", "controlpath", "controlpersist", "forwardagent", "globalknownhostsfile", "hashknownhosts"),
     *("gssapiauthentication", "identitiesonly", "loglevel", "passwordauthentication", "preferredauthentications"),
     *("pubkeyauthentication", "serveralivecountmax", "serveraliveinterval", "stricthostkeychecking", "tcpkeepalive"),
-    *("updatehostkeys", "userknownhostsfile"),
+    *("updatehostkeys", "userknownhostsfile", "addressfamily", "ciphers", "hostkeyalgorithms", "kexalgorithms", "macs"),
+    *("pubkeyacceptedalgorithms", "pubkeyacceptedkeytypes", "kbdinteractiveauthentication", "numberofpasswordprompts"),
+    *("forwardx11", "gssapidelegatecredentials", "ipqos", "requesttty", "sendenv"),
 }
 _SYNONYMS = {"-J": "proxyjump"}
 _OF_JUMP = {
@@ -67,10 +70,11 @@ def is_harmless(option: str) -> bool:
 
 
 def local_file(text: str, directory: Path) -> Path:
-    """Return a file relative to ``directory``, or, as for Ansible, to the working directory if only that has it."""
+    """Return a file relative to ``directory``, or to the one in which Ansible runs if only that has it."""
     path = os.path.expanduser(text)  # noqa: PTH111 - it accepts an unknown user
-    if os.access(path, os.F_OK) and not os.access(directory / path, os.F_OK):
-        return Path(path).absolute()
+    for_ansible = (READERS.directory or Path()) / path
+    if os.access(for_ansible, os.F_OK) and not os.access(directory / path, os.F_OK):
+        return for_ansible.absolute()
     return (directory / path).absolute()
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import getpass
 import os
 import termios
 from contextlib import ExitStack, contextmanager, suppress
@@ -34,6 +35,13 @@ def shows_prompts() -> bool:
 def takes_answers() -> bool:
     """Return whether the operator can also type an answer."""
     return shows_prompts() and os.isatty(STDIN)
+
+
+def ask_password(prompt: str) -> str:
+    """Return a password that the operator types; empty if there is none."""
+    with lend(), suppress(EOFError):
+        return getpass.getpass(f"{prompt}: ")
+    return ""
 
 
 @contextmanager

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
+from scaler.gateways.ansible_reader.client import VaultError, locked
 from scaler.gateways.local import text, vault
 from scaler.gateways.local.files import write_atomically
 from scaler.model.redaction import SECRETS
@@ -31,15 +32,15 @@ def read(path: Path) -> bytes:
             _plain_by_content[content] = _decrypt_and_learn(content)
         plain = _plain_by_content[content]
     if plain is None:
-        raise vault.locked(str(path))
+        raise locked(str(path))
     return plain
 
 
 def _decrypt_and_learn(content: bytes) -> bytes | None:
     is_encrypted = vault.is_encrypted(content)
     try:
-        plain = vault.decrypt("the file", [content])[0] if is_encrypted else content
-    except vault.VaultError:
+        plain = vault.decrypt("the file", content) if is_encrypted else content
+    except VaultError:
         return None
     SECRETS.learn_file(plain, is_encrypted=is_encrypted)
     return plain

@@ -29,6 +29,7 @@ from scaler.gateways.ssh.login import (
 )
 from scaler.gateways.ssh.stream import ChannelStream
 from scaler.gateways.ssh.sudo import BEGIN, as_root, must_have_become_root
+from scaler.gateways.ssh.typed_passwords import TYPED
 from scaler.gateways.timeouts import limit_text, scaled, seconds_for
 from scaler.host import disk
 
@@ -64,18 +65,24 @@ class ParamikoSsh(SshConnections):
         Raises LostError if the connection was lost after the command may have started: only repeat a command that can
         run twice. Raises other kinds of UnreachableError, also for host keys, login and sudo, if it did not start.
         """
-        line, before = as_root(with_real_login(host).connection, argv)
+        line, before = self._as_root(host, argv)
         with self._running(host, argv[0], timeout):
             writer, reader, errors = self._start(host, line, timeout)
             send_input(writer, before + stdin)
             return self._result(host, argv[0], reader, errors)
+
+    def _as_root(self, host: Host, argv: Sequence[str]) -> tuple[str, str]:
+        login = with_real_login(host)
+        if TYPED.may_prompt(login.connection):
+            TYPED.find(login, self._client(host))
+        return as_root(TYPED.completed(login.connection), argv)
 
     def feed(self, host: Host, argv: Sequence[str], blocks: Iterable[bytes], *, timeout: float) -> SshResult:
         """Like ``run``, with ``blocks`` as the input; ``timeout`` applies after the last one.
 
         The command must print little before it has read them. Raises LostError if it stops reading.
         """
-        line, before = as_root(with_real_login(host).connection, argv)
+        line, before = self._as_root(host, argv)
         with self._running(host, argv[0], timeout):
             writer, reader, errors = self._start(host, line, _STREAM_SECONDS)
             # If the source of the blocks fails, this ends the command's input.
@@ -87,7 +94,7 @@ class ParamikoSsh(SshConnections):
 
     def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
         """Yield the content of the file ``path`` of ``host``; raises LostError if the stream stalls or breaks."""
-        line, before = as_root(with_real_login(host).connection, ["cat", path])
+        line, before = self._as_root(host, ["cat", path])
         with self._copying(host, path):
             writer, reader, errors = self._start(host, line, _STREAM_SECONDS)
             with closing(reader.channel) as channel:
@@ -153,7 +160,7 @@ class ParamikoSsh(SshConnections):
 
     def open(self, host: Host, argv: Sequence[str]) -> Stream:
         """Start ``argv`` as root on ``host``; raises UnreachableError if it does not start."""
-        line, before = as_root(with_real_login(host).connection, argv)
+        line, before = self._as_root(host, argv)
         try:
             writer, reader, _ = self._start(host, line, _STREAM_SECONDS)
         except (paramiko.SSHException, OSError, EOFError) as e:

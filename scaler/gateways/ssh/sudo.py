@@ -93,6 +93,16 @@ def check_sudo_password(host: Host, client: paramiko.SSHClient) -> None:
         raise _no_root(host, _SHOWN_PROMPT.sub("", output))
 
 
+def needs_password(host: Host, client: paramiko.SSHClient) -> bool:
+    """Return whether sudo asks the user for a password on ``host``; this is no attempt that could lock the user."""
+    command = shlex.join(["env", "LC_ALL=C", host.connection.sudo, "-n", "--", "true"])
+    try:
+        errors = client.exec_command(command, timeout=_SUDO_SECONDS)[2].read()
+    except (TimeoutError, paramiko.SSHException, OSError, EOFError) as e:
+        raise UnreachableError(f"{host.name}: sudo does not answer: {describe_error(e, _SUDO_SECONDS)}") from e
+    return bool(re.search(rb"password is required|authentication is required", errors))
+
+
 def _try_password(client: paramiko.SSHClient, program: str, password: str) -> str:
     """Return sudo's output. Its input stays open until it ends, or asks again."""
     writer, reader, _ = client.exec_command(shlex.join(["sh", "-c", _TRY_ONCE, program]), timeout=_SUDO_SECONDS)

@@ -13,9 +13,9 @@ import yaml
 from pydantic import ValidationError
 
 from scaler.errors import InputError, PreflightError
+from scaler.gateways.ansible_reader.client import VaultError
 from scaler.gateways.local import git_ignore, safe_yaml, text, user_files
 from scaler.gateways.local.files import new_directory, write_atomically
-from scaler.gateways.local.vault import VaultError
 from scaler.host.common import MAX_CONFIG_BYTES
 from scaler.install.reference.component_files import find
 from scaler.model.base import input_error

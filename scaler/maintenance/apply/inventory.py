@@ -13,7 +13,7 @@ from scaler.engine import history
 from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.inventory import node_inputs
-from scaler.gateways.inventory.sources import OWN_FILE
+from scaler.gateways.local.places import own_file
 from scaler.maintenance.apply.differences import HostDifferences
 from scaler.model.findings import Finding
 from scaler.steps.load_balancers.backends import read_backends
@@ -79,6 +79,6 @@ def edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
     settings = cluster.settings
     named = (*node_inputs.local_files(cluster), *settings.kube_apiserver_files.values(), *settings.etcd_files.values())
     left_out = dict.fromkeys(named, "a file that a variable names may have a key or a password")
-    paths = [directory / OWN_FILE, *directory.glob("group_vars/**/*"), *directory.glob("host_vars/**/*")]
+    paths = [own_file(directory), *directory.glob("group_vars/**/*"), *directory.glob("host_vars/**/*")]
     files = [path for path in paths if path.is_file()]
     return InventoryEdits(files, subject="apply the inventory", left_out=left_out)

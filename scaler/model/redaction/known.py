@@ -13,7 +13,7 @@ from scaler.model.redaction.forms import HIDDEN, SHORTEST
 from scaler.model.redaction.variables import leaves, replace_leaves
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.model.redaction.variables import SingleValue
 
@@ -76,17 +76,18 @@ class Secrets:
                 self._in_inventory.add(leaf.value)
                 self._learn(leaf)
 
-    def learn_encrypted(self, variables: Mapping[str, Any], only: Iterable[str] | None = None) -> None:
-        """Remember the values of ``variables``, which come from Ansible Vault; or ``only`` these among them."""
-        wanted = None if only is None else set(only)
+    def learn_encrypted(self, variables: Mapping[str, Any], secrets: Sequence[object]) -> None:
+        """Remember the ``secrets`` from Ansible Vault, which are values in ``variables``, or parts of these."""
         for leaf in leaves(variables):
-            is_small_number = isinstance(leaf.value, int) and len(str(leaf.value)) < SHORTEST
-            if leaf.is_public or is_small_number or (wanted is not None and leaf.value not in wanted):
+            if leaf.is_public or leaf.value not in secrets or _is_small_number(leaf.value):
                 continue
             self._learn(leaf)
             for key, text in (leaf.whole, leaf.setting):
                 self.add(text, key)
                 self._encrypted_keys.add(key)
+            for part in secrets:
+                if isinstance(part, str) and part != leaf.value and part in str(leaf.value):
+                    self.add(part)
 
     def learn_file(self, content: bytes, *, is_encrypted: bool) -> None:
         """Remember the passwords in a user's file, since a service may quote it in an error."""
@@ -229,6 +230,10 @@ class Secrets:
             return HIDDEN_USER if is_encrypted else text
         is_identifier = key not in _FREE_KEYS and _IDENTIFIER.fullmatch(text)
         return text if is_identifier or text in self._public else self.hide(text)
+
+
+def _is_small_number(value: object) -> bool:
+    return isinstance(value, int) and len(str(value)) < SHORTEST
 
 
 def has_placeholder(value: object) -> bool:

@@ -15,14 +15,12 @@ _PUBLIC = re.compile(
     r"cluster_(name|dns|domain)|kind|(kubernetes|etcd|containerd|runc|cni_plugins)_version|kubernetes_arch"
     r"|api_endpoint|vip|(node_)?pod_cidr|service_cidr|coredns_(image|forward)|images"
     r"|ansible_(ssh_)?(host|port|private_key_file)|ansible_(python_interpreter|(become|sudo)_exe)|ssh_jump"
-    r"|ip|node_ip6?|node_name|k8s_nodename|pool|failure_domain|labels|taints|worker_backends"
+    r"|ip|node_ip6?|node_name|k8s_nodename|pool|failure_domain|(node_)?(labels|taints)|worker_backends"
     r"|cni|cni_routing|cgroup_driver|kube_proxy_mode|loadbalancer|runtime_source|installer|power|operating_system"
     r"|(pki|bin|cni_bin|bird)_dir|(worker|etcd|kube_apiserver|overwrite)_files|network_manifests|worker_model"
     r"|admin_kubeconfig|binaries_manifest|known_hosts|installer_inventory|etcd_client"
 )
 _PUBLIC_FIELDS = {("hooks", "name"), ("hooks", "at"), ("registries", "ca")}
-# Ansible prints a value with the tag !unsafe below this key.
-_UNSAFE = "__ansible_unsafe"
 _ASSIGNMENT = re.compile(r"""(["']?)(-*([A-Za-z_][\w.-]*)(?: ?= ?|: ))([^=].*?)\1\s*""", re.DOTALL)
 
 
@@ -79,8 +77,6 @@ def leaves(variables: Mapping[str, Any]) -> list[SingleValue]:
 
 
 def _replace(keys: tuple[str, ...], value: object, replace: Callable[[SingleValue], object]) -> object:
-    if isinstance(value, dict) and value.keys() == {_UNSAFE}:
-        return {_UNSAFE: _replace(keys, value[_UNSAFE], replace)}
     if isinstance(value, dict):
         is_pool = keys[:-1] == ("pools",)
         parents = () if is_pool else keys

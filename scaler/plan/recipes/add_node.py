@@ -255,7 +255,7 @@ def _rotation_notes(source: FromModel | None) -> list[Finding]:
 
 
 def _label_and_taint_warnings(cluster: Cluster, state: ClusterState, unlisted: Iterable[Host]) -> Iterable[Finding]:
-    """Yield a finding for each ``unlisted`` host whose Node lacks labels or taints of its pool.
+    """Yield a finding for each ``unlisted`` host whose Node lacks labels or taints of the inventory.
 
     An unlisted host is a node, but not a worker in the inventory. scaler does not change its Node.
     """

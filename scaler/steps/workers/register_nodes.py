@@ -266,7 +266,7 @@ def _needs_cidr(plan: Plan, settings: Settings) -> bool:
 def _marks_without_role(plan: Plan, settings: Settings, host: Host) -> Marks:
     """Return the Node's labels, taints and annotations without the default marks of a master's role.
 
-    The inventory (pool and failure domain) overrides the plan's marks for this host, which override the installer's.
+    The inventory overrides the plan's marks for this host, which override the installer's.
     """
     from_installer = node_installer(plan).marks
     from_plan = plan.marks.get(host.name, Marks())
@@ -274,9 +274,8 @@ def _marks_without_role(plan: Plan, settings: Settings, host: Host) -> Marks:
 
 
 def _carried(plan: Plan, settings: Settings, host: Host) -> Carried:
-    """Return the labels and taints of the host's pool and failure domain."""
-    pool = host.pool if plan.adds_to == "workers" else None
-    return labels_and_taints(settings.pools, pool, host.failure_domain)
+    """Return the labels and taints that the inventory has for the host."""
+    return host.marks(settings.pools, master=plan.adds_to != "workers")
 
 
 def _all_marks(context: StepContext, host: Host) -> Marks:

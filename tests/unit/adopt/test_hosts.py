@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 from unittest.mock import Mock
@@ -14,7 +15,7 @@ from scaler.adopt import files, hosts
 from scaler.adopt.hosts import Login
 from scaler.adopt.model import AdoptionFacts, ClusterReading, HostBinary, HostReading
 from scaler.app.inventory.existing import ApiReading
-from scaler.cli import access
+from scaler.cli import host_keys
 from scaler.errors import InputError, PreflightError
 from scaler.facts.components.collect import SetUp
 from scaler.facts.components.model import HostProperties
@@ -64,7 +65,7 @@ def test_without_a_terminal_only_the_option_trusts_unknown_keys(tmp_path: Path, 
     with sshd(tmp_path) as server:
         (tmp_path / "empty").touch()
         login = Login("ops", server.connection.port, None, tmp_path / "empty")
-        accept = access._accept(Mock(), trusts_all=is_trusted, may_prompt=True)
+        accept = partial(host_keys.accept, Mock(), trusts_all=is_trusted, may_prompt=True)
         with nullcontext() if is_trusted else pytest.raises(InputError, match="not a terminal"):
             hosts.trust(login, {"w1": ["127.0.0.1"]}, tmp_path / "new", accept)
     assert bool(keys_of(tmp_path / "new", f"[127.0.0.1]:{login.port}")) is is_trusted

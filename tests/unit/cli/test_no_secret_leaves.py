@@ -9,7 +9,7 @@ import re
 import shlex
 import socket
 from dataclasses import replace
-from functools import cache, partial
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -113,7 +113,6 @@ END_EARLY = {
     *("trust", "verify", "lint", "init", "restore", "autoscaler serve", "autoscaler install", "inventory digests"),
     *("offline import", "pool create", "pool replace", "pool check", "pool delete", "pool autoscale", "runs stop"),
 }
-_decrypt = cache(vault.decrypt)
 
 
 class Upgrading(VaultCluster, UpgradingCluster):
@@ -126,7 +125,7 @@ class Moving(VaultCluster, MovingCluster):
 
 @pytest.fixture(autouse=True)
 def _in_this_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Run jobs' commands on the fakes, open no connection, and start ansible-vault only once for each ciphertext."""
+    """Run jobs' commands on the fakes, and open no connection."""
 
     def run_for_job(self: scaler_process.Commands, argv: Sequence[str], **_: object) -> scaler_process.CommandResult:
         result = CliRunner().invoke(app, argv, env={scaler_process.JOB_VARIABLE: self._job})
@@ -141,8 +140,6 @@ def _in_this_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(socket, "getaddrinfo", partial(socket.getaddrinfo, flags=socket.AI_NUMERICHOST))
     monkeypatch.setattr(socket.socket, "connect", refuse)
     monkeypatch.setattr(socket.socket, "connect_ex", refuse)
-    monkeypatch.setattr(vault, "decrypt", lambda _, ciphertexts: _decrypt("", tuple(ciphertexts)))
-    monkeypatch.setattr(vault, "view", lambda path: _decrypt("", (path.read_bytes(),))[0].decode())
 
 
 def with_vault(variables: str) -> str:

@@ -66,9 +66,8 @@ def test_the_configuration_is_not_evaluated_for_many_workers() -> None:
     cluster = inventory.read(cluster.directory)
     assert len(cluster.workers) == 500
     assert set(Path("evaluated").read_text().split()) == {"localhost", "m1"}
-    grown = preview.with_members(cluster, new_hosts.choose(cluster, ["n7"]), "workers")
-    assert grown
-    assert grown.hosts()["n7"].address == "192.0.2.17"
+    (grown,) = preview.as_members(cluster, new_hosts.choose(cluster, ["n7"]), "workers")
+    assert grown.address == "192.0.2.17"
 
 
 @pytest.mark.parametrize(

@@ -59,7 +59,7 @@ def test_secrets_of_variables_are_found_by_their_names() -> None:
 def test_a_value_from_vault_is_hidden_in_each_spelling(middle: str) -> None:
     secret = f"Zq1begin{middle}Zq2theend"
     known = Secrets()
-    known.learn_encrypted({"x_any": secret})
+    known.learn_encrypted({"x_any": secret}, [secret])
     assert "Zq" not in known.hide(f"{secret} {secret!r} {json.dumps(secret)}")
 
 
@@ -67,7 +67,7 @@ def test_a_value_from_vault_is_hidden_in_each_spelling(middle: str) -> None:
 def test_a_short_value_from_vault_is_hidden_only_as_its_variable(secret: str) -> None:
     variables = {"etcd_config": {"pin": secret, "number": 73914628}, "kubelet_max_pods": 200}
     known = Secrets()
-    known.learn_encrypted(variables)
+    known.learn_encrypted(variables, [secret, 73914628, 200])
     hidden = known.hide_json({"name": secret, secret: True, "variables": variables})
     assert hidden["variables"]["etcd_config"].pop("pin").strip() == "***"
     assert hidden == {"name": secret, secret: True, "variables": {**variables, "etcd_config": {"number": -1}}}

@@ -9,8 +9,8 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import PreflightError, ScalerError
+from scaler.gateways.ansible_reader.client import VaultError
 from scaler.gateways.local import user_files
-from scaler.gateways.local.vault import VaultError
 from scaler.host.unit_files import parse_unit
 from scaler.install import role_files
 from scaler.install.binaries import worker_binaries

@@ -9,7 +9,7 @@ import yaml
 
 from scaler import assets
 from scaler.errors import InputError
-from scaler.gateways.local import cloud_inventory
+from scaler.gateways.local import cloud_inventory, cloud_variables
 from scaler.model.clouds import KINDS, MANAGED, Aks, Eks, Gke, Managed
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ def test_a_mistyped_kind_is_refused_with_its_line(tmp_path: Path, text: str) -> 
 @pytest.mark.parametrize("text", ["cluster_name: prod\n", "kind: binary\n", "", "# kind: tke\n"])
 def test_a_cluster_is_self_managed_by_default(tmp_path: Path, text: str) -> None:
     assert cloud_inventory.read(written(tmp_path, text)) is None
-    assert not cloud_inventory.is_managed(tmp_path)
+    assert not cloud_variables.is_managed(tmp_path)
 
 
 def test_an_unknown_kind_is_refused_with_all_known_ones(tmp_path: Path) -> None:
@@ -100,7 +100,7 @@ def test_hosts_beside_a_managed_cluster_are_refused(tmp_path: Path) -> None:
 def test_the_example_is_a_cluster_and_names_every_variable() -> None:
     example = assets.INVENTORIES / "example-cloud"
     assert cloud_inventory.read(example) is not None
-    text = (example / cloud_inventory.VARIABLES).read_text(encoding="utf-8")
+    text = (example / cloud_variables.VARIABLES).read_text(encoding="utf-8")
     fields = {name for model in (Managed, Eks, Gke, Aks) for name in model.model_fields}
     assert {name for name in fields if f"\n{name}: " not in text and f"\n# {name}:" not in text} == set()
 

@@ -1,0 +1,196 @@
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Evaluate variables with Ansible's templating, and find out which results come from Ansible Vault."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import ChainMap
+from collections.abc import Mapping
+from contextlib import suppress
+from datetime import date
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ansible.errors import AnsibleError, AnsibleTemplateSyntaxError, AnsibleUndefinedVariable, AnsibleValueOmittedError
+from ansible.parsing.vault import EncryptedString
+from ansible.template import Templar
+
+from scaler.gateways.ansible_reader.client import PLACEHOLDER
+from scaler.gateways.ansible_reader.files import LockedError, place_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, MutableMapping
+
+    from scaler.gateways.ansible_reader.files import Files
+
+_JINJA = re.compile(r"\{\{.*\}|\{%.*%\}", re.DOTALL)
+# Like {{ .Name }} or {{json .}}: the program that gets the text evaluates it.
+_GO_TEMPLATE = re.compile(r"\{\{-?\s*(\w+\s+)*\.")
+_MAX_CHARACTERS = 1 << 20
+OMITTED = object()
+
+
+class Tracked(ChainMap[str, Any]):
+    """Variables that record each name which a template reads, with its value as it is written."""
+
+    read: list[tuple[str, object]]
+
+    def __getitem__(self, name: str) -> Any:  # noqa: ANN401 - any value
+        self.read.append((name, self.written(name)))
+        return super().__getitem__(name)
+
+    def __contains__(self, name: object) -> bool:
+        self.read.append((str(name), self.written(str(name))))
+        return super().__contains__(name)
+
+    def written(self, name: str) -> object:
+        """Return a value without recording it."""
+        return next((variables[name] for variables in self.maps if name in variables), OMITTED)
+
+    def copy(self) -> Tracked:
+        """Return a copy for a lookup, which records in the same list."""
+        return tracked(self.read, {}, *self.maps)
+
+    __copy__ = copy
+
+
+def tracked(read: list[tuple[str, object]], *layers: MutableMapping[str, Any]) -> Tracked:
+    """Return the variables of ``layers``, of which the first counts most; they record in ``read``."""
+    variables = Tracked(*layers)
+    variables.read = read
+    return variables
+
+
+class Result(NamedTuple):
+    """A value, or why there is none; ``secrets`` are its parts from Vault, and ``read`` is what it depends on."""
+
+    value: Any
+    error: str
+    secrets: list[Any]
+    read: list[tuple[str, object]]
+    has_templates: bool
+
+
+class _EvaluationError(Exception):
+    """A template fails; the message has no secret."""
+
+
+class Evaluator:
+    """Evaluates values. Texts stay as they are if their path and text, as PATH=TEXT, match ``literal``."""
+
+    def __init__(self, files: Files) -> None:
+        self.literal = re.compile("(?!)")
+        # What the templates read of the host itself, and of other hosts.
+        self.read: list[tuple[str, object]] = []
+        self.read_of_others: list[tuple[str, object]] = []
+        self._files = files
+        self._templar = Templar(loader=files)
+        self._secrets: list[Any] = []
+        self._has_templates = False
+
+    def evaluate(self, name: str, written: object, variables: Tracked) -> Result:
+        """Return the value of variable ``name``; raises LockedError."""
+        self.read.clear()
+        self._secrets, self._has_templates = [], False
+        self._templar.available_variables = variables
+        try:
+            value, error = self._evaluate(name, written), ""
+        except _EvaluationError as e:
+            value, error = None, str(e)
+        return Result(value, error, self._secrets, list(self.read), self._has_templates)
+
+    def _evaluate(self, path: str, written: object) -> Any:  # noqa: ANN401 - any JSON value
+        if isinstance(written, Mapping):
+            values = {key: self._evaluate(f"{path}.{key}", inner) for key, inner in written.items()}
+            return {_key(key): value for key, value in values.items() if value is not OMITTED}
+        if isinstance(written, list | tuple):
+            return [value for inner in written if (value := self._evaluate(path, inner)) is not OMITTED]
+        if isinstance(written, str) and "{" in written and not self.literal.fullmatch(f"{path}={written}"):
+            return self._template(path, written)
+        value = self._decrypted(path, written) if isinstance(written, EncryptedString) else _as_json(written)
+        self._secrets += [value for _ in self._files.secrets_in(written)]
+        return value
+
+    def _decrypted(self, path: str, written: object) -> str:
+        self._files.unlock()
+        with suppress(AnsibleError, ValueError):
+            return str(written).replace("\r\n", "\n")
+        place = place_of(written)
+        if self._files.skipped is None:
+            raise LockedError(f"{place}: {path}".removeprefix(": "))
+        self._files.skipped.add(place.rpartition(":")[0])
+        return PLACEHOLDER
+
+    def _template(self, path: str, text: str) -> Any:  # noqa: ANN401 - any JSON value
+        self._has_templates = True
+        self.read_of_others.clear()
+        first, file_count = len(self.read), len(self._files.decrypted)
+        value = error = None
+        try:
+            value = _as_json(self._templar.template(text))
+        except AnsibleValueOmittedError:
+            return OMITTED
+        except (AnsibleError, RecursionError, MemoryError) as e:
+            error = e
+        inputs = [text, *(written for _, written in (*self.read[first:], *self.read_of_others))]
+        sources = list(self._files.secrets_in(inputs))
+        is_secret = bool(sources) or len(self._files.decrypted) > file_count
+        if isinstance(error, AnsibleTemplateSyntaxError) and _is_other_text(text):
+            value = str(text)
+        elif error:
+            return self._after_error(path, text, error, sources, is_secret=is_secret)
+        if len(shown := str(value)) > _MAX_CHARACTERS:
+            raise _EvaluationError(f"{_where(path, text)} has more than {_MAX_CHARACTERS:,} characters")
+        if is_secret:
+            self._secrets += _leaves(value)
+            self._secrets += [plain for plain in _readable(sources) if plain in shown]
+        return value
+
+    def _after_error(self, path: str, text: str, error: Exception, sources: list[object], *, is_secret: bool) -> str:
+        """Raise the error of a template; return a placeholder if the Vault is skipped."""
+        for source in sources:
+            if isinstance(source, EncryptedString):
+                self._decrypted(path, source)
+        if self._files.skipped:
+            return PLACEHOLDER
+        # Filters and lookups quote their arguments.
+        is_hidden = is_secret and not isinstance(error, AnsibleUndefinedVariable)
+        reason = "the reason is not shown, since it may have a secret" if is_hidden else self._files.describe(error)
+        for plain in _readable(sources):
+            reason = reason.replace(f"'{plain}'", "'***'")
+        raise _EvaluationError(f"{_where(path, text)} cannot be evaluated: {reason}")
+
+
+def _where(path: str, text: str) -> str:
+    return f"{place_of(text)}: {path}".removeprefix(": ")
+
+
+def _is_other_text(text: str) -> bool:
+    """Return whether ``text``, which is no valid Jinja, was not meant as Jinja either."""
+    return bool(_GO_TEMPLATE.search(text)) or not _JINJA.search(text)
+
+
+def _readable(sources: list[object]) -> Iterator[str]:
+    for source in sources:
+        with suppress(AnsibleError, ValueError):
+            yield str(source)
+
+
+def _leaves(value: object) -> list[object]:
+    if isinstance(value, dict | list):
+        return [leaf for inner in (value.values() if isinstance(value, dict) else value) for leaf in _leaves(inner)]
+    return [value]
+
+
+def _key(key: object) -> str:
+    return json.dumps(key) if isinstance(key, int | float | None) else str(_as_json(key))
+
+
+def _as_json(value: object) -> Any:  # noqa: ANN401 - any JSON value
+    if value is None or isinstance(value, str | int | float):
+        return value
+    if isinstance(value, Mapping):
+        return {_key(key): _as_json(inner) for key, inner in value.items()}
+    if isinstance(value, list | tuple | set):
+        return list(map(_as_json, value))
+    return value.isoformat() if isinstance(value, date) else str(value)
