@@ -25,7 +25,7 @@ PYTEST := $(BIN)/python -m pytest
 FILL_STORE := $(STAGE) "components for the store" $(BIN)/python -m scripts.fill_store
 INVENTORY_TESTS := tests/unit/gateways/inventory tests/unit/cli/test_vault.py tests/unit/cli/test_inventory_of_others.py \
     tests/unit/cli/test_registry_passwords.py tests/golden/test_encrypted_source.py tests/released/test_inventories.py \
-    tests/unit/test_private_names.py
+    tests/unit/test_private_names.py tests/unit/cli/test_team_inventory.py
 LONG = $(PART) $(SINCE:%=--since=%) $(TURN:%=--turn=%) $(if $(filter-out 0,$(ALL)),--all)
 # The tests start thousands of Python processes: without bytecode each of them compiles scaler and its libraries again.
 unexport PYTHONDONTWRITEBYTECODE

@@ -142,7 +142,7 @@ def _check_balancers(session: Session) -> None:
     for host in {each.name: each for each in (*first, *cluster.loadbalancers)}.values():
         for program, path in in_place.find(session.ssh, host, known):
             program.must_be_reloadable(host)
-            backend_lines.with_backends(program.files[path], known, {})
+            backend_lines.with_backends(program.files[path], program.with_names(known), {})
 
 
 def _check_etcd_version(session: Session) -> None:

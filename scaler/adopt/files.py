@@ -7,51 +7,59 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from scaler.adopt.model import Variable
 from scaler.errors import InputError
+from scaler.gateways.inventory import layout
 from scaler.gateways.inventory.literals import as_text
 from scaler.gateways.inventory.yaml_file import YamlEntry, YamlFile
 from scaler.gateways.local.files import replace
-from scaler.gateways.local.places import own_file
+from scaler.gateways.local.places import own_file, portable
 from scaler.gateways.local.text import read_utf8
 from scaler.gateways.ssh.hops import SSH_PORT
 from scaler.model.names import ARCHITECTURES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Iterator, Mapping
     from pathlib import Path
 
     from scaler.adopt.hosts import Login
-    from scaler.adopt.model import ClusterReading, Variable
+    from scaler.adopt.model import ClusterReading
 
 _HEADER = """\
 # Written by scaler adopt: above each variable is where its value was read.
 # inventories/example/group_vars/all.yml explains the variables.
 """
+_NOT_EVALUATED = {"refused_commands", *layout.NAMES}
 # The component of the store that each program belongs to.
 _COMPONENTS = {"etcd": "etcd", "etcdctl": "etcd", "etcdutl": "etcd", "containerd": "containerd"}
 _KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy", "kubectl")
 
 
-def variables_file(variables: Iterable[Variable], refused: Mapping[str, str], login: Login) -> str:
-    """Return ``group_vars/all.yml``; ``refused`` are the commands that do not work, each with the reason."""
+def variables_file(variables: Iterable[Variable], refused: Mapping[str, str]) -> str:
+    """Return the file of variables; ``refused`` are the commands that do not work, each with the reason."""
     parts = [_HEADER]
     for each in variables:
         note = f"; {each.note}" if each.note else ""
         parts.append(_entry(each.name, each.value, f"{each.source}{note}"))
     if refused:
         parts.append(_entry("refused_commands", refused, "What adopt found; each of these commands checks it again"))
+    return "\n".join(parts)
+
+
+def login_variables(login: Login) -> Iterator[Variable]:
+    """Yield the variables for ``login``."""
     usual = login.connection("")
     if usual.sets("user"):
-        parts.append(_entry("ansible_user", login.user, "--user"))
+        yield Variable(name="ansible_user", value=login.user, source="--user")
     if login.port != SSH_PORT or "port" in (usual.explicit or ()):
-        parts.append(_entry("ansible_port", login.port, "--port"))
+        yield Variable(name="ansible_port", value=login.port, source="--port")
     if login.key:
-        parts.append(_entry("ansible_ssh_private_key_file", str(login.key), "--key"))
-    parts += [_entry(f"ssh_{field}", login.more[field], "--jump") for field in ("jump", "jump_user") if usual.jump]
-    if usual.way:
-        options = "--ssh-config" if usual.ssh_config else "--jump and --jump-key"
-        parts += [_entry(name, value, options) for name, value in usual.way.variables.items()]
-    return "\n".join(parts)
+        yield Variable(name="ansible_ssh_private_key_file", value=portable(login.key), source="--key")
+    for field in ("jump", "jump_user") if usual.jump else ():
+        yield Variable(name=f"ssh_{field}", value=login.more[field], source="--jump")
+    options = "--ssh-config" if usual.ssh_config else "--jump and --jump-key"
+    for name, value in usual.way.variables.items() if usual.way else ():
+        yield Variable(name=name, value=value, source=options)
 
 
 def set_variables(directory: Path, variables: Iterable[Variable]) -> Path:
@@ -85,7 +93,7 @@ class _Dumper(yaml.SafeDumper):
 
 def _entry(name: str, value: object, comment: str) -> str:
     text = yaml.dump(
-        {name: value if name == "refused_commands" else as_text(value)},
+        {name: value if name in _NOT_EVALUATED else as_text(value)},
         Dumper=_Dumper,
         sort_keys=False,
         default_flow_style=False,

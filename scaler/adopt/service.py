@@ -88,6 +88,8 @@ class Choices(NamedTuple):
     existing: Cluster | None = None
     # The inventory also gets its SSH host keys of hosts outside the cluster.
     known_hosts: Path | None = None
+    # The hosts that a team's inventory suggests as load balancers.
+    listed_balancers: tuple[NamedBalancer, ...] = ()
 
     @property
     def settings(self) -> Settings | None:
@@ -109,16 +111,26 @@ class Adopted(NamedTuple):
     # A warning for each host that could not be read, by its address.
     skipped: Mapping[str, Finding] = MappingProxyType({})
 
+    @property
+    def refused(self) -> dict[str, str]:
+        """The value of ``refused_commands``."""
+        return {each.name: each.refusal for each in self.commands if each.is_stored and not each.supported}
+
+
+def must_be_a_name(name: str) -> None:
+    """Raise InputError if ``name`` cannot be a cluster's name."""
+    try:
+        TypeAdapter(NodeName).validate_python(name)
+    except ValidationError as e:
+        raise input_error("--name", e) from e
+
 
 def new_inventory_path(name: str, directory: Path | None) -> Path:
     """Return the new inventory's directory; raises InputError if it exists, or ``name`` cannot be a cluster's name.
 
     Without ``directory`` it is in the first directory of $SCALER_INVENTORIES, or in ./inventories.
     """
-    try:
-        TypeAdapter(NodeName).validate_python(name)
-    except ValidationError as e:
-        raise input_error("--name", e) from e
+    must_be_a_name(name)
     found = (directory or roots()[0] / name).absolute()
     if found.exists() or found.is_symlink():
         raise InputError(
@@ -148,20 +160,33 @@ def adopt(
                 copy_host_keys(choices.known_hosts, partial / "known_hosts", progress)
             progress("checking the new inventory")
             cluster = inventory.read(partial)
-            warnings = [*found.warnings, *installer.warnings(cluster), *_unsaved(login, target)]
+            warnings = [*found.warnings, *installer.warnings(cluster)]
             warnings += fetch_keys(with_login(cluster, login.passwords), choices, progress)
     finally:
         for parent in missing:
             # After an error the directories above are empty.
             with suppress(OSError):
                 parent.rmdir()
+    found = found._replace(directory=target, warnings=tuple(warnings))
+    return with_obstacles(found, with_login(inventory.read(target), login.passwords), login, progress)
+
+
+def with_obstacles(found: Adopted, cluster: Cluster, login: Login, progress: Callable[[str], None]) -> Adopted:
+    """Return ``found`` with what the commands still need on ``cluster``, whose inventory is written."""
     progress("checking what the commands need")
-    with opened(with_login(inventory.read(target), login.passwords)) as session:
+    with opened(cluster) as session:
         session.planning.worker_sections.finish(session.ssh, session.cluster)
         sections = session.planning.worker_sections.describe_unnamed(session.cluster, session.cluster.nodes)
+        warnings = [*found.warnings, *_unsaved(login, found.directory)]
         warnings += [Finding.action("section-not-updated", message, fix=fix) for message, fix in sections]
-        found = found._replace(warnings=tuple(warnings))
-        return found._replace(directory=target, commands=checks.with_obstacles(session, found.commands, found.workers))
+        judged = checks.with_obstacles(session, found.commands, found.workers)
+        return found._replace(warnings=tuple(warnings), commands=judged)
+
+
+def variables_to_write(found: Adopted) -> list[Variable]:
+    """Return the variables that were read, and the timeouts that this needed."""
+    slow = [Variable(name="timeout_factor", value=factor(), source=VARIABLE)] if factor() > 1 else []
+    return [*found.variables, *slow]
 
 
 def copy_host_keys(source: Path, target: Path, progress: Callable[[str], None]) -> None:
@@ -234,10 +259,10 @@ def read_cluster(
         found += balancers.variables
         groups = ({"loadbalancers": balancers.hosts} if balancers.hosts else {}) | groups
         judged = commands.judge(snapshot, etcd="etcd_client" in values, model=built.model, front=balancers.refusal)
-        slow = [Variable(name="timeout_factor", value=factor(), source=VARIABLE)] if factor() > 1 else []
-        _write_inventory(directory, snapshot, groups, (*found, *slow), judged, login, kubectl)
         warnings = (*skipped.values(), *_warnings(snapshot, found), *built.findings)
-        return Adopted(directory, version, groups, found, judged, warnings, built, named, skipped)
+        adopted = Adopted(directory, version, groups, found, judged, warnings, built, named, skipped)
+        _write_inventory(adopted, snapshot, login, kubectl)
+        return adopted
 
 
 def _unread_host(name: str, reason: str) -> Finding:
@@ -314,6 +339,7 @@ def _named_load_balancers(choices: Choices, tool: str, members: Sequence[Host]) 
         yield NamedBalancer(given, known.address if known else "")
     for host in choices.existing.loadbalancers if choices.existing else ():
         yield NamedBalancer(host.connection.address, host.address, "loadbalancers")
+    yield from choices.listed_balancers
     if choices.installer_inventory:
         yield from installer.load_balancers(tool, choices.installer_inventory, members)
 
@@ -518,23 +544,15 @@ def _use_endpoint(path: Path, found: tuple[Variable, ...], kube: Kube) -> None:
     write_atomically(path, config.encode(), mode=0o600)
 
 
-def _write_inventory(
-    directory: Path,
-    snapshot: ClusterReading,
-    groups: Mapping[str, Mapping[str, str]],
-    found: tuple[Variable, ...],
-    judged: tuple[Command, ...],
-    login: Login,
-    kubectl: Path | None,
-) -> None:
-    values = {each.name: str(each.value) for each in found}
+def _write_inventory(found: Adopted, snapshot: ClusterReading, login: Login, kubectl: Path | None) -> None:
+    directory, values = found.directory, {each.name: str(each.value) for each in found.variables}
     known = {name: values.get(f"{name}_version", "") for name in ("kubernetes", "etcd", "containerd")}
     own = _own_architecture(snapshot.masters[0])
     digest = sha256(kubectl) if kubectl else ""
-    refused = {each.name: each.refusal for each in judged if each.is_stored and not each.supported}
-    write_atomically(directory / "group_vars" / "all.yml", files.variables_file(found, refused, login).encode())
+    text = files.variables_file([*variables_to_write(found), *files.login_variables(login)], found.refused)
+    write_atomically(directory / "group_vars" / "all.yml", text.encode())
     write_atomically(directory / "binaries.sha256", files.manifest(snapshot, known, own, digest).encode())
-    write_atomically(directory / "hosts.yml", files.hosts_file(groups, snapshot, login).encode())
+    write_atomically(directory / "hosts.yml", files.hosts_file(found.groups, snapshot, login).encode())
 
 
 def _warnings(snapshot: ClusterReading, found: tuple[Variable, ...]) -> Iterator[Finding]:
@@ -556,6 +574,6 @@ def _warnings(snapshot: ClusterReading, found: tuple[Variable, ...]) -> Iterator
     for each in (each for each in found if each.note):
         message = f"{each.name}: {each.note}"
         if each.name in {"service_cidr", "pod_cidr"}:
-            yield Finding.action("network-doubtful", message, fix="check that value in group_vars/all.yml")
+            yield Finding.action("network-doubtful", message, fix="check that value in the inventory")
         elif each.name == "cluster_dns":
             yield Finding.note("dns-unusual", message)

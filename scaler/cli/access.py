@@ -18,6 +18,10 @@ from scaler.errors import InputError, PreflightError
 if TYPE_CHECKING:
     from pydantic import SecretStr
 
+    from scaler.adopt.hosts import Accept, Login
+    from scaler.adopt.service import Adopted, Choices
+    from scaler.cli.output.report import Report
+
 _TRUST = """Examples:
 
 scaler trust --cluster prod
@@ -32,9 +36,11 @@ _KUBECONFIG = """Examples:
 scaler kubeconfig --cluster prod --file ~/.kube/prod
 
 scaler kubeconfig --cluster prod"""
-_ADOPT = """Example: scaler adopt 10.0.0.11 --name prod --user ops --key ~/.ssh/ops
+_ADOPT = """Examples:
 
-Then: scaler status --cluster prod"""
+scaler adopt --cluster inventory/prod/hosts.ini
+
+scaler adopt 10.0.0.11 --name prod --user ops --key ~/.ssh/ops"""
 
 
 def trust(
@@ -157,17 +163,24 @@ def adopt(
             "--cluster",
             "-c",
             envvar="SCALER_CLUSTER",
-            metavar="NAME",
-            help="Name of the cluster, and of the directory of its inventory; with --refresh also a path.",
+            metavar="NAME|PATH",
+            help="Your own Ansible inventory; or the name of the cluster, and of the directory of a new inventory.",
             autocompletion=names.clusters,
         ),
     ],
     address: Annotated[
         str,
-        typer.Argument(metavar="[ADDRESS]", help="The address, DNS name or SSH alias of a master.", show_default=False),
+        typer.Argument(
+            metavar="[ADDRESS]",
+            help="A master: its address, DNS name or SSH alias. Default: the inventory's first.",
+            show_default=False,
+        ),
     ] = "",
     directory: Annotated[
-        Path | None, typer.Option(help="The new inventory's directory.", show_default="inventories/NAME")
+        Path | None,
+        typer.Option(
+            help="The inventory's directory, if --name is the cluster's name.", show_default="inventories/NAME"
+        ),
     ] = None,
     user: Annotated[
         str | None, typer.Option(help="SSH user on all hosts: root, or one with sudo.", show_default="root")
@@ -242,11 +255,12 @@ def adopt(
     ] = False,
     output: Format = Output.text,
 ) -> None:
-    """Write the inventory of a cluster that scaler did not build.
+    """Read a cluster that scaler did not build, so that scaler can change it.
 
-    Nothing is changed on its hosts. scaler finds them through one master, and logs in to them too. The new directory
-    has the hosts, the variables with the place where each was read, SSH host keys, an administrator's kubeconfig, the
-    digests of the binaries in use, and the model from which add-node builds workers.
+    Nothing is changed on its hosts. With your own inventory, hosts and logins come from there, and scaler adds only
+    scaler.yml and the directory .scaler beside it. Otherwise scaler finds the hosts through one master, and writes a
+    new inventory. Both get the cluster's variables, SSH host keys, an administrator's kubeconfig, the digests of the
+    binaries in use, and the model from which add-node builds workers.
 
     Exit code 0: written, or no difference. 2: written, but --with-keys did not find a key. 3: the directory exists.
     4: differences, or the cluster cannot be adopted.
@@ -259,7 +273,7 @@ def adopt(
         from scaler.gateways.inventory.connections import way_fields
         from scaler.gateways.local.ssh_arguments import way_of_options
 
-        if bool(address) is refresh:
+        if address and refresh:
             raise InputError("use either ADDRESS or --refresh", hint="ADDRESS is a master of a new cluster")
         choices = service.Choices(
             reference=reference,
@@ -282,7 +296,7 @@ def adopt(
             report.warn(*warnings)
             error = PreflightError(
                 f"the inventory differs from the cluster: {', '.join(dict.fromkeys(each.what for each in different))}",
-                hint=f"correct {cluster.directory}/group_vars/all.yml and hosts.yml, where the cluster is right; "
+                hint=f"correct the inventory in {cluster.directory}, where the cluster is right; "
                 "--reference NODE writes the worker model again",
             )
             report.result(
@@ -296,10 +310,33 @@ def adopt(
         )
         way = way_of_options(ssh_config, jump, jump_key, login.user)
         login = login._replace(more=way_fields(way, given) if way else {}, passwords=passwords)
-        target = service.new_inventory_path(name, directory)
-        found = service.adopt(address, name, target, login, accept, report.say, choices)
+        found = _adopt(address, name, directory, login, accept, report, choices)
         report.warn(*found.warnings)
         report.result(adopt_view.data(found), lambda: adopt_view.show(found))
+
+
+def _adopt(
+    address: str, name: str, directory: Path | None, login: Login, accept: Accept, report: Report, choices: Choices
+) -> Adopted:
+    """Adopt the cluster from the team's inventory if there is one, and else into a new inventory."""
+    from scaler.adopt import files, service, team
+
+    options = {each.name: each.value for each in files.login_variables(login)}
+    if login.user == "root":
+        # Without --user, ansible.cfg decides.
+        options.pop("ansible_user", None)
+    if listed := team.find(str(directory.absolute()) if directory else name, options):
+        is_path = "/" in name or Path(name).is_file() or name == "."
+        return team.adopt(address, listed.usual_name if is_path else name, listed, login, accept, report.say, choices)
+    if "/" in name and Path(name).exists():
+        raise InputError(f"{name} has the cluster's variables already", hint="compare them: scaler adopt --refresh")
+    if not address:
+        raise InputError(
+            "use either ADDRESS or --refresh",
+            hint="ADDRESS is a master of a new cluster; with your own inventory, give its path to --cluster",
+        )
+    target = service.new_inventory_path(name, directory)
+    return service.adopt(address, name, target, login, accept, report.say, choices)
 
 
 def _password(kind: str, option: str) -> SecretStr:

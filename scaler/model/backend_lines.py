@@ -6,7 +6,8 @@ import re
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
-from scaler.model import balancer_config
+from scaler.model import balancer_config, real_servers
+from scaler.model.real_servers import ASIDE
 from scaler.model.server_lines import parse_server, resolve
 
 if TYPE_CHECKING:
@@ -14,7 +15,6 @@ if TYPE_CHECKING:
 
     from scaler.model.server_lines import ServerLine
 
-ASIDE = "# set aside by scaler: "
 _PORT = "6443"
 # Also in a string, or in the file of another program.
 _ANY_SERVER = re.compile(rf"""\bserver\s+(?:[\w.:-]+\s+)?["']?([\w.-]+):{_PORT}\b""")
@@ -28,6 +28,8 @@ def is_backend(line: str) -> bool:
 
 def hosts(text: str) -> set[str]:
     """Return the names or addresses of all API servers in ``text``, of whichever cluster."""
+    if real_servers.is_keepalived(text):
+        return {server.address for server in real_servers.parse(text)}
     return {server.host for servers in _all_sections(text) for server in servers}
 
 
@@ -42,6 +44,8 @@ def backends(text: str, known: Mapping[str, str], section: str = "") -> list[str
 
     If the ``section`` of the masters is given, only sections with the same servers count.
     """
+    if real_servers.is_keepalived(text):
+        return real_servers.backends(text, known)
     lines = text.split("\n")
     servers = [server for servers in _sections(text, known, section) for server in servers]
     active = [server for server in servers if not lines[server.at].startswith(ASIDE)]
@@ -57,6 +61,8 @@ def with_backends(
     text: str, known: Mapping[str, str], wanted: Mapping[str, str], aside: Collection[str] = (), section: str = ""
 ) -> str:
     """Return ``text`` with exactly the ``wanted`` masters; the addresses in ``aside`` are commented out."""
+    if real_servers.is_keepalived(text):
+        return real_servers.with_backends(text, known, list(dict.fromkeys(wanted.values())), aside)
     _must_be_editable(text, known, section)
     lines = [[line] for line in text.split("\n")]
     for servers in _sections(text, known, section):

@@ -11,7 +11,7 @@ import pytest
 
 from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import wait_until
-from scaler.model.backend_lines import ASIDE
+from scaler.model.real_servers import ASIDE
 from tests.lab.adopted import flags, members, other_lines
 from tests.lab.conftest import SCALER
 from tests.lab.foreign import Foreign, adopted, changed

@@ -1,17 +1,21 @@
-"""Change an HAProxy or nginx that somebody else set up: only the lines that name masters, then reload it."""
+"""Change an HAProxy, nginx or Keepalived that somebody else set up: only the lines that name masters."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pydantic import Field
+
 from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, BalancerClients, host_of
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.ansible.playbooks import Lost
 from scaler.gateways.ssh import host_files, host_script, https, is_unanswered, on_each
-from scaler.model import backend_lines, frontends
+from scaler.gateways.ssh.addresses import interfaces
+from scaler.model import backend_lines, frontends, real_servers
 from scaler.model.base import Value
 from scaler.model.endpoints import join_host_port
 from scaler.model.frontends import Frontend
+from scaler.model.server_lines import resolve
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -29,10 +33,22 @@ class RunningBalancer(Value):
     files: dict[str, str]
     check: tuple[str, ...]
     reload: str
+    # What the host finds for the names of its API servers.
+    addresses: dict[str, tuple[str, ...]] = Field(default={})
+
+    def with_names(self, known: Mapping[str, str]) -> dict[str, str]:
+        """Return the ``known`` addresses by name, also by the DNS names that the load balancer has for them."""
+        resolved = {name: each for name, found in self.addresses.items() for each in found if each in known.values()}
+        return {**known, **{name.rstrip("."): address for name, address in resolved.items()}}
+
+    def backends(self, path: str, known: Mapping[str, str]) -> list[str]:
+        """Return the active API servers that the file ``path`` has beside one of the ``known`` masters."""
+        return backend_lines.backends(self.files[path], self.with_names(known))
 
     def frontends_of(self, path: str, known: Mapping[str, str]) -> list[Frontend]:
         """Return where it accepts connections for the ``known`` masters, which the file ``path`` lists."""
-        return frontends.find("\n".join(self.files.values()), backend_lines.section_names(self.files[path], known))
+        sections = backend_lines.section_names(self.files[path], self.with_names(known))
+        return frontends.find("\n".join(self.files.values()), sections)
 
     def must_be_reloadable(self, host: Host) -> None:
         """Raise StepError if only a restart would apply a new configuration."""
@@ -49,9 +65,7 @@ def find(ssh: Ssh, host: Host, known: Mapping[str, str]) -> list[tuple[RunningBa
     found = host_script.read(
         ssh, host, "balancer.read", {}, _RunningBalancers, failed="its load balancer could not be read"
     )
-    return [
-        (each, path) for each in found.running for path in each.files if backend_lines.backends(each.files[path], known)
-    ]
+    return [(each, path) for each in found.running for path in each.files if each.backends(path, known)]
 
 
 class InPlace:
@@ -88,8 +102,7 @@ class InPlace:
         host, known = host_of(balancer), clients.masters_by_name
         running = _must_find(clients, host)
         clients.frontends[host.name] = _frontends_of(running, known)
-        texts = [program.files[path] for program, path in running]
-        addresses = dict.fromkeys(address for text in texts for address in backend_lines.backends(text, known))
+        addresses = dict.fromkeys(address for program, path in running for address in program.backends(path, known))
         server_name = clients.server_name
         requests = [
             https.Request(address=address, port=API_SERVER_PORT, name=server_name, ca=clients.ca)
@@ -148,7 +161,7 @@ def _must_find(clients: BalancerClients, host: Host) -> list[tuple[RunningBalanc
     found = find(clients.ssh, host, clients.masters_by_name)
     if not found:
         raise StepError(
-            f"{host.name}: no running HAProxy or nginx has a line 'server … ADDRESS:{API_SERVER_PORT}' for a master",
+            f"{host.name}: no running HAProxy, nginx or Keepalived has a server at a master's port {API_SERVER_PORT}",
             hint="start it with a valid configuration; if it lists only former masters, add a current master",
         )
     return found
@@ -165,28 +178,43 @@ def _write(
     wanted = {master.name: master.address for master in masters}
     for program, path in _must_find(clients, host):
         program.must_be_reloadable(host)
-        old = program.files[path]
-        new = backend_lines.with_backends(old, clients.masters_by_name, wanted, aside)
+        old, known = program.files[path], program.with_names(clients.masters_by_name)
+        _must_have_vips(clients, host, old, masters)
+        new = backend_lines.with_backends(old, known, wanted, aside)
         change = host_files.TextChange(path, old, new)
         if only_validate:
             host_files.validate(clients.ssh, host, change, program.check)
             continue
-        change = change._replace(new=_with_own_lines(clients, host, change, wanted))
+        change = change._replace(new=_with_own_lines(clients, host, change, known, wanted))
         reload = ["sh", "-ec", program.reload]
         host_files.replace(clients.ssh, host, change, check=program.check, reload=reload, unit=program.unit)
 
 
+def _must_have_vips(clients: BalancerClients, host: Host, text: str, masters: Sequence[Host]) -> None:
+    """Refuse a new real server that would drop its connections: Keepalived's health checks do not notice that."""
+    vips = real_servers.vips_on_servers(text, clients.masters_by_name)
+    for master in (master for master in masters if vips and master.address not in backend_lines.hosts(text)):
+        if lacking := ", ".join(sorted(vips - interfaces(clients.ssh, master).keys())):
+            raise StepError(
+                f"Keepalived on {host.name} routes directly to its real servers, and {master.name} lacks {lacking}",
+                hint=f"give {master.name} that address and the ARP settings, as the other masters have them",
+            )
+
+
 def _with_own_lines(
-    clients: BalancerClients, host: Host, change: host_files.TextChange, wanted: Mapping[str, str]
+    clients: BalancerClients,
+    host: Host,
+    change: host_files.TextChange,
+    known: Mapping[str, str],
+    wanted: Mapping[str, str],
 ) -> str:
     """Return the new text. A deleted line that is unlike the others is kept in a copy, and returns in a rollback."""
-    known = clients.masters_by_name
-    before, after = ({known.get(each, each) for each in backend_lines.hosts(text)} for text in change[1:])
+    before, after = ({resolve(each, known) for each in backend_lines.hosts(text)} for text in change[1:])
     present = {master.name: master.address for master in clients.cluster.masters if master.address in before}
     copy = f"{SAVED}/{change.path.strip('/').replace('/', '_')}.before-removal"
     if before - after:
         restored = backend_lines.with_backends(change.new, known, present)
-        if sorted(restored.split("\n")) != sorted(change.old.replace(backend_lines.ASIDE, "").split("\n")):
+        if sorted(restored.split("\n")) != sorted(change.old.replace(real_servers.ASIDE, "").split("\n")):
             host_files.save(clients.ssh, host, change.path, copy)
     elif after - before:
         former = host_files.read(clients.ssh, host, copy)

@@ -27,13 +27,15 @@ class Request(NamedTuple):
     """How to read an inventory.
 
     ``texts`` replace the content of files. With ``only``, no other workers and hosts on standby are evaluated.
-    ``without_vault`` skips what no password decrypts. ``every_host`` makes all hosts count as workers.
+    ``without_vault`` skips what no password decrypts. ``every_host`` makes all hosts count as workers. ``login``
+    has variables for the hosts that lack them.
     """
 
     texts: Mapping[Path, str] | None = None
     only: Collection[str] | None = None
     without_vault: bool = False
     every_host: bool = False
+    login: Mapping[str, Any] | None = None
 
 
 class RawInventory(NamedTuple):
@@ -93,9 +95,9 @@ def _read(reader: Reader, files: Sources, request: Request) -> RawInventory:
     as_workers = _as_workers(evaluated, members["standby"], group_names["workers"], chosen)
     members["site_balancers"] = _site_balancers(values, everyone)
     _add(values, evaluated.values(members["site_balancers"], _with_synonyms(connections.NAMES)))
-    return RawInventory(
-        files, evaluated, group_names, members, chosen, values, as_workers, evaluated.configured_login()
-    )
+    login = request.login or files.layout.login
+    configured = evaluated.configured_login() | {name: (value, str(files.own_file)) for name, value in login.items()}
+    return RawInventory(files, evaluated, group_names, members, chosen, values, as_workers, configured)
 
 
 def _with_synonyms(names: Iterable[str]) -> list[Sequence[str]]:

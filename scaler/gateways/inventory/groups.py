@@ -14,12 +14,14 @@ if TYPE_CHECKING:
 _NAMES = {
     "masters": ("kube_control_plane", "kube-control-plane", "kube_master", "kube-master", "master"),
     "etcd": (),
-    "workers": ("kube_node", "kube-node", "node", "nodes", "worker", "kube_worker", "kube-worker"),
+    "workers": ("kube_node", "kube-node", "node"),
     "loadbalancers": ("ex_lb", "ex-lb", "lb"),
     "standby": (),
 }
 # k3s-ansible's names can mean anything elsewhere, so they count only if no group above has masters.
 _K3S = {"masters": ("server",), "workers": ("agent",)}
+# These count only if no group above has workers.
+_OTHER_WORKERS = ("worker", "kube_worker", "kube-worker", "nodes")
 GROUPS = tuple(_NAMES)
 # The variable of a host on standby with the child groups that it has left, and returns to.
 STANDBY_FROM = "standby_from"
@@ -58,6 +60,11 @@ def _names(path: object, inventory: Mapping[str, Any], given: Collection[str]) -
                 f"{path}: {' and '.join(known)} have different hosts", hint=f"keep one, or name it {group}"
             )
         found[group] = next(iter(known), next((name for name in possible if name in inventory), group))
+    if not members(inventory, found["workers"]):
+        there = [name for name in _OTHER_WORKERS if name in inventory and "workers" not in given]
+        is_declared = found["workers"] in inventory
+        there = [name for name in there if members(inventory, name) or not is_declared]
+        found["workers"] = next(iter(there), found["workers"])
     return found
 
 

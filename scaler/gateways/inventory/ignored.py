@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
 
 _SHOWN = 10
-BECOME_VARIABLES = ("ansible_become", "ansible_become_flags", "ansible_sudo_flags")
+BECOME_VARIABLES = ("ansible_become", "ansible_become_flags", "ansible_sudo_flags", "ansible_sudo_user")
 
 
 class IgnoredHost(NamedTuple):

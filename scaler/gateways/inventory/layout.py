@@ -14,10 +14,12 @@ Group = Literal["masters", "etcd", "workers", "loadbalancers", "standby"]
 class Layout(WrittenValue):
     """``groups`` has the name of the team's group for one of scaler's, or else its hosts.
 
-    ``hosts`` has the variables that the inventory lacks for a host, and ``file`` is the inventory of this cluster.
+    ``hosts`` has the variables that the inventory lacks for a host, and ``login`` those that it lacks for all.
+    ``file`` is the inventory of this cluster.
     """
 
     file: str = Field(default="", alias="inventory_file_name")
+    login: dict[str, str | int] = Field(default={}, alias="inventory_login")
     groups: dict[Group, str | list[str]] = Field(default={}, alias="inventory_groups")
     hosts: dict[str, dict[Literal["node_name", "node_ip", "kubernetes_arch"], str]] = Field(
         default={}, alias="inventory_hosts"

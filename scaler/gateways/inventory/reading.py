@@ -40,7 +40,8 @@ class Inspected(NamedTuple):
     """What can be read of an inventory, even if it has mistakes.
 
     ``cluster`` is None if it has ``mistakes``, or if it belongs to other playbooks and lacks the variables ``missing``.
-    ``ignored`` are the hosts that are not in ``groups``: they are in no known group, or have a mistake.
+    ``ignored`` are the hosts that are not in ``groups``: they are in no known group, or have a mistake. While
+    variables are missing, the mistakes of hosts only make them ``unusable``.
     """
 
     path: Path
@@ -51,6 +52,7 @@ class Inspected(NamedTuple):
     mistakes: Sequence[ScalerError]
     raw: RawInventory
     cluster: Cluster | None = None
+    unusable: Sequence[InputError] = ()
 
     @property
     def missing(self) -> Sequence[str]:
@@ -126,7 +128,7 @@ def _inspect(found: RawInventory) -> Inspected:
         # What scaler cannot use is no mistake in the inventory of another tool.
         problems = [*failed, *wrong]
         warnings += [Finding.action("unusable-value", e.message, fix=e.hint or "correct it") for e in problems]
-        return inspected
+        return inspected._replace(unusable=problems)
     mistakes += [*failed, *wrong]
     # The validation would report a variable without a value again.
     if failed or not found.members["masters"]:

@@ -63,7 +63,7 @@ def choose(files: Sources, evaluated: Evaluated, names: Sequence[str], group_nam
     wrong = variables.typos(places, known - power.NAMES - (places.keys() if is_shared else set()))
     wrong += () if is_shared else variables.unknown(places, known)
     wrong_own = variables.unknown(files.own or (), of_cluster | LAYOUT_NAMES)
-    referenced = evaluated.referenced(names) if wrong or wrong_own else set()
+    referenced = evaluated.referenced(names) if wrong or wrong_own or (is_shared and not only_hosts) else set()
     if unknown := {name: files.own_places[name] for name in wrong_own if name not in referenced}:
         chosen.mistakes.append(variables.unknown_error(unknown, of_cluster, files.own_file))
     if unknown := {name: _place(files, name, *places[name]) for name in wrong if name not in referenced}:
@@ -72,6 +72,8 @@ def choose(files: Sources, evaluated: Evaluated, names: Sequence[str], group_nam
             chosen.warnings.append(Finding.action("variable-unknown", error.message, fix=error.hint))
         else:
             chosen.mistakes.append(error)
+    if is_shared and not only_hosts and (unused := sorted(set(variables.unknown(places, known)) - referenced)):
+        chosen.warnings.append(Finding.note("variable-ignored", f"scaler does not use {some(unused)}"))
     if files.own is not None:
         chosen.warnings.extend(_without_effect(files, sorted((places.keys() & of_cluster) - wanted - set(own))))
     return chosen

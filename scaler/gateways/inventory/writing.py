@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -12,6 +11,7 @@ from scaler.gateways.inventory import connections, moves, preview
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.sources import digest
 from scaler.gateways.local.files import replace
+from scaler.gateways.local.places import portable
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -95,7 +95,8 @@ def _login_differences(cluster: Cluster, host: Host, future: Host) -> dict[str, 
         is_left_to_ssh = field in {"user", "port"} and not inherited.sets(field)
         if counts and (value != getattr(inherited, field) or is_left_to_ssh):
             rarer = [name for name in connections.VARIABLES[field] if name in cluster.variable_names]
-            found[rarer[-1] if rarer else connections.USUAL_NAMES[field]] = _portable(cluster, value)
+            variable = rarer[-1] if rarer else connections.USUAL_NAMES[field]
+            found[variable] = portable(value, cluster.directory) if isinstance(value, Path) else value
     # The host of a journal has no ProxyCommand.
     if wanted.way and (not inherited.way or wanted.way.model_dump() != inherited.way.model_dump()):
         found |= wanted.way.variables
@@ -105,17 +106,6 @@ def _login_differences(cluster: Cluster, host: Host, future: Host) -> dict[str, 
             hint=f"set it in group_vars/all.yml, or put {host.name} with it under '{cluster.group_name('standby')}'",
         )
     return found
-
-
-def _portable(cluster: Cluster, value: object) -> object:
-    """Return ``value``; a path in a form that holds in the checkouts and homes of colleagues."""
-    if not isinstance(value, Path):
-        return value
-    with suppress(ValueError):
-        return str(value.relative_to(cluster.directory.resolve()))
-    with suppress(ValueError):
-        return str("~" / value.relative_to(Path.home().resolve()))
-    return str(value)
 
 
 def leave(

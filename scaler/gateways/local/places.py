@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import platformdirs
 
 from scaler.errors import InputError
-from scaler.gateways.local import cloud_variables, safe_yaml
+from scaler.gateways.local import cloud_variables, safe_yaml, text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -114,6 +114,14 @@ def playbook_directory(directory: Path) -> Path | None:
     return None
 
 
+def portable(path: Path, directory: Path | None = None) -> str:
+    """Return ``path`` in a form that holds in the checkouts and homes of colleagues: from ``directory``, or from ~."""
+    if directory and path.is_relative_to(directory.resolve()):
+        return str(path.relative_to(directory.resolve()))
+    home = Path.home().resolve()
+    return str("~" / path.relative_to(home)) if path.is_relative_to(home) and home.name else str(path)
+
+
 def _is_for_playbooks(directory: Path) -> bool:
     has_inventory = any((directory / name).is_file() for name in _NAMES) or cloud_variables.is_managed(directory)
     return not has_inventory and not _is_public(directory)
@@ -126,8 +134,9 @@ def _is_public(directory: Path) -> bool:
 
 def _adopted_file(directory: Path) -> str:
     """Return the name of the inventory to which scaler.yml belongs, if it names one; the reader reports mistakes."""
-    with suppress(OSError, InputError, AttributeError):
-        return str(safe_yaml.read(own_file(directory)).get("inventory_file_name", ""))
+    with suppress(OSError, InputError):
+        if line := re.search(r"^inventory_file_name:(.*)", text.read(own_file(directory)), re.MULTILINE):
+            return str(safe_yaml.load(directory, line[1]))
     return ""
 
 

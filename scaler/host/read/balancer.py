@@ -1,10 +1,15 @@
 """Read the load balancers that run on a host."""
 
+import contextlib
 import glob
 import os
 import re
 import resource
 import shlex
+import socket
+import threading
+import time
+from typing import Dict, List, Set
 
 from scaler.host.common import (
     Json,
@@ -14,6 +19,10 @@ from scaler.host.common import (
     processes,
     read_bytes,
 )
+from scaler.host.timeouts import scaled
+
+_ASIDE = "# set aside by scaler: "
+_SERVER_NAME = r"""(?m)(?:^|[{;])[ \t]*server[ \t]+%s["']?(?:ipv[46]@)?([\w.-]*[a-zA-Z][\w.-]*)"""
 
 
 def query(*argv: str) -> str:
@@ -47,15 +56,67 @@ def describe(process: Process) -> Json:
 
 def is_balancer(process: Process) -> bool:
     """Return whether this is the main process of a unit that runs nginx or HAProxy."""
-    unit = process.unit() if re.match(r"nginx: master|.*\bhaproxy$", process.argv[0]) else ""
+    return bool(re.match(r"nginx: master|.*\bhaproxy$", process.argv[0])) and is_main(process)
+
+
+def describe_keepalived(process: Process) -> Json:
+    """Return Keepalived's files with real servers, and the commands that validate and reload them."""
+    named = re.findall(r" (?:-f |--use-file[= ])(\S+)", " ".join(process.argv))
+    paths = named[-1:] or ["/etc/keepalived/keepalived.conf"]
+    files = {}
+    for path in paths:
+        text = read_bytes(path).decode("latin-1")
+        for pattern in re.findall(r"(?m)^\s*include\w*\s+(\S+)", text):
+            paths += sorted(set(glob.glob(os.path.join(os.path.dirname(path), pattern))) - set(paths))
+        if re.search(r"real_server\s+\S+\s+6443\b", text):
+            files[os.path.realpath(path)] = text
+    # Status 6 only says that others than root may change a script, which is no matter of this edit.
+    check = ["sh", "-c", '"$0" --config-test -f "$1" || [ $? = 6 ]', process.program(), paths[0]]
+    return {"unit": process.unit(), "files": files, "check": check, "reload": "kill -HUP " + process.pid}
+
+
+def is_main(process: Process) -> bool:
+    """Return whether this is the main process of a unit."""
+    unit = process.unit()
     return bool(unit) and query("systemctl", "show", "-p", "MainPID", unit).strip() == "MainPID=" + process.pid
 
 
 def read() -> Json:
+    """Return each load balancer that may serve the API, with the addresses that this host finds for its servers."""
+    keepalived = [describe_keepalived(each) for each in processes(["keepalived"]) if is_main(each)]
+    running = proxies()
+    addresses = resolve(running, ":6443")
+    return {"running": [dict(each, addresses=addresses) for each in running + keepalived if each["files"]]}
+
+
+def resolve(programs: List[Json], suffix: str = "") -> Dict[str, List[str]]:
+    """Return the addresses that this host finds within a second for the names of servers that end in ``suffix``."""
+    addresses = {}
+
+    def look_up(name: str) -> None:
+        with contextlib.suppress(OSError, UnicodeError):
+            addresses[name] = sorted({str(each[4][0]) for each in socket.getaddrinfo(name, None)})
+
+    names: Set[str] = set()
+    for program in programs:
+        is_nginx = program["check"][1] == "-t"
+        text = "\n".join(program["files"].values()).replace(_ASIDE, "")
+        names.update(re.findall(_SERVER_NAME % ("" if is_nginx else r"\S+[ \t]+") + suffix, text))
+    threads = [threading.Thread(target=look_up, args=(name,), daemon=True) for name in names]
+    for thread in threads:
+        thread.start()
+    end = time.monotonic() + scaled(1)
+    for thread in threads:
+        thread.join(max(0, end - time.monotonic()))
+    return dict(addresses)
+
+
+def proxies() -> List[Json]:
+    """Return each HAProxy and nginx that runs."""
     # nginx logs a warning if its limit of open files is below worker_connections.
     _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
-    return {"running": [describe(each) for each in processes() if is_balancer(each)]}
+    return [describe(each) for each in processes() if is_balancer(each)]
 
 
 def read_failed_reload() -> Json:

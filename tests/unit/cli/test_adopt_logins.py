@@ -14,7 +14,7 @@ from typer.testing import CliRunner
 from scaler.adopt import control_plane, hosts, service
 from scaler.cli.main import app
 from scaler.drivers.lb import in_place
-from scaler.errors import UnreachableError
+from scaler.errors import InputError, UnreachableError
 from scaler.gateways import inventory
 from scaler.gateways.local.process import run
 from scaler.gateways.ssh import ParamikoSsh
@@ -23,6 +23,8 @@ from tests.servers.jump_host import JumpHost, jump_host
 from tests.servers.openssh import OpenSshd, openssh, with_home
 from tests.servers.sshd import PASSWORD, ROOT_PASSWORD, sshd
 from tests.unit.adopt import readings
+from tests.unit.gateways.inventory.files import write
+from tests.vault import encrypt
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -175,3 +177,61 @@ def test_an_alias_is_enough(
     assert inventory.read(site.directory).masters[0].address == readings.cluster().masters[0].address
     assert "ansible_user" not in (site.directory / "group_vars/all.yml").read_text()
     adopt("--refresh")
+
+
+def team_inventory(site: Site, directory: Path) -> dict[Path, str]:
+    """Write an inventory whose group and host names are not the cluster's; return its files."""
+    port, key = (next(each for each in site.argv if each.startswith(f"--{name}=")) for name in ("port", "key"))
+    hosts = f"[control]\nfirst ansible_host=m1.example\n[compute]\nn1 ansible_host=n1.example\n[all:vars]\nansible_{port[2:]}\n"
+    files = {
+        "ansible.cfg": f"[defaults]\nremote_user = ops\nprivate_key_file = {key[6:]}\nvault_password_file = key\n",
+        "key": "key",
+        "berlin/production": hosts,
+        "berlin/staging": "[control]\nother\n",
+        "berlin/group_vars/all/vars.yml": f"ssh_jump: {site.jump.endpoint}\nssh_jump_user: guard\npodcidr: '{{{{ x }}}}'\n"
+        "ansible_password: '{{ vault_login }}'\nansible_become_password: '{{ vault_sudo }}'\n",
+        "berlin/group_vars/all/vault.yml": encrypt(json.dumps({"vault_login": PASSWORD, "vault_sudo": ROOT_PASSWORD})),
+    }
+    write(directory, files)
+    return {directory / name: text for name, text in files.items()}
+
+
+def adopt_in_place(*argv: str) -> Any:
+    return json.loads(CliRunner().invoke(app, ["adopt", *argv, "--trust-host-keys", "--output", "json"]).stdout)
+
+
+def test_a_teams_inventory_gets_only_scalers_own_files(site: Site, tmp_path: Path) -> None:
+    files = team_inventory(site, tmp_path / "team")
+    directory = tmp_path / "team/berlin"
+    assert "MASTER" in adopt_in_place("--cluster", str(directory / "production"))["error"]["hint"]
+    assert adopt_in_place("first", "--cluster", str(directory / "production")).get("error") is None
+    assert {path: path.read_text() for path in files} == files
+    assert {path.name for path in directory.iterdir()} == {
+        "production",
+        "staging",
+        "group_vars",
+        "scaler.yml",
+        ".scaler",
+    }
+    cluster = inventory.read(directory)
+    (master,) = cluster.masters
+    assert (cluster.name, master.name, master.listed_as) == ("production", "m1", "first")
+    assert (master.address, cluster.etcd) == (readings.cluster().masters[0].address, (master,))
+    assert [host.name for host in cluster.workers] == ["n1"]
+    with pytest.raises(InputError, match=r"scaler\.yml belongs to .*production"):
+        inventory.read(directory / "staging")
+
+
+def test_scaler_yml_is_hidden_where_ansible_reads_the_directory(site: Site, tmp_path: Path) -> None:
+    team_inventory(site, tmp_path / "team")
+    directory = tmp_path / "team/berlin"
+    assert adopt_in_place("first", "--directory", str(directory), "--name", "prod").get("error") is None
+    assert not (directory / "scaler.yml").exists()
+    assert inventory.read(directory).name == "prod"
+
+
+def test_an_inventory_without_a_master_of_the_cluster_gets_no_file(site: Site, tmp_path: Path) -> None:
+    files = team_inventory(site, tmp_path / "team")
+    error = adopt_in_place("m2", "--cluster", str(tmp_path / "team/berlin/production"))["error"]
+    assert error["message"] == naming("m2 is no host of")
+    assert {path for path in (tmp_path / "team").rglob("*") if path.is_file()} == files.keys()

@@ -50,7 +50,7 @@ def test_an_inventory_of_another_tool_is_shown_as_it_is(tmp_path: Path, tool: st
     addresses = [[data["hosts"][name]["address"] for name in data["groups"][group]] for group in ("masters", "workers")]
     assert addresses == [["192.0.2.11"], ["192.0.2.21"]]
     assert "kubernetes_version" in data["missing_variables"]
-    assert "scaler adopt 192.0.2.1" in data["next"]
+    assert f"scaler adopt --cluster {tmp_path}/" in data["next"]
     assert "s3cret" not in json.dumps(shown)
 
 
@@ -58,7 +58,7 @@ def test_other_commands_name_the_missing_variables_once(tmp_path: Path) -> None:
     error = result("check", written(tmp_path, OTHERS["master and node"]))["error"]
     missing = "cluster_name, kubernetes_version, etcd_version, api_endpoint, cluster_dns"
     assert error["message"] == f"{tmp_path}/hosts.ini lacks the cluster's variables: {missing}"
-    assert error["hint"].endswith("scaler adopt 192.0.2.11 --name NAME")
+    assert error["hint"].endswith(f"scaler adopt --cluster {tmp_path}/hosts.ini")
 
 
 def test_with_all_variables_of_the_cluster_unknown_ones_are_ignored(tmp_path: Path) -> None:
@@ -66,27 +66,29 @@ def test_with_all_variables_of_the_cluster_unknown_ones_are_ignored(tmp_path: Pa
     assert result("check", cluster)["data"]["mistakes"] == []
 
 
-@pytest.mark.parametrize(
-    ("typo", "right", "own_file"),
-    [
-        ("kubelet_max_pod", "kubelet_max_pods", False),
-        ("pod_cdir", "pod_cidr", False),
-        ("ansible_usr", "ansible_user", False),
-        ("failure-domain", "failure_domain", True),
-    ],
-)
-def test_a_typo_among_variables_of_another_tool_is_refused_with_its_line(
-    tmp_path: Path, typo: str, right: str, *, own_file: bool
-) -> None:
-    files = {"hosts": f"{OTHERS['kubeasz']['hosts']}{typo}=1\n"} | ({"scaler.yml": VARIABLES} if own_file else {})
+@pytest.mark.parametrize(("typo", "right"), [("kubelet_max_pod", "kubelet_max_pods"), ("ansible_usr", "ansible_user")])
+def test_a_typo_beside_the_clusters_variables_is_refused_with_its_line(tmp_path: Path, typo: str, right: str) -> None:
+    files = {"hosts": f"{OTHERS['kubeasz']['hosts']}{typo}=1\n", "group_vars/all.yml": VARIABLES}
     done = invoke_cli("show", "--cluster", written(tmp_path, files))
     assert done.exit_code == 3
-    assert done.stderr == f"error: {tmp_path}/hosts:10: unknown variable {typo}\nnext:  did you mean {right}?\n"
+    assert done.stderr == naming(
+        f"{tmp_path}/hosts:10: unknown variable {typo}", f"did you mean {right}?", "scaler.yml"
+    )
     assert "192.0.2.21" in done.stdout
 
 
+@pytest.mark.parametrize("files", [{}, {"scaler.yml": VARIABLES}], ids=["before adopt", "with scaler.yml"])
+def test_r11_a_teams_variable_is_no_error_however_it_is_spelled(tmp_path: Path, files: dict[str, str]) -> None:
+    hosts = f"{OTHERS['kubeasz']['hosts']}podcidr=10.244.0.0/16\nfailure-domain=a\n"
+    shown = result("show", written(tmp_path, {"hosts": hosts, **files}))
+    assert shown["ok"]
+    assert naming("failure-domain", "did you mean failure_domain?") in shown["data"]["warnings"]
+
+
 def test_a_mistake_in_a_groups_variable_is_reported_once_with_its_line(tmp_path: Path) -> None:
-    hosts = "[masters]\n192.0.2.11\n[workers]\n192.0.2.[21:40]\n[all:vars]\nansible_become_method=su\n"
+    hosts = (
+        "[masters]\n192.0.2.11\n[workers]\n192.0.2.[21:40]\n[all:vars]\nansible_become_method=su\nansible_user=ops\n"
+    )
     error = result("check", written(tmp_path, {"hosts": hosts, "group_vars/all.yml": VARIABLES}))["error"]
     assert error["message"] == naming(f"{tmp_path}/hosts:6", "ansible_become_method", "su")
     assert len(error["message"].splitlines()) == 1

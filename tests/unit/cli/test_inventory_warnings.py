@@ -199,7 +199,6 @@ def test_an_ini_file_without_masters_lacks_no_variables_and_gets_advice_in_ini(t
     [
         ("ansible_become_flags", "-i", True),
         ("ansible_become_exe", "sudo su -", True),
-        ("ansible_become_exe", "{{ which_sudo }}", True),
         ("ansible_sudo_user", "admin", True),
         ("ansible_become", False, True),
         ("ansible_become", True, False),

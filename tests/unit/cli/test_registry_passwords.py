@@ -116,7 +116,7 @@ def test_a_password_reaches_only_the_nodes(
         "registries: {localhost: {username: 'nodes:xSECRET'}}",
         "registries: {'nodes:xSECRET@localhost': {}}",
         "registries: {username: nodes, password:xSECRET}",
-        "registry: {localhost: {username: nodes, pass: xSECRET}}",
+        "registrie: {localhost: {username: nodes, pass: xSECRET}}",
         "password xSECRET",
     ],
 )

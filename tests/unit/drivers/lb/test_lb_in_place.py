@@ -44,6 +44,7 @@ class Node:
         files = {str(self.file): self.file.read_bytes().decode("latin-1")}
         self.file.write_bytes(self.file.read_bytes() + self.edit_after_reading)
         program = {"unit": "kube-lb.service", "files": files, "check": [], "reload": self.reload}
+        program["addresses"] = {"m1.prod.example": [M1.address], "m1.staging.example": ["10.9.0.1"]}
         return SshResult(0, json.dumps({"running": [program]}), "")
 
     def set_backends(self, *masters: Host) -> dict[str, str]:
@@ -90,3 +91,11 @@ def test_an_edit_between_reading_and_writing_is_not_overwritten(node: Node) -> N
     node.edit_after_reading = b"# mine\n"
     assert "somebody else has just changed it" in node.set_backends(M1, M2)["w1"]
     assert node.file.read_bytes() == KUBE_LB + b"# mine\n"
+
+
+def test_a_master_is_found_by_the_dns_name_that_the_load_balancer_resolves(node: Node) -> None:
+    other = b"upstream staging {\n\tserver m1.staging.example:6443;\n}\n"
+    text = KUBE_LB.replace(b"10.0.0.1:", b"m1.prod.example:")
+    node.file.write_bytes(text + other)
+    assert node.set_backends(M1, M2) == {}
+    assert node.file.read_bytes() == text.replace(b"}", b"\tserver 10.0.0.2:6443   max_fails=2;\r\n}") + other

@@ -80,7 +80,11 @@ class Written:
         return self.path.read_bytes().decode()
 
     def move(self, *names: str, group: str = "workers") -> str:
-        digest = inventory.move(self.cluster, [host(name, 99) for name in names], group)
+        hosts = [host(name, 99) for name in names]
+        waiting = [each for each in hosts if each.name not in self.cluster.hosts()]
+        digest = inventory.move(
+            self.cluster.model_copy(update={"standby": (*self.cluster.standby, *waiting)}), hosts, group
+        )
         return self._now(digest)
 
     def leave(self, *names: str, dead: bool = False, groups: tuple[str, ...] = ("workers",)) -> str:

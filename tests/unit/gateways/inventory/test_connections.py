@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import getpass
+from importlib import import_module
 from typing import Any
 
 import pytest
+import yaml
 
 from scaler.errors import InputError
+from scaler.gateways.inventory import connections
 from scaler.gateways.inventory.connections import address, fields
 from scaler.model.inventory import Connection, Host
 from scaler.plan.plan import Plan
@@ -31,8 +34,26 @@ def test_the_old_names_of_variables_count_too() -> None:
     assert (parsed.address, parsed.user, parsed.port) == ("192.0.2.99", "ops", 2201)
 
 
-def test_the_new_name_of_a_variable_counts_before_the_old_one() -> None:
-    assert connection(ansible_user="ops", ansible_ssh_user="root").user == "ops"
+@pytest.mark.parametrize(
+    ("field", "kind", "plugin", "option"),
+    [
+        ("address", "connection", "ssh", "host"),
+        ("user", "connection", "ssh", "remote_user"),
+        ("port", "connection", "ssh", "port"),
+        ("key", "connection", "ssh", "private_key_file"),
+        ("password", "connection", "ssh", "password"),
+        ("sudo_exe", "become", "sudo", "become_exe"),
+        ("sudo_password", "become", "sudo", "become_pass"),
+    ],
+)
+def test_synonyms_have_the_order_of_ansibles_plugin(field: str, kind: str, plugin: str, option: str) -> None:
+    options = yaml.safe_load(import_module(f"ansible.plugins.{kind}.{plugin}").DOCUMENTATION)["options"]
+    names = [each["name"] for each in options[option]["vars"] if each["name"].startswith("ansible_")]
+    assert list(connections.VARIABLES[field]) == names
+
+
+def test_the_more_specific_name_of_a_variable_counts() -> None:
+    assert connection(ansible_user="ops", ansible_ssh_user="admin").user == "admin"
 
 
 def test_a_host_without_an_address_is_at_its_name() -> None:
@@ -74,7 +95,7 @@ def test_scalers_own_variable_for_the_jump_host_counts_first() -> None:
     ("variables", "expected"),
     [
         (
-            {"ansible_become_method": "su"},
+            {"ansible_become_method": "su", "ansible_user": "ops"},
             "hosts.yml: host w1: ansible_become_method: su is not supported scaler becomes",
         ),
         ({"ansible_become_user": "admin"}, "ansible_become_user: admin is not supported"),

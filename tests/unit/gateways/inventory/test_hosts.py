@@ -15,7 +15,6 @@ from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import hosts
 from scaler.model.inventory import Connection, Host
-from tests.messages import naming
 from tests.unit.gateways.inventory.files import VARIABLES
 
 if TYPE_CHECKING:
@@ -136,12 +135,6 @@ def test_a_host_can_do_without_the_jump_host_and_the_key_of_its_group() -> None:
 @pytest.mark.parametrize(("given", "domain"), [(2, "2"), ("1a", "1a"), ("Rack_7.B", "Rack_7.B")])
 def test_a_failure_domain_is_any_value_of_a_label(given: object, domain: str) -> None:
     assert host(failure_domain=given).failure_domain == domain
-
-
-def test_expressions_that_only_repeat_the_name_or_the_address_are_understood() -> None:
-    assert host(ansible_host="{{ inventory_hostname }}.corp.example").connection.address == "w1.corp.example"
-    assert host(node_ip="{{ ansible_host }}") == host()
-    assert host(node_ip="{{ ansible_eth1.ipv4.address }}").unresolved == naming("node_ip", "Jinja")
 
 
 @pytest.mark.parametrize(

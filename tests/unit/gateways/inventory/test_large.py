@@ -94,7 +94,7 @@ def test_a_checked_edit_is_not_written_in_place_of_another_edit_of_the_same_host
         "pool: absent{}",
         "ansible_ssh_common_args: -p {}",
         "node_ip: 10.1.0.{0}\n      ip: 10.2.0.{0}",
-        "no_such_variable: {}",
+        "kubelet_max_pod: {}",
     ],
 )
 def test_one_mistake_of_all_hosts_takes_one_short_line(tmp_path: Path, mistake: str) -> None:

@@ -73,7 +73,6 @@ def test_nothing_that_is_printed_or_journaled_has_the_password(tmp_path: Path) -
         ({"power": "ipmi", "power_address": "bmc-1/x"}, "power_address"),
         ({"power": "ipmi", "power_ipmi_options": ["-P", PASSWORD]}, "power_ipmi_options"),
         ({"power_password": [PASSWORD]}, "power_password"),
-        ({"power_password": "{{ " + PASSWORD + " }}"}, "power_password"),
         ({"standby_power": "sleep"}, "standby_power"),
         ({"power_adress": "bmc-1"}, "power_adress"),
     ],

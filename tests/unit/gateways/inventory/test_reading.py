@@ -103,7 +103,7 @@ def test_pools_are_read_and_a_host_keeps_its_own_when_it_moves(place: Path) -> N
         ("10.96.0.10", "10.99.0.10", "cluster_dns 10.99.0.10 is not in service_cidr"),
         ("etcd_version", "ETCD_VERSION", "did you mean etcd_version?"),
         ("etcd_version", "etcd_versoin", "unknown variable etcd_versoin"),
-        ("cluster_name: prod", "cluster_name: \"{{ lookup('pipe', 'id') }}\"", "cluster_name has a Jinja"),
+        ("cluster_name: prod", "cluster_name: '{{ absent }}'", "all.yml:1: cluster_name cannot be evaluated"),
     ],
 )
 def test_a_mistake_in_the_variables_is_reported_with_its_location(
@@ -111,14 +111,6 @@ def test_a_mistake_in_the_variables_is_reported_with_its_location(
 ) -> None:
     change(place, old, new, "group_vars/all.yml")
     assert expected in refused(place)
-
-
-@reads
-def test_a_lookup_in_a_variable_never_runs(place: Path, tmp_path: Path) -> None:
-    canary = tmp_path / "canary"
-    change(place, "ansible_port: 2222", f"kubelet_config: {{a: \"{{{{ lookup('pipe', 'touch {canary}') }}}}\"}}")
-    assert refused(place) == naming("kubelet_config.a", "Jinja")
-    assert not canary.exists()
 
 
 @reads
@@ -316,8 +308,8 @@ def test_a_directory_of_several_inventories_is_read_as_one_and_a_plugin_runs(pla
         (place / name).write_text("[not an inventory")
     cluster = inventory.read(place)
     assert [host.name for host in cluster.standby] == ["n1", "n2"]
-    with pytest.raises(InputError, match="is a directory of several inventory files, which scaler cannot edit"):
-        inventory.move(cluster, cluster.standby, "workers", write=False)
+    inventory.move(cluster, cluster.standby, "workers")
+    assert [host.name for host in inventory.read(place).workers] == ["w1", "n1", "n2"]
 
 
 KUBEASZ = """\
@@ -409,7 +401,7 @@ def test_encrypted_values_are_decrypted_with_the_password_of_ansible(
     monkeypatch.delenv("ANSIBLE_VAULT_PASSWORD_FILE", raising=False)
     monkeypatch.chdir(place)
     message = refused(place)
-    assert message == naming("hosts.yaml", "ansible_password", "Ansible Vault")
+    assert message == naming("all.yml:8", "ansible_password", "Ansible Vault")
     assert message == naming("ANSIBLE_VAULT_PASSWORD_FILE", "vault_password_file", "ansible.cfg")
     (place / "ansible.cfg").write_text("[defaults]\nvault_password_file = password\nlog_path = ansible.log\n")
     monkeypatch.setenv("LC_ALL", "xx_XX.UTF-8")

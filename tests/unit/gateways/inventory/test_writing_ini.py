@@ -10,7 +10,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from scaler.errors import InputError
 from scaler.gateways.inventory.ini_file import IniFile
 from tests.unit.gateways.inventory.files import Written
 
@@ -116,15 +115,6 @@ def test_a_host_with_another_role_keeps_its_variables_there(tmp_path: Path) -> N
 def test_a_lost_host_is_removed_from_all_groups(tmp_path: Path) -> None:
     text = MASTERS + "[all]\nw2 a=1\n[workers]\nw1\nw2\n[rack1]\nw2"
     assert Written(tmp_path, text, workers="w1 w2").leave("w2", dead=True) == MASTERS + "[all]\n[workers]\nw1\n[rack1]"
-
-
-@pytest.mark.parametrize("where", ["w[a:c]", "[spare]\nwb\n[standby:children]\nspare"])
-def test_a_host_that_is_not_written_by_its_name_is_refused_with_the_line(tmp_path: Path, where: str) -> None:
-    text = f"{MASTERS}[workers]\n[standby]\n{where}\n"
-    file = Written(tmp_path, text, standby="wb")
-    with pytest.raises(InputError, match=r"hosts\.yml:[68]: wb .*'standby'"):
-        file.move("wb")
-    assert file.text == text
 
 
 NAMES = [f"h{number}" for number in range(1, 7)]

@@ -350,7 +350,7 @@ def test_a_file_that_cannot_be_changed_safely_is_left_as_it_is(tmp_path: Path, t
     file = Written(tmp_path, text)
     with pytest.raises(InputError, match=r"hosts\.yml: cannot be changed without .* it is left as it is") as caught:
         file.move("w2")
-    assert caught.value.hint == "the hosts joined; put them under 'workers' by hand"
+    assert caught.value.hint == "put w2 under 'workers' there, then run the same command"
     assert file.text == text
 
 

@@ -1,0 +1,231 @@
+"""Adopt a cluster from a team's own inventory, whose files stay as they are; scaler adds only its own beside them."""
+
+from __future__ import annotations
+
+import re
+import shutil
+from collections import Counter
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from scaler.adopt import files, hosts, installer, service, team_groups
+from scaler.adopt.balancer_hosts import NamedBalancer
+from scaler.adopt.model import Variable
+from scaler.errors import InputError
+from scaler.gateways import inventory
+from scaler.gateways.ansible_reader.client import READERS, VaultError
+from scaler.gateways.inventory import groups
+from scaler.gateways.inventory.selection import PATHS
+from scaler.gateways.local import cloud_variables, git_ignore, places
+from scaler.gateways.local.files import new_directory, write_atomically
+from scaler.gateways.parallel import run_each
+from scaler.gateways.ssh.hops import real_address
+from scaler.gateways.timeouts import set_factor
+from scaler.host import disk
+from scaler.model.findings import Finding
+from scaler.model.names import MAX_NAME, canonical
+from scaler.model.summaries import host_list
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+    from pathlib import Path
+
+    from scaler.adopt.hosts import Accept, Login
+    from scaler.adopt.service import Adopted, Choices
+    from scaler.gateways.inventory import Inspected
+    from scaler.model.inventory import Cluster, Host
+
+_GENERIC_NAMES = {"ansible", "hosts", "inventories", "inventory"}
+_SOURCE = "the inventory"
+
+
+class TeamInventory(NamedTuple):
+    """An inventory that lacks the cluster's variables; ``login`` has those variables that the options set."""
+
+    found: Inspected
+    login: Mapping[str, Any]
+
+    @property
+    def by_name(self) -> dict[str, Host]:
+        """Its hosts by their names there."""
+        return {host.listed_as or host.name: host for members in self.found.groups.values() for host in members}
+
+    @property
+    def unusable(self) -> list[str]:
+        """Why scaler cannot use the hosts that ``by_name`` lacks."""
+        return [error.message for error in self.found.unusable]
+
+    @property
+    def usual_name(self) -> str:
+        """A name for the cluster: that of the file, or of the nearest directory that has one of its own."""
+        path = self.found.path.absolute()
+        words = (re.sub(r"[^a-z0-9]+", "-", part.lower()).strip("-") for part in (path.stem, *path.parent.parts[::-1]))
+        return next((word for word in words if word and word not in _GENERIC_NAMES), "cluster")[:MAX_NAME]
+
+
+def find(name: str, login: Mapping[str, Any]) -> TeamInventory | None:
+    """Return the inventory ``name``, if it exists and is a team's that scaler cannot use yet."""
+    try:
+        place = places.find(name)
+    except InputError:
+        return None
+    if place.is_dir() and (places.own_file(place).exists() or cloud_variables.is_managed(place)):
+        return None
+    try:
+        found = inventory.inspect(place, inventory.Request(every_host=True, login=login))
+    except VaultError:
+        # Hosts outside the cluster may have another password.
+        found = inventory.inspect(place, inventory.Request(login=login))
+    return TeamInventory(found, login) if found.missing else None
+
+
+def adopt(
+    address: str,
+    name: str,
+    team: TeamInventory,
+    login: Login,
+    accept: Accept,
+    progress: Callable[[str], None],
+    choices: Choices,
+) -> Adopted:
+    """Read the cluster through the master ``address``, or the inventory's first; write scaler's files, or none."""
+    set_factor()
+    service.must_be_a_name(name)
+    directory = team.found.directory
+    own = directory / places.OWN_DIRECTORY
+    if own.exists():
+        raise InputError(f"{own} exists already; nothing was read or written", hint="move it away, or delete it")
+    master = _first_master(team, address)
+    resolved = _resolve(team.by_name)
+    login = _with_logins(login, team, master, resolved)
+    choices = choices._replace(listed_balancers=tuple(_balancers(team)))
+    is_hidden = _is_read_as_directory(team.found.path)
+    with new_directory(own) as partial:
+        git_ignore.ignore(partial, git_ignore.USUAL_CREDENTIALS)
+        at = master.node_ip if master.connection.jump or master.connection.way else None
+        found = service.read_cluster(master.connection.address, name, partial, login, accept, progress, choices, at)
+        if choices.known_hosts and choices.known_hosts.is_file():
+            service.copy_host_keys(choices.known_hosts, partial / "known_hosts", progress)
+        layout, warnings = _layout(team, inventory.read(partial), resolved)
+        shutil.rmtree(partial / "group_vars")
+        (partial / places.HOSTS_FILE).unlink()
+        variables = [*map(_in_own_directory, service.variables_to_write(found)), *_paths(), *layout]
+        write_atomically(partial / places.OWN_FILE, files.variables_file(variables, found.refused).encode())
+    progress("checking the inventory")
+    try:
+        cluster = service.with_login(inventory.read(team.found.path), login.passwords)
+        warnings += [*installer.warnings(cluster), *_not_joined(cluster, found)]
+        warnings += service.fetch_keys(cluster, choices, progress)
+    except BaseException:
+        shutil.rmtree(own)
+        raise
+    if not is_hidden:
+        disk.move(own / places.OWN_FILE, directory / places.OWN_FILE)
+    found = found._replace(variables=(*found.variables, *layout), warnings=(*found.warnings, *warnings))
+    return service.with_obstacles(found._replace(directory=directory), cluster, login, progress)
+
+
+def _first_master(team: TeamInventory, address: str) -> Host:
+    """Return the host that the operator names, or else the first one of the masters' group."""
+    found, wanted = team.found, canonical(address)
+    if address:
+        named = (host for name, host in team.by_name.items() if wanted in {canonical(name), *host.aliases})
+        master = next(named, None)
+    else:
+        master = next(iter(found.groups["masters"]), None)
+    if master:
+        return master
+    if team.unusable and (address or found.raw.members["masters"]):
+        raise InputError("\n".join(team.unusable), hint="correct that for a master, then run the same command again")
+    if address:
+        raise InputError(f"{address} is no host of {found.path}", hint="name a master as the inventory does")
+    raise InputError(
+        f"{found.path} has no group that scaler knows as the masters'", hint="name one of them: scaler adopt MASTER"
+    )
+
+
+def _resolve(by_name: Mapping[str, Host]) -> dict[str, str]:
+    """Return the IP address of each host that has only a DNS name or an alias, where this machine finds one."""
+    names = [name for name, host in by_name.items() if host.by_dns]
+    results = run_each(names, lambda name: hosts.resolve_address(real_address(by_name[name].connection)))
+    return {name: address for name, address in results.items() if isinstance(address, str)}
+
+
+def _with_logins(login: Login, team: TeamInventory, master: Host, resolved: Mapping[str, str]) -> Login:
+    """Return the login that finds each host of the inventory by its names and by its address in the cluster."""
+    short_names = Counter(host.name.partition(".")[0] for host in team.by_name.values())
+    targets: dict[str, str] = {}
+    for name, host in team.by_name.items():
+        short = host.name.partition(".")[0]
+        keys = (short if short_names[short] == 1 else host.name, host.name, resolved.get(name, host.address))
+        targets |= dict.fromkeys(keys, host.connection.address)
+    listed = {host.connection.address: host.connection for host in (*team.by_name.values(), master)}
+    own = master.connection
+    return login._replace(user=own.user, port=own.port, key=own.key, more=dict(own), targets=targets, listed=listed)
+
+
+def _balancers(team: TeamInventory) -> Iterator[NamedBalancer]:
+    listing = team.found.raw.evaluated.groups
+    for group in team_groups.balancer_groups(listing):
+        for host in filter(None, map(team.by_name.get, groups.members(listing, group))):
+            yield NamedBalancer(host.connection.address, host.node_ip or "", group)
+
+
+def _is_read_as_directory(path: Path) -> bool:
+    """Return whether the team's own playbooks would take a visible scaler.yml for an inventory."""
+    configured = READERS.read(path, lambda reader: reader.request("configured_inventories"))
+    with suppress(OSError):
+        return path.is_dir() or any(path.parent.samefile(each) for each in configured)
+    return False
+
+
+def _layout(team: TeamInventory, running: Cluster, resolved: Mapping[str, str]) -> tuple[list[Variable], list[Finding]]:
+    """Return the variables that map the ``running`` cluster to the inventory; raises InputError."""
+    path = team.found.path
+    by_target = {host.connection.address: name for name, host in team.by_name.items()}
+    listed_as = {host.name: by_target.get(host.connection.address, "") for host in running.hosts().values()}
+    if lacking := host_list(
+        f"{name} ({h.address})" for name, h in running.control_plane.items() if not listed_as[name]
+    ):
+        raise InputError(
+            "\n".join([f"{path} lacks hosts of the control plane: {lacking}", *team.unusable]),
+            hint="add them there; if it has them at other addresses, add --ssh-address NODE=ADDRESS for each",
+        )
+    names = {role: [listed_as[host.name] for host in getattr(running, role)] for role in groups.GROUPS}
+    present = {role: list(filter(None, members)) for role, members in names.items()}
+    arch = running.settings.kubernetes_arch
+    of_hosts = {
+        name: team_groups.lacking_variables(host, team.by_name[name], resolved.get(name, ""), arch)
+        for host in running.hosts().values()
+        if (name := listed_as[host.name])
+    }
+    values: dict[str, Any] = {
+        "inventory_file_name": "." if path.is_dir() else path.name,
+        "inventory_groups": team_groups.match(team.found.raw.evaluated.groups, team.found.raw.group_names, present),
+        "inventory_hosts": {name: lacking for name, lacking in of_hosts.items() if lacking},
+        "inventory_login": dict(team.login),
+    }
+    variables = [Variable(name=name, value=value, source=_SOURCE) for name, value in values.items() if value]
+    if unlisted := host_list(name for name, listed in listed_as.items() if not listed):
+        fix = "add each under the workers' group, with its address"
+        return variables, [Finding.action("node-not-listed", f"{path} lacks the Nodes {unlisted}", fix=fix)]
+    return variables, []
+
+
+def _in_own_directory(variable: Variable) -> Variable:
+    is_path = variable.name == "worker_model"
+    return variable.model_copy(update={"value": f"{places.OWN_DIRECTORY}/{variable.value}"}) if is_path else variable
+
+
+def _paths() -> Iterator[Variable]:
+    for name, file in PATHS.items():
+        yield Variable(name=name, value=f"{places.OWN_DIRECTORY}/{file}", source="scaler adopt")
+
+
+def _not_joined(cluster: Cluster, found: Adopted) -> Iterator[Finding]:
+    """Yield the hosts that the inventory has in a role which they do not have in the cluster."""
+    for role, command in (("masters", "add-master"), ("workers", "add-node")):
+        members = cluster.working() if role == "workers" else cluster.masters
+        if names := [host.name for host in members if host.name not in found.groups[role]]:
+            message = f"{host_list(names)}: listed under '{cluster.group_name(role)}', but not in the cluster"
+            yield Finding.action("host-not-joined", message, fix=f"scaler {command} {' '.join(names)}")
