@@ -35,6 +35,7 @@ from scaler.errors import (
     StepError,
 )
 from scaler.gateways.clock import SystemClock, retry
+from scaler.gateways.inventory.moves import CannotEditError
 from scaler.gateways.local.scaler_process import runs_as_job
 from scaler.model.clouds import CloudCluster
 from scaler.model.findings import Finding, FindingKind, of_kind, refuse
@@ -392,7 +393,7 @@ class Change:
         """Check that ``plan`` can run, and return the planned update of the installer's inventory, if any.
 
         ``installer_tracker`` maintains the inventory of the installer that built the cluster.
-        If the plan is not going to run, an InputError is only a finding.
+        If the plan is not going to run, an InputError is only a finding, unless no machine could edit the inventory.
         """
         try:
             session.check(plan)
@@ -400,7 +401,7 @@ class Change:
                 return installer_tracker.planned()
         except InputError as e:
             will_run = not self.options.plan_only and not plan.empty
-            if will_run:
+            if will_run or isinstance(e, CannotEditError):
                 raise
             self.report.warn(Finding.action("plan-cannot-run", e.message, fix=e.hint))
         return None

@@ -12,6 +12,8 @@ from oncalendar import BaseIterator
 
 from scaler.app.workers.scale import find_pool
 from scaler.errors import InputError
+from scaler.gateways import inventory
+from scaler.gateways.inventory.moves import CannotEditError
 from scaler.jobs import config_file, due, secrets
 from scaler.jobs.actions import AddNode, Reboot, RemoveNode, Scale, VerifyNodes
 from scaler.jobs.schedule import formats
@@ -122,6 +124,7 @@ def _inventory_problems(job: Job, cluster: Cluster) -> Iterator[str]:
     masters = cluster.masters if cluster.settings.masters_are_nodes else ()
     possible = {host.name for host in (*masters, *cluster.workers, *cluster.standby)}
     yield from _host_problems(action, cluster, possible)
+    yield from _edit_problems(action, cluster)
     nodes = len(possible)
     if isinstance(action, Scale):
         hosts = len(cluster.working(action.pool)) + len(cluster.waiting(action.pool))
@@ -158,6 +161,27 @@ def _host_problems(action: Action, cluster: Cluster, nodes: Collection[str]) -> 
             yield f"{name} is a master, and {action.do} is for workers"
         elif isinstance(action, RemoveNode | VerifyNodes) and host and host.name not in nodes:
             yield f"{name} is not a node"
+
+
+def _edit_problems(action: Action, cluster: Cluster) -> Iterator[str]:
+    """Yield why scaler could not write the hosts that ``action`` may move into the inventory."""
+    named = [host for name in action.named_hosts if (host := cluster.host_named(name))]
+    if isinstance(action, Scale):
+        # Hosts that are written alike are edited alike, and a pool can have thousands.
+        working, waiting = cluster.working(action.pool), cluster.waiting(action.pool)
+        named = list({host.name: host for host in (*working[:1], *working[-1:], *waiting[:1])}.values())
+    elif not isinstance(action, AddNode | RemoveNode):
+        return
+    try:
+        if leaving := [host for host in named if host in cluster.workers and not isinstance(action, AddNode)]:
+            inventory.leave(cluster, leaving, [], ["workers"], write=False)
+        if joining := [host for host in named if host in cluster.standby]:
+            inventory.move(cluster, joining, "workers", write=False)
+    except CannotEditError as e:
+        yield e.with_hint
+    except InputError:
+        # The user of the job may be allowed to write where this one is not.
+        return
 
 
 def _size_problems(action: Scale, cluster: Cluster, hosts: int) -> Iterator[str]:

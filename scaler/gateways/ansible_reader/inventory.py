@@ -6,7 +6,7 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Mapping
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from ansible import constants
@@ -19,27 +19,15 @@ from ansible.vars.hostvars import HostVars
 from ansible.vars.manager import VariableManager
 
 from scaler.gateways.ansible_reader.files import place_of
-from scaler.gateways.ansible_reader.templates import OMITTED, Evaluator, tracked
+from scaler.gateways.ansible_reader.templates import OMITTED, Evaluator, templates_in
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from scaler.gateways.ansible_reader.files import Files
-    from scaler.gateways.ansible_reader.templates import Result, Tracked
+    from scaler.gateways.ansible_reader.templates import Result
 
 # Variables that Ansible sets itself.
 _MAGIC = {"groups", "group_names", "hostvars", "playbook_dir", "omit", "inventory_dir", "inventory_file"}
 _MAGIC |= {"inventory_hostname", "inventory_hostname_short"}
-
-
-class _OtherHosts(HostVars):  # type: ignore[misc]
-    """The variable ``hostvars``, with the variables that ``read`` returns for a host."""
-
-    read: Callable[[str], Tracked]
-
-    def raw_get(self, host_name: str) -> object:
-        """Return the variables of a host as they are written."""
-        return self.read(host_name) if host_name in self else super().raw_get(host_name)
 
 
 class Inventory:
@@ -63,8 +51,9 @@ class Inventory:
         self._variables = VariableManager(loader=self._files, inventory=self._inventory)
         # Beside the inventory, Ansible would read the same files twice.
         self._variables.safe_basedir = options["playbook_directory"] not in {source, os.path.dirname(source)}  # noqa: PTH120
-        others = _OtherHosts(self._inventory, self._variables, self._files)
-        others.read = lambda name: tracked(self._evaluator.read_of_others, self._of_host(name))
+        others = HostVars(self._inventory, self._variables, self._files)
+        # Ansible would combine a host's variables again for each access.
+        others.raw_get = cache(others.raw_get)
         if options["own_file"]:
             self._own = self._files.load_from_file(options["own_file"], unsafe=True, trusted_as_template=True) or {}
         groups = {
@@ -105,7 +94,7 @@ class Inventory:
         """Return each word in the templates of ``hosts``."""
         layers = (self._own, *map(self._of_host, hosts))
         values = {id(value): value for layer in layers for name, value in layer.items() if name not in _MAGIC}
-        return sorted({word for text in _templates_in(list(values.values())) for word in re.findall(r"\w+", text)})
+        return sorted({word for text in templates_in(list(values.values())) for word in re.findall(r"\w+", text)})
 
     def values(
         self, hosts: list[str], names: list[list[str]], own: list[str], joining: dict[str, list[str]]
@@ -117,20 +106,22 @@ class Inventory:
         """
         table = _Table(self._evaluator)
         synonyms = {name: each for each in names for name in each}
-        # A value of scaler's own file may refer to the inventory's variable of the same name.
-        others = {name: {other: value for other, value in self._own.items() if other != name} for name in own}
         found = {}
         for host in hosts:
             written = self._in_groups(host, joining[host]) if host in joining else self._of_host(host)
-            variables = tracked(self._evaluator.read, written)
+            variables = {**written, "vars": written}
             indexes = []
             for name in synonyms.keys() & written.keys():
                 later = synonyms[name][synonyms[name].index(name) + 1 :]
                 if all(written.get(other) is None for other in later):
                     indexes.append(table.index(name, written[name], variables, sort_keys=True))
+            with_own = variables | self._own if own else variables
             for name in own:
-                with_own = tracked(self._evaluator.read, others[name], written)
+                # The value may refer to the inventory's variable of the same name.
+                del with_own[name]
+                with_own |= {name: written[name]} if name in written else {}
                 indexes.append(table.index(name, self._own[name], with_own, sort_keys=False))
+                with_own[name] = self._own[name]
             found[host] = [index for index in indexes if index is not None]
         return {"hosts": found, **table.as_json(), "skipped": sorted(self._files.skipped or ())}
 
@@ -157,13 +148,13 @@ class _Table:
         # By the name and the identity of what is written. That is kept too, so that no other value gets its identity.
         self._last: dict[tuple[str, int], tuple[object, Result, int | None]] = {}
 
-    def index(self, name: str, written: object, variables: Tracked, *, sort_keys: bool) -> int | None:
+    def index(self, name: str, written: object, variables: dict[str, Any], *, sort_keys: bool) -> int | None:
         """Return the index of the result for variable ``name``; None if it is omitted.
 
         The order of keys is that of flags and fields in the files of hosts, so it must not change.
         """
         _, result, index = self._last.get((name, id(written)), (None, None, None))
-        if result and all(variables.written(other) is value for other, value in result.read):
+        if result and all(variables.get(other) is value for other, value in result.read.items()):
             return index
         result, index = self._evaluator.evaluate(name, written, variables), None
         self._has_templates |= result.has_templates
@@ -176,11 +167,3 @@ class _Table:
     def as_json(self) -> dict[str, Any]:
         """Return the results, each with name, value, error and secrets."""
         return {"results": list(map(json.loads, self._indexes)), "has_templates": self._has_templates}
-
-
-def _templates_in(value: object) -> Iterator[str]:
-    if isinstance(value, Mapping | list):
-        for inner in value.values() if isinstance(value, Mapping) else value:
-            yield from _templates_in(inner)
-    elif isinstance(value, str):
-        yield from re.findall(r"\{\{.*?\}\}|\{%.*?%\}", value, re.DOTALL)

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 from ansible import constants
@@ -43,7 +44,9 @@ def configured() -> dict[str, Any]:
     for variable, (setting, plugin) in _SETTINGS.items():
         value, source = constants.config.get_config_value_and_origin(setting, **plugin)
         if value and source != "default":
-            variables[variable] = [value, source]
+            # The plugin leaves a relative path to ssh, which starts it at the working directory.
+            is_path = setting == "private_key_file" and not value.startswith("~")
+            variables[variable] = [str(Path(value).absolute()) if is_path else value, source]
     for variable, setting in _PASSWORD_FILES.items():
         if path := getattr(constants, setting):
             from ansible.cli import CLI  # noqa: PLC0415 - slow to import

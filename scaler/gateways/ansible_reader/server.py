@@ -23,7 +23,7 @@ from ansible.template import Templar, trust_as_template
 from ansible.vars import manager
 from ansible.vars.clean import clean_facts
 
-from scaler.gateways.ansible_reader import logins
+from scaler.gateways.ansible_reader import logins, reads
 from scaler.gateways.ansible_reader.files import Files, LockedError
 from scaler.gateways.ansible_reader.inventory import Inventory
 
@@ -81,6 +81,7 @@ def _preload() -> None:
         plugins.inventory_loader.get(name)
     plugins.vars_loader.get("host_group_vars")
     logins.load_plugins()
+    reads.record()
     # Without this, Ansible searches all its connection plugins again for each host.
     manager.clean_facts = lambda facts: facts and clean_facts(facts)
     Templar().template(trust_as_template("{{ 0 }}"))

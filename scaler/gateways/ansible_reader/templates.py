@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import json
 import re
-from collections import ChainMap
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import date
@@ -17,57 +16,31 @@ from ansible.template import Templar
 
 from scaler.gateways.ansible_reader.client import PLACEHOLDER
 from scaler.gateways.ansible_reader.files import LockedError, place_of
+from scaler.gateways.ansible_reader.reads import READS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, MutableMapping
+    from collections.abc import Iterator
 
     from scaler.gateways.ansible_reader.files import Files
 
 _JINJA = re.compile(r"\{\{.*\}|\{%.*%\}", re.DOTALL)
 # Like {{ .Name }} or {{json .}}: the program that gets the text evaluates it.
 _GO_TEMPLATE = re.compile(r"\{\{-?\s*(\w+\s+)*\.")
+_READS_ANY_VARIABLE = re.compile(r"\bvar(s|names)\b")
+_LOOKUPS = {"lookup", "query", "q"}
+# A lookup can take its own settings from such variables.
+_OF_PLUGINS = re.compile(r"ansible_(?!host$|ssh_host$|facts$|version$)")
 _MAX_CHARACTERS = 1 << 20
 OMITTED = object()
 
 
-class Tracked(ChainMap[str, Any]):
-    """Variables that record each name which a template reads, with its value as it is written."""
-
-    read: list[tuple[str, object]]
-
-    def __getitem__(self, name: str) -> Any:  # noqa: ANN401 - any value
-        self.read.append((name, self.written(name)))
-        return super().__getitem__(name)
-
-    def __contains__(self, name: object) -> bool:
-        self.read.append((str(name), self.written(str(name))))
-        return super().__contains__(name)
-
-    def written(self, name: str) -> object:
-        """Return a value without recording it."""
-        return next((variables[name] for variables in self.maps if name in variables), OMITTED)
-
-    def copy(self) -> Tracked:
-        """Return a copy for a lookup, which records in the same list."""
-        return tracked(self.read, {}, *self.maps)
-
-    __copy__ = copy
-
-
-def tracked(read: list[tuple[str, object]], *layers: MutableMapping[str, Any]) -> Tracked:
-    """Return the variables of ``layers``, of which the first counts most; they record in ``read``."""
-    variables = Tracked(*layers)
-    variables.read = read
-    return variables
-
-
 class Result(NamedTuple):
-    """A value, or why there is none; ``secrets`` are its parts from Vault, and ``read`` is what it depends on."""
+    """A value, or why there is none; ``secrets`` are its parts from Vault, and it depends on the variables ``read``."""
 
     value: Any
     error: str
     secrets: list[Any]
-    read: list[tuple[str, object]]
+    read: dict[str, object]
     has_templates: bool
 
 
@@ -80,24 +53,24 @@ class Evaluator:
 
     def __init__(self, files: Files) -> None:
         self.literal = re.compile("(?!)")
-        # What the templates read of the host itself, and of other hosts.
-        self.read: list[tuple[str, object]] = []
-        self.read_of_others: list[tuple[str, object]] = []
         self._files = files
         self._templar = Templar(loader=files)
         self._secrets: list[Any] = []
         self._has_templates = False
 
-    def evaluate(self, name: str, written: object, variables: Tracked) -> Result:
+    def evaluate(self, name: str, written: object, variables: dict[str, Any]) -> Result:
         """Return the value of variable ``name``; raises LockedError."""
-        self.read.clear()
+        READS.clear()
         self._secrets, self._has_templates = [], False
         self._templar.available_variables = variables
         try:
             value, error = self._evaluate(name, written), ""
         except _EvaluationError as e:
             value, error = None, str(e)
-        return Result(value, error, self._secrets, list(self.read), self._has_templates)
+        names = {name for name, _ in READS}
+        if not names.isdisjoint(_LOOKUPS):
+            names.update(filter(_OF_PLUGINS.match, variables))
+        return Result(value, error, self._secrets, {name: variables.get(name) for name in names}, self._has_templates)
 
     def _evaluate(self, path: str, written: object) -> Any:  # noqa: ANN401 - any JSON value
         if isinstance(written, Mapping):
@@ -123,8 +96,7 @@ class Evaluator:
 
     def _template(self, path: str, text: str) -> Any:  # noqa: ANN401 - any JSON value
         self._has_templates = True
-        self.read_of_others.clear()
-        first, file_count = len(self.read), len(self._files.decrypted)
+        first, file_count = len(READS), len(self._files.decrypted)
         value = error = None
         try:
             value = _as_json(self._templar.template(text))
@@ -132,8 +104,9 @@ class Evaluator:
             return OMITTED
         except (AnsibleError, RecursionError, MemoryError) as e:
             error = e
-        inputs = [text, *(written for _, written in (*self.read[first:], *self.read_of_others))]
-        sources = list(self._files.secrets_in(inputs))
+        if any(map(_READS_ANY_VARIABLE.search, templates_in([text, *(written for _, written in READS[first:])]))):
+            READS.extend(self._templar.available_variables.items())
+        sources = list(self._files.secrets_in([text, *(written for _, written in READS[first:])]))
         is_secret = bool(sources) or len(self._files.decrypted) > file_count
         if isinstance(error, AnsibleTemplateSyntaxError) and _is_other_text(text):
             value = str(text)
@@ -159,6 +132,15 @@ class Evaluator:
         for plain in _readable(sources):
             reason = reason.replace(f"'{plain}'", "'***'")
         raise _EvaluationError(f"{_where(path, text)} cannot be evaluated: {reason}")
+
+
+def templates_in(value: object) -> Iterator[str]:
+    """Yield each expression and statement of Jinja in ``value``."""
+    if isinstance(value, dict | list):
+        for inner in value.values() if isinstance(value, dict) else value:
+            yield from templates_in(inner)
+    elif isinstance(value, str):
+        yield from re.findall(r"\{\{.*?\}\}|\{%.*?%\}", value, re.DOTALL)
 
 
 def _where(path: str, text: str) -> str:

@@ -35,10 +35,15 @@ def without(pattern: str, name: str) -> list[str]:
     head, inside, tail = _BRACKETS.split(pattern, maxsplit=2)
     texts, step = _texts(inside), inside.split(":")[2:]
     number = next(n for n, text in enumerate(texts) if name in expand(head + text + tail))
-    sides = [side for side in (texts[:number], texts[number + 1 :]) if side]
-    others = [f"[{':'.join([side[0], side[-1], *step])}]" if side[1:] else side[0] for side in sides]
+    before, after = (_as_range(side, step) for side in (texts[:number], texts[number + 1 :]))
     own = head + texts[number] + tail
-    return [*(head + other + tail for other in others), *(without(own, name) or [name])]
+    # The other hosts keep their order.
+    inner = without(own, name)[:-1]
+    return [*(head + each + tail for each in before), *inner, *(head + each + tail for each in after), name]
+
+
+def _as_range(texts: Sequence[str], step: Sequence[str]) -> list[str]:
+    return [f"[{':'.join([texts[0], texts[-1], *step])}]"] if texts[1:] else list(texts)
 
 
 def _texts(inside: str) -> list[str]:

@@ -53,8 +53,16 @@ def move(
     if moved.has_others:
         if members.issuperset(entries) and not described:
             return cluster.hosts_digest
-        preview.joined(cluster, list(entries.values()), group)
+        _must_be_valid(cluster, list(entries.values()), group)
     return _write(cluster, moved, by_hand, write=write)
+
+
+def _must_be_valid(cluster: Cluster, entries: Sequence[moves.Entry], group: str) -> list[Host]:
+    """Return the hosts of ``entries`` in ``group``; refuse an edit after which the inventory has a mistake."""
+    try:
+        return preview.joined(cluster, entries, group)
+    except InputError as e:
+        raise moves.CannotEditError(e.message, hint=e.hint) from e
 
 
 def _complete_entries(
@@ -63,11 +71,11 @@ def _complete_entries(
     """Return entries with what ``hosts`` do not inherit; raises InputError if these are overridden."""
     entries = [
         entry._replace(variables={**_differences(cluster, host, future), **entry.variables})
-        for host, entry, future in zip(hosts, bare, preview.joined(cluster, bare, group), strict=True)
+        for host, entry, future in zip(hosts, bare, _must_be_valid(cluster, bare, group), strict=True)
     ]
-    for host, future in zip(hosts, preview.joined(cluster, entries, group), strict=True):
+    for host, future in zip(hosts, _must_be_valid(cluster, entries, group), strict=True):
         if overridden := ", ".join(_differences(cluster, host, future)):
-            raise InputError(
+            raise moves.CannotEditError(
                 f"{host.name}: another file of {cluster.directory} overrides the {overridden} that scaler would write",
                 hint="set it in the host's file in host_vars, and leave the option out",
             )
@@ -101,7 +109,7 @@ def _login_differences(cluster: Cluster, host: Host, future: Host) -> dict[str, 
     if wanted.way and (not inherited.way or wanted.way.model_dump() != inherited.way.model_dump()):
         found |= wanted.way.variables
     if wanted.way and wanted.way.proxy_command and not (inherited.way and inherited.way.proxy_command):
-        raise InputError(
+        raise moves.CannotEditError(
             f"{host.name} would not inherit the ProxyCommand of the other hosts, which may have a secret",
             hint=f"set it in group_vars/all.yml, or put {host.name} with it under '{cluster.group_name('standby')}'",
         )
@@ -131,7 +139,7 @@ def leave(
         names = [host.listed_as or host.name for host in (*existing, *lost)]
         members = preview.read(cluster, moved, names).raw.members
         if still := [name for name in names if any(name in members[role] for role in roles)]:
-            raise InputError(
+            raise moves.CannotEditError(
                 f"{cluster.hosts_file}: a plugin or a program would still list {', '.join(still)} in these groups",
                 hint="list each host of the cluster in only one of the inventory's files",
             )

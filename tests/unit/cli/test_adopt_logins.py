@@ -182,14 +182,15 @@ def test_an_alias_is_enough(
 def team_inventory(site: Site, directory: Path) -> dict[Path, str]:
     """Write an inventory whose group and host names are not the cluster's; return its files."""
     port, key = (next(each for each in site.argv if each.startswith(f"--{name}=")) for name in ("port", "key"))
-    hosts = f"[control]\nfirst ansible_host=m1.example\n[compute]\nn1 ansible_host=n1.example\n[all:vars]\nansible_{port[2:]}\n"
+    hosts = "[control]\nfirst ansible_host=m1.example\n[compute]\nn1 ansible_host=n1.example\n"
+    variables = {"ssh_jump": site.jump.endpoint, "ssh_jump_user": "guard", "podcidr": "{{ unknown }}"}
+    variables |= {"ansible_password": "{{ vault_login }}", "ansible_become_password": "{{ vault_sudo }}"}
     files = {
         "ansible.cfg": f"[defaults]\nremote_user = ops\nprivate_key_file = {key[6:]}\nvault_password_file = key\n",
         "key": "key",
-        "berlin/production": hosts,
+        "berlin/production": f"{hosts}[all:vars]\nansible_{port[2:]}\n",
         "berlin/staging": "[control]\nother\n",
-        "berlin/group_vars/all/vars.yml": f"ssh_jump: {site.jump.endpoint}\nssh_jump_user: guard\npodcidr: '{{{{ x }}}}'\n"
-        "ansible_password: '{{ vault_login }}'\nansible_become_password: '{{ vault_sudo }}'\n",
+        "berlin/group_vars/all/vars.yml": json.dumps(variables),
         "berlin/group_vars/all/vault.yml": encrypt(json.dumps({"vault_login": PASSWORD, "vault_sudo": ROOT_PASSWORD})),
     }
     write(directory, files)

@@ -6,8 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 import yaml
+from typer.testing import CliRunner
 
 from scaler.app import session as sessions
+from scaler.cli.main import app
 from scaler.gateways import inventory
 from scaler.gateways.inventory import ranges
 from scaler.model.state import Node
@@ -86,18 +88,17 @@ def test_u5_the_same_in_yaml(tmp_path: Path) -> None:
     assert join(left, "n3").hosts_file.read_text().startswith(text)
 
 
-def test_u5_a_removal_from_a_child_group_is_planned_and_done(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_u5_a_host_joins_from_a_child_group_of_standby(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     hosts = FLAT.replace("[workers]", "[workers:children]\nweb\n[web]").replace(
         "[standby]", "[standby:children]\nx\n[x]"
     )
     with_inventory(tmp_path, monkeypatch, "hosts.ini", hosts)
     assert run_json("add-node", "n6", "--yes")["exit_code"] == 0
-    assert run_json("remove-node", "w1", "--yes").get("error") is None
     cluster = inventory.read(tmp_path)
-    assert ([host.name for host in cluster.workers], [host.name for host in cluster.standby]) == (["n6"], ["w1"])
+    assert ([host.name for host in cluster.workers], cluster.standby) == (["n6", "w1"], ())
 
 
-@pytest.mark.parametrize("command", ["remove-node w1", "add-node n6", "scale --workers 2"])
+@pytest.mark.parametrize("command", ["add-node n6", "scale --workers 2"])
 def test_u5_the_plan_fails_where_the_run_could_not_edit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: str
 ) -> None:
@@ -109,6 +110,10 @@ def test_u5_the_plan_fails_where_the_run_could_not_edit(
     planned, done = (run_json(*command.split(), option) for option in ("--plan", "--yes"))
     assert planned["exit_code"] == done["exit_code"] == 3
     assert planned["error"]["message"] == naming("a program", "cannot edit")
+    jobs = {"jobs": {"down": {"schedule": "20:00", "action": {"do": "remove-node", "hosts": ["w1"]}}}}
+    write_variables(tmp_path, "jobs.yaml", jobs | {"cluster": inventory.read(tmp_path).name, "time_zone": "UTC"})
+    checked = CliRunner().invoke(app, ["job", "check", "--offline", "--cluster", str(tmp_path)])
+    assert (checked.exit_code, checked.output) == (3, naming("a program", "cannot edit"))
 
 
 def test_a_worker_of_a_child_group_becomes_a_master(tmp_path: Path) -> None:

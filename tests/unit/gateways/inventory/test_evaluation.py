@@ -131,7 +131,7 @@ def test_u6_a_password_refers_to_the_vault(tmp_path: Path, monkeypatch: pytest.M
     assert password.get_secret_value() == SECRET
 
 
-@pytest.mark.parametrize("source", ["file", "inline", "host", "lookup"])
+@pytest.mark.parametrize("source", ["file", "inline", "host", "lookup", "vars", "magic"])
 @pytest.mark.parametrize("template", ["A={{ %s }}!", "A={{ %s | b64encode }}", "{{ ['A', %s] | join('=') }}"])
 def test_a_value_from_vault_stays_secret_through_references(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, source: str, template: str
@@ -141,6 +141,8 @@ def test_a_value_from_vault_stays_secret_through_references(
         "file": ("x_step", {"group_vars/all/c.yml": encrypt(f"vault_a: {SECRET}")}),
         "inline": ("x_step", {"group_vars/all/c.yml": f"vault_a: {inline(SECRET)}"}),
         "host": ("hostvars.www.vault_a", {"host_vars/www.yml": encrypt(f"vault_a: {SECRET}")}),
+        "vars": ("lookup('vars', 'vault_' ~ 'a')", {"group_vars/all/c.yml": encrypt(f"vault_a: {SECRET}")}),
+        "magic": ("vars['vault_' ~ 'a']", {"group_vars/all/c.yml": f"vault_a: {inline(SECRET)}"}),
         "lookup": ("lookup('file', inventory_dir ~ '/files/a')", {"files/a": encrypt(SECRET)}),
     }[source]
     variables = {"x_step": "{{ vault_a }}", "kubelet_extra_args": {"a": template % expression, "b": "{{ 'plain' }}"}}

@@ -56,7 +56,7 @@ SAMPLES: dict[str, Any] = {
     "hooks": [{"name": "a", "at": ["after-add"], "command": ["/bin/true"]}],
     "host_modules": ["ip_vs"],
     "host_sysctls": ["vm.swappiness = 1"],
-    "images": ["other.tar"],
+    "images": ["other/v1/linux-amd64/other.tar"],
     "installer": "kubespray",
     "installer_inventory": "other",
     "known_hosts": "other",
@@ -83,7 +83,7 @@ SAMPLES: dict[str, Any] = {
     "runtime_source": "store",
     "scaler_profile": "cis",
     "service_cidr": "10.96.0.0/20",
-    "verify_addresses": ["127.0.0.1:80"],
+    "verify_addresses": ["192.0.2.1:80"],
     "verify_daemonsets": "require",
     "verify_image": "localhost/busybox:1",
     "verify_pods": {"labels": {"a": "b"}},
@@ -138,7 +138,7 @@ def test_for_all_hosts_for_a_group_and_for_one_host(tmp_path: Path, name: str) -
             assert name in refusal
             assert Path(place).name in refusal
             continue
-        pairs = zip(cluster.nodes, unset.nodes, strict=True)
+        pairs = zip(cluster.hosts().values(), unset.nodes, strict=True)
         changed = {old.name for new, old in pairs if given_to(cluster, new, name) != given_to(unset, old, name)}
         if name in OF_WORKERS and place == "group_vars/workers.yml":
             changed -= {"m1", "m2"}

@@ -31,10 +31,11 @@ PLAYBOOK = """
           node_labels: "{{ node_labels }}"
     - name: Write them
       run_once: true
+      vars:
+        each: "{{ ansible_play_hosts | map('extract', hostvars, 'seen') }}"
+        encoded: "{{ dict(ansible_play_hosts | zip(each)) | to_json | b64encode }}"
       ansible.builtin.debug:
-        msg: >-
-          {{ lookup('pipe', 'echo ' ~ (dict(ansible_play_hosts | zip(ansible_play_hosts | map('extract', hostvars, 'seen')))
-          | to_json | b64encode) ~ ' | base64 -d > seen.json') }}
+        msg: "{{ lookup('pipe', 'echo ' ~ encoded ~ ' | base64 -d > seen.json') }}"
 """
 
 
