@@ -10,8 +10,8 @@ import yaml
 from scaler.adopt.model import Variable
 from scaler.errors import InputError
 from scaler.gateways.inventory import layout
-from scaler.gateways.inventory.literals import as_text
-from scaler.gateways.inventory.yaml_file import YamlEntry, YamlFile
+from scaler.gateways.inventory.editing.literals import as_text
+from scaler.gateways.inventory.editing.yaml_file import YamlEntry, YamlFile
 from scaler.gateways.local.files import replace
 from scaler.gateways.local.places import own_file, portable
 from scaler.gateways.local.text import read_utf8

@@ -72,10 +72,10 @@ def find(name: str, login: Mapping[str, Any]) -> TeamInventory | None:
     if place.is_dir() and (places.own_file(place).exists() or cloud_variables.is_managed(place)):
         return None
     try:
-        found = inventory.inspect(place, inventory.Request(every_host=True, login=login))
+        found = inventory.inspect(place, inventory.ReadOptions(every_host=True, login=login))
     except VaultError:
         # Hosts outside the cluster may have another password.
-        found = inventory.inspect(place, inventory.Request(login=login))
+        found = inventory.inspect(place, inventory.ReadOptions(login=login))
     return TeamInventory(found, login) if found.missing else None
 
 

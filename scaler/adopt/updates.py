@@ -9,8 +9,8 @@ from scaler.adopt import files
 from scaler.adopt.model import Variable
 from scaler.errors import InputError
 from scaler.gateways import inventory
+from scaler.gateways.inventory.editing.yaml_file import YamlFile
 from scaler.gateways.inventory.sources import SourceKind, Sources, kind_of
-from scaler.gateways.inventory.yaml_file import YamlFile
 from scaler.gateways.local import git_ignore
 from scaler.gateways.local.files import replace, write_atomically
 from scaler.host import disk

@@ -35,7 +35,7 @@ from scaler.errors import (
     StepError,
 )
 from scaler.gateways.clock import SystemClock, retry
-from scaler.gateways.inventory.moves import CannotEditError
+from scaler.gateways.inventory.editing.moves import CannotEditError
 from scaler.gateways.local.scaler_process import runs_as_job
 from scaler.model.clouds import CloudCluster
 from scaler.model.findings import Finding, FindingKind, of_kind, refuse

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, InputError, ScalerError
 from scaler.gateways import inventory, kube
-from scaler.gateways.inventory import variable_edits
+from scaler.gateways.inventory.editing import variable_edits
 from scaler.gateways.kube import endpoint
 from scaler.install import settings_record
 from scaler.migrations import node_variables as migration

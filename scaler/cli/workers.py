@@ -124,7 +124,10 @@ def add_node(
             marks = parse_marks(label, taint)
             _add_hosts(command, host_flags.parse_hosts(hosts), pool or None, marks, keep_going=keep_going)
         elif label or taint:
-            _refuse({"--label": label, "--taint": taint}, "the nodes of a managed cluster get those of their pool")
+            raise InputError(
+                "--label and --taint are for self-managed clusters: the nodes of a pool in a cloud are all alike",
+                hint="leave them out, or create a pool that has them: scaler pool create --help",
+            )
         elif not pool:
             raise InputError(
                 f"cluster {managed.name} is of kind {managed.settings.kind}: name the pool with --pool",

@@ -13,7 +13,7 @@ from oncalendar import BaseIterator
 from scaler.app.workers.scale import find_pool
 from scaler.errors import InputError
 from scaler.gateways import inventory
-from scaler.gateways.inventory.moves import CannotEditError
+from scaler.gateways.inventory.editing.moves import CannotEditError
 from scaler.jobs import config_file, due, secrets
 from scaler.jobs.actions import AddNode, Reboot, RemoveNode, Scale, VerifyNodes
 from scaler.jobs.schedule import formats
@@ -124,7 +124,7 @@ def _inventory_problems(job: Job, cluster: Cluster) -> Iterator[str]:
     masters = cluster.masters if cluster.settings.masters_are_nodes else ()
     possible = {host.name for host in (*masters, *cluster.workers, *cluster.standby)}
     yield from _host_problems(action, cluster, possible)
-    yield from _edit_problems(action, cluster)
+    yield from (error.with_hint for error in edit_problems(action, cluster))
     nodes = len(possible)
     if isinstance(action, Scale):
         hosts = len(cluster.working(action.pool)) + len(cluster.waiting(action.pool))
@@ -163,7 +163,7 @@ def _host_problems(action: Action, cluster: Cluster, nodes: Collection[str]) -> 
             yield f"{name} is not a node"
 
 
-def _edit_problems(action: Action, cluster: Cluster) -> Iterator[str]:
+def edit_problems(action: Action, cluster: Cluster) -> Iterator[InputError]:
     """Yield why scaler could not write the hosts that ``action`` may move into the inventory."""
     named = [host for name in action.named_hosts if (host := cluster.host_named(name))]
     if isinstance(action, Scale):
@@ -178,7 +178,7 @@ def _edit_problems(action: Action, cluster: Cluster) -> Iterator[str]:
         if joining := [host for host in named if host in cluster.standby]:
             inventory.move(cluster, joining, "workers", write=False)
     except CannotEditError as e:
-        yield e.with_hint
+        yield e
     except InputError:
         # The user of the job may be allowed to write where this one is not.
         return

@@ -152,7 +152,7 @@ def test_a_password_from_the_environment_is_needed_only_for_files(
         ({"registries": {"r.test": LOGIN | {"password": "{{ hunter2 }}"}}}, "Jinja"),
         ({"registries": {"r.test": LOGIN | {"password": 123}}}, "quotes"),
         ({"registries": {"r.test": {"ca": "hosts.ini"}}}, "no certificate"),
-        ({"registry": {"r.test": LOGIN}}, "registry"),
+        ({"registrie": {"r.test": LOGIN}}, "registries"),
         ({"worker_files": {"/etc/a": "absent"}}, "missing"),
         ({"worker_files": {"/etc/a": "large"}}, "1 MiB"),
         ({"worker_files": {"/etc/containerd": "hosts.ini"}}, "scaler"),

@@ -34,9 +34,9 @@ ANSWERS = {r"own keys\? \[y/N\]": "y", r"Do this\? \[y/N\]": "y"}
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
     with started(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), ["--workers=2"], ["--workers=3"]) as found:
         for name, host in found.hosts.items():
-            found.shell(name, "useradd -m ops; cp -r /root/.ssh /home/ops/; chown -R ops /home/ops")
-            found.shell(name, "echo 'ops ALL=(ALL) ALL' > /etc/sudoers.d/ops")
-            host.exec(["chpasswd"], stdin=f"ops:{PASSWORD}\n")
+            found.shell(name, "useradd -m deploy; cp -r /root/.ssh /home/deploy/; chown -R deploy /home/deploy")
+            found.shell(name, "echo 'deploy ALL=(ALL) ALL' > /etc/sudoers.d/deploy")
+            host.exec(["chpasswd"], stdin=f"deploy:{PASSWORD}\n")
         yield found
 
 
@@ -63,7 +63,7 @@ n2 ansible_host={at["n2"]}
 [database]
 db1 ansible_host=127.0.0.1 ansible_connection=winrm
 """
-    configuration = f"remote_user = ops\nprivate_key_file = {Lab(NAME).client_key}\nvault_password_file = .vault\n"
+    configuration = f"remote_user = deploy\nprivate_key_file = {Lab(NAME).client_key}\nvault_password_file = .vault\n"
     files = {
         "ansible.cfg": f"[defaults]\ninventory = prod/hosts.ini\n{configuration}",
         ".vault": "key",
@@ -119,7 +119,7 @@ def test_a_worker_of_a_child_group_returns_there(cluster: Foreign, project: Path
 
 def test_a_sudo_password_that_the_inventory_lacks_is_typed_once(cluster: Foreign, project: Path) -> None:
     (project / "prod/group_vars/all/vars.yml").unlink()
-    answers = {**ANSWERS, r"sudo password of ops on \S+: ": PASSWORD}
+    answers = {**ANSWERS, r"sudo password of deploy on \S+: ": PASSWORD}
     for argv in (["remove-node", "n3"], ["add-node", "n3"]):
         code, shown = at_terminal([*argv, "--cluster", "prod"], answers, cwd=project, env=cluster.environment)
         assert (code, shown.count("sudo password")) == (0, 1), shown

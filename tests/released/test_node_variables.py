@@ -16,7 +16,7 @@ from scaler.app import session as sessions
 from scaler.app.applied.values import InventoryValues
 from scaler.app.workers import outdated_settings
 from scaler.gateways import inventory, kube
-from scaler.gateways.inventory import variable_edits
+from scaler.gateways.inventory.editing import variable_edits
 from scaler.gateways.ssh import SshResult
 from scaler.install import settings_record
 from tests.fakes.context import host, hosts

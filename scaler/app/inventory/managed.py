@@ -11,7 +11,7 @@ from pydantic import ValidationError
 
 from scaler import assets
 from scaler.errors import InputError
-from scaler.gateways.inventory.literals import as_text
+from scaler.gateways.inventory.editing.literals import as_text
 from scaler.gateways.local import git_ignore
 from scaler.gateways.local.cloud_variables import VARIABLES
 from scaler.gateways.local.files import new_directory, write_atomically

@@ -19,7 +19,7 @@ from scaler.app.inventories import directory_of
 from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import connections, host_lists
-from scaler.gateways.inventory.literals import as_text
+from scaler.gateways.inventory.editing.literals import as_text
 from scaler.gateways.inventory.variables import all_names, unknown
 from scaler.gateways.local import git_ignore, releases, safe_yaml
 from scaler.gateways.local.files import new_directory, write_atomically

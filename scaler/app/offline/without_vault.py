@@ -20,7 +20,7 @@ def read_cluster(name: str) -> tuple[Cluster, list[Finding]]:
     try:
         return session.read_cluster(name), []
     except VaultError:
-        found = inventory.inspect(place_of(name), inventory.Request(without_vault=True))
+        found = inventory.inspect(place_of(name), inventory.ReadOptions(without_vault=True))
     encrypted = ", ".join(found.raw.evaluated.skipped)
     if found.cluster is None:
         raise InputError(

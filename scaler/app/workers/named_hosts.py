@@ -89,7 +89,7 @@ def _with_settings_of_pool(cluster: Cluster, hosts: list[Host]) -> list[Host]:
     edited = [host for host in hosts if host.name not in listed or host.pool != listed[host.name].pool]
     future = preview.inherited(cluster, edited, "workers") if edited else {}
     for host in edited:
-        if future[host.name].pool != host.pool:
+        if future.get(host.name, host).pool != host.pool:
             raise InputError(
                 f"{host.name}: variables in {cluster.directory} give it another pool",
                 hint=f"correct them in host_vars or {cluster.hosts_file.name}, or choose another name",

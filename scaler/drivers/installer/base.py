@@ -5,7 +5,7 @@ from __future__ import annotations
 from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.gateways.inventory.ini_file import IniFile
+from scaler.gateways.inventory.editing.ini_file import IniFile
 from scaler.gateways.ssh import SSH_PORT
 
 if TYPE_CHECKING:

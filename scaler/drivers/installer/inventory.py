@@ -11,10 +11,11 @@ from yaml import YAMLError
 
 from scaler.drivers.installer.update import InventoryLine
 from scaler.errors import InputError
-from scaler.gateways.inventory import edits, limits, ranges, sources
+from scaler.gateways.inventory import limits, ranges, sources
+from scaler.gateways.inventory.editing import edits
+from scaler.gateways.inventory.editing.ini_file import IniFile
+from scaler.gateways.inventory.editing.yaml_file import YamlEntry, YamlFile
 from scaler.gateways.inventory.entries import InventoryEntries
-from scaler.gateways.inventory.ini_file import IniFile
-from scaler.gateways.inventory.yaml_file import YamlEntry, YamlFile
 from scaler.gateways.local import text
 from scaler.gateways.local.files import replace, write_atomically
 from scaler.model.names import canonical, is_address
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.drivers.installer.base import ClusterTool, RoleChange, Variables
-    from scaler.gateways.inventory.edits import File
+    from scaler.gateways.inventory.editing.edits import File
     from scaler.model.inventory import Host
 
 ROLES = ("masters", "etcd", "workers")

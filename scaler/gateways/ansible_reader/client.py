@@ -39,7 +39,7 @@ def locked(what: str, reason: str = "") -> VaultError:
     )
 
 
-class Reader:
+class AnsibleFork:
     """One fork, which keeps what it has read until the connection is closed; ``about`` begins its errors."""
 
     def __init__(self, stream: BufferedIOBase, about: object) -> None:
@@ -107,7 +107,7 @@ class Readers:
         self._typed_passwords.clear()
         self.directory = None
 
-    def read(self, about: object, use: Callable[[Reader], Any]) -> Any:  # noqa: ANN401 - the result of use
+    def read(self, about: object, use: Callable[[AnsibleFork], Any]) -> Any:  # noqa: ANN401 - the result of use
         """Return what ``use`` gets from a new fork; on a terminal, prompt once for a missing Vault password."""
         known = len(self._typed_passwords)
         try:
@@ -124,12 +124,12 @@ class Readers:
             return use(reader)
 
     @contextmanager
-    def _forked(self, about: object) -> Iterator[Reader]:
+    def _forked(self, about: object) -> Iterator[AnsibleFork]:
         near, far = socket.socketpair()
         with near, near.makefile("rwb") as stream:
             with far, self._lock, suppress(ConnectionError):
                 socket.send_fds(self.start(), [b"\n"], [far.fileno()])
-            reader = Reader(stream, about)
+            reader = AnsibleFork(stream, about)
             reader.request(
                 "begin",
                 environment=_environment(),

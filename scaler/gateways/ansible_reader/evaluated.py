@@ -14,13 +14,13 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
     from pathlib import Path
 
-    from scaler.gateways.ansible_reader.client import Reader
+    from scaler.gateways.ansible_reader.client import AnsibleFork
 
 # As PATH=TEXT. A registry's password is looked up only by commands that need it, and adopt quotes hosts in its reasons.
 _LITERAL = rf"(pools\.[^=]*\.)?registries\.[^=]*\.password={ENVIRONMENT_LOOKUP.pattern}|refused_commands\..*"
 
 
-class Source(NamedTuple):
+class InventorySource(NamedTuple):
     """What Ansible reads: the inventory ``name``, the variables beside ``playbooks``, and scaler's ``own_file``.
 
     ``plugin`` is the only one that may parse it, if known. ``texts`` replace the content of files.
@@ -34,7 +34,7 @@ class Source(NamedTuple):
     without_vault: bool = False
 
 
-class Values(NamedTuple):
+class HostVariables(NamedTuple):
     """The variables of each host, and why others have no value. Hosts share the values of their groups."""
 
     by_host: dict[str, dict[str, Any]]
@@ -47,7 +47,7 @@ class Evaluated:
     ``addresses`` has each ansible_host as it is written beside a host, and ``skipped`` the files that stayed encrypted.
     """
 
-    def __init__(self, reader: Reader, source: Source) -> None:
+    def __init__(self, reader: AnsibleFork, source: InventorySource) -> None:
         self._reader = reader
         options = {
             "texts": {os.path.realpath(path): text for path, text in (source.texts or {}).items()},
@@ -84,7 +84,7 @@ class Evaluated:
         names: Iterable[Sequence[str]],
         own: Iterable[str] = (),
         joining: Mapping[str, Sequence[str]] | None = None,
-    ) -> Values:
+    ) -> HostVariables:
         """Return the variables ``names`` of ``hosts``, and those of scaler's ``own`` file.
 
         Each item of ``names`` has synonyms, of which the last one with a value counts. The hosts of ``joining`` also
@@ -98,7 +98,7 @@ class Evaluated:
         for name, value, _, secrets in results:
             if secrets:
                 SECRETS.learn_encrypted({name: value}, secrets)
-        values = Values({}, {})
+        values = HostVariables({}, {})
         for host, indexes in response["hosts"].items():
             values.by_host[host] = {}
             for name, value, error, _ in (results[index] for index in indexes):

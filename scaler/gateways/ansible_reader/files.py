@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 _MAX_MESSAGE = 300
 
 
-class LockedError(BaseException):
+class NoPasswordError(BaseException):
     """No password decrypts ``what``. Ansible and its plugins would hide an Exception behind their own."""
 
     def __init__(self, what: str) -> None:
@@ -65,7 +65,7 @@ class Files(DataLoader):  # type: ignore[misc]
     def _decrypt_file(self, content: bytes, path: str) -> bytes:
         try:
             plain = self.decrypt(content, path)
-        except LockedError:
+        except NoPasswordError:
             if self.skipped is None:
                 raise
             self.skipped.add(path)
@@ -99,11 +99,11 @@ class Files(DataLoader):  # type: ignore[misc]
         return VaultLib(secrets)
 
     def decrypt(self, ciphertext: bytes, what: str) -> bytes:
-        """Return the plain content of ``ciphertext``; raises LockedError."""
+        """Return the plain content of ``ciphertext``; raises NoPasswordError."""
         try:
             return bytes(self.unlock().decrypt(ciphertext))
         except (AnsibleError, ValueError):
-            raise LockedError(what) from None
+            raise NoPasswordError(what) from None
 
     def secrets_in(self, value: object) -> Iterator[object]:
         """Yield each text and number in ``value`` that was encrypted."""

@@ -23,14 +23,14 @@ from scaler.gateways.ansible_reader.templates import OMITTED, Evaluator, templat
 
 if TYPE_CHECKING:
     from scaler.gateways.ansible_reader.files import Files
-    from scaler.gateways.ansible_reader.templates import Result
+    from scaler.gateways.ansible_reader.templates import Evaluation
 
 # Variables that Ansible sets itself.
 _MAGIC = {"groups", "group_names", "hostvars", "playbook_dir", "omit", "inventory_dir", "inventory_file"}
 _MAGIC |= {"inventory_hostname", "inventory_hostname_short"}
 
 
-class Inventory:
+class LoadedInventory:
     """One inventory; call ``load`` first."""
 
     def __init__(self, files: Files) -> None:
@@ -146,7 +146,7 @@ class _Table:
         self._indexes: dict[str, int] = {}
         self._has_templates = False
         # By the name and the identity of what is written. That is kept too, so that no other value gets its identity.
-        self._last: dict[tuple[str, int], tuple[object, Result, int | None]] = {}
+        self._last: dict[tuple[str, int], tuple[object, Evaluation, int | None]] = {}
 
     def index(self, name: str, written: object, variables: dict[str, Any], *, sort_keys: bool) -> int | None:
         """Return the index of the result for variable ``name``; None if it is omitted.

@@ -24,8 +24,8 @@ from ansible.vars import manager
 from ansible.vars.clean import clean_facts
 
 from scaler.gateways.ansible_reader import logins, reads
-from scaler.gateways.ansible_reader.files import Files, LockedError
-from scaler.gateways.ansible_reader.inventory import Inventory
+from scaler.gateways.ansible_reader.files import Files, NoPasswordError
+from scaler.gateways.ansible_reader.inventory import LoadedInventory
 
 
 class Requests:
@@ -33,7 +33,7 @@ class Requests:
 
     def __init__(self) -> None:
         self.files = Files()
-        self._inventory = Inventory(self.files)
+        self._inventory = LoadedInventory(self.files)
         self.load = self._inventory.load
         self.names = self._inventory.names
         self.referenced = self._inventory.referenced
@@ -109,7 +109,7 @@ def _serve(client: socket.socket) -> NoReturn:
 def _respond(requests: Requests, method: str, arguments: dict[str, Any]) -> dict[str, Any]:
     try:
         return {"result": getattr(requests, method)(**arguments)}
-    except LockedError as e:
+    except NoPasswordError as e:
         return {"locked": e.what, "reason": requests.files.password_error}
     except Exception as e:  # noqa: BLE001 - plugins and programs can fail in any way
         return {"error": requests.files.describe(e if isinstance(e, AnsibleError) else repr(e))}

@@ -15,7 +15,7 @@ from ansible.parsing.vault import EncryptedString
 from ansible.template import Templar
 
 from scaler.gateways.ansible_reader.client import PLACEHOLDER
-from scaler.gateways.ansible_reader.files import LockedError, place_of
+from scaler.gateways.ansible_reader.files import NoPasswordError, place_of
 from scaler.gateways.ansible_reader.reads import READS
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ _MAX_CHARACTERS = 1 << 20
 OMITTED = object()
 
 
-class Result(NamedTuple):
+class Evaluation(NamedTuple):
     """A value, or why there is none; ``secrets`` are its parts from Vault, and it depends on the variables ``read``."""
 
     value: Any
@@ -58,8 +58,8 @@ class Evaluator:
         self._secrets: list[Any] = []
         self._has_templates = False
 
-    def evaluate(self, name: str, written: object, variables: dict[str, Any]) -> Result:
-        """Return the value of variable ``name``; raises LockedError."""
+    def evaluate(self, name: str, written: object, variables: dict[str, Any]) -> Evaluation:
+        """Return the value of variable ``name``; raises NoPasswordError."""
         READS.clear()
         self._secrets, self._has_templates = [], False
         self._templar.available_variables = variables
@@ -70,7 +70,9 @@ class Evaluator:
         names = {name for name, _ in READS}
         if not names.isdisjoint(_LOOKUPS):
             names.update(filter(_OF_PLUGINS.match, variables))
-        return Result(value, error, self._secrets, {name: variables.get(name) for name in names}, self._has_templates)
+        return Evaluation(
+            value, error, self._secrets, {name: variables.get(name) for name in names}, self._has_templates
+        )
 
     def _evaluate(self, path: str, written: object) -> Any:  # noqa: ANN401 - any JSON value
         if isinstance(written, Mapping):
@@ -90,7 +92,7 @@ class Evaluator:
             return str(written).replace("\r\n", "\n")
         place = place_of(written)
         if self._files.skipped is None:
-            raise LockedError(f"{place}: {path}".removeprefix(": "))
+            raise NoPasswordError(f"{place}: {path}".removeprefix(": "))
         self._files.skipped.add(place.rpartition(":")[0])
         return PLACEHOLDER
 

@@ -5,15 +5,14 @@
 knows which hosts need which. ``groups``, ``layout`` and ``connections`` translate the names of other tools, and
 ``ignored`` names the hosts that scaler does not use.
 
-``moves`` edits the groups with ``yaml_file`` and ``ini_file``, after ``folding`` has made a large file small.
-``variable_edits`` writes the cluster's variables. ``preview`` reads an edit before it is written.
+``editing`` changes the text of the files, and ``preview`` reads such an edit before it is written.
 """
 
-from scaler.gateways.inventory.ansible import Request
+from scaler.gateways.inventory.ansible import ReadOptions
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.reading import Inspected, inspect, read
 from scaler.gateways.inventory.sources import digest
 from scaler.gateways.inventory.writing import leave, move
 from scaler.gateways.local.places import HOSTS_FILE, find
 
-__all__ = ["GROUPS", "HOSTS_FILE", "Inspected", "Request", "digest", "find", "inspect", "leave", "move", "read"]
+__all__ = ["GROUPS", "HOSTS_FILE", "Inspected", "ReadOptions", "digest", "find", "inspect", "leave", "move", "read"]

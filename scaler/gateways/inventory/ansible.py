@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.gateways.ansible_reader.client import READERS
-from scaler.gateways.ansible_reader.evaluated import Evaluated, Source
+from scaler.gateways.ansible_reader.evaluated import Evaluated, InventorySource
 from scaler.gateways.inventory import connections, groups, hosts, ignored, limits, power, selection
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.sources import SourceKind
@@ -17,13 +17,13 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
     from pathlib import Path
 
-    from scaler.gateways.ansible_reader.client import Reader
-    from scaler.gateways.ansible_reader.evaluated import Values
+    from scaler.gateways.ansible_reader.client import AnsibleFork
+    from scaler.gateways.ansible_reader.evaluated import HostVariables
     from scaler.gateways.inventory.selection import Selection
     from scaler.gateways.inventory.sources import Sources
 
 
-class Request(NamedTuple):
+class ReadOptions(NamedTuple):
     """How to read an inventory.
 
     ``texts`` replace the content of files. With ``only``, no other workers and hosts on standby are evaluated.
@@ -49,7 +49,7 @@ class RawInventory(NamedTuple):
     group_names: dict[str, str]
     members: dict[str, list[str]]
     selection: Selection
-    values: Values
+    values: HostVariables
     as_workers: dict[str, dict[str, Any]]
     configured: dict[str, tuple[Any, str]]
 
@@ -65,27 +65,29 @@ class RawInventory(NamedTuple):
         return self.configured[variable][1] if variable in self.configured else ""
 
 
-def read(files: Sources, request: Request) -> RawInventory:
+def read(files: Sources, options: ReadOptions) -> RawInventory:
     """Return the inventory of ``files``; raises InputError if Ansible cannot read it."""
     READERS.directory = places.project_directory(files.directory)
-    found: RawInventory = READERS.read(files.path, lambda reader: _read(reader, files, request))
+    found: RawInventory = READERS.read(files.path, lambda reader: _read(reader, files, options))
     return found
 
 
-def _read(reader: Reader, files: Sources, request: Request) -> RawInventory:
+def _read(reader: AnsibleFork, files: Sources, options: ReadOptions) -> RawInventory:
     plugin = files.kind.value if files.kind in {SourceKind.YAML, SourceKind.INI} else ""
     own_file = files.own_file if files.own is not None else None
     playbooks = files.directories[-1]
-    source = Source(str(files.path.absolute()), playbooks, plugin, own_file, files.texts, request.without_vault)
+    source = InventorySource(
+        str(files.path.absolute()), playbooks, plugin, own_file, files.texts, options.without_vault
+    )
     evaluated = Evaluated(reader, source)
     everyone = groups.members(evaluated.groups, "all")
     limits.check_hosts(files.path, len(everyone))
     group_names, members = groups.of_cluster(files.path, evaluated.groups, files.layout.groups)
-    if request.every_host:
+    if options.every_host:
         members["workers"] = everyone
-    if request.only is not None:
+    if options.only is not None:
         members |= {
-            group: [name for name in members[group] if name in request.only] for group in ("workers", "standby")
+            group: [name for name in members[group] if name in options.only] for group in ("workers", "standby")
         }
     # Other hosts, like a registry of kubeasz, do not concern scaler.
     names = list(dict.fromkeys(name for group in GROUPS for name in members[group]))
@@ -95,7 +97,7 @@ def _read(reader: Reader, files: Sources, request: Request) -> RawInventory:
     as_workers = _as_workers(evaluated, members["standby"], group_names["workers"], chosen)
     members["site_balancers"] = _site_balancers(values, everyone)
     _add(values, evaluated.values(members["site_balancers"], _with_synonyms(connections.NAMES)))
-    login = request.login or files.layout.login
+    login = options.login or files.layout.login
     configured = evaluated.configured_login() | {name: (value, str(files.own_file)) for name, value in login.items()}
     return RawInventory(files, evaluated, group_names, members, chosen, values, as_workers, configured)
 
@@ -106,14 +108,14 @@ def _with_synonyms(names: Iterable[str]) -> list[Sequence[str]]:
     return list({synonyms.get(name, (name,)) for name in (*names, *ignored.BECOME_VARIABLES)})
 
 
-def _add(values: Values, more: Values) -> None:
+def _add(values: HostVariables, more: HostVariables) -> None:
     for host, found in more.by_host.items():
         values.by_host.setdefault(host, {}).update(found)
     for host, errors in more.errors.items():
         values.errors.setdefault(host, {}).update(errors)
 
 
-def _add_power(evaluated: Evaluated, values: Values, chosen: Selection) -> None:
+def _add_power(evaluated: Evaluated, values: HostVariables, chosen: Selection) -> None:
     """Evaluate the details only for hosts with a driver: other tools have variables like power_password too."""
     if power.DETAILS.isdisjoint(chosen.places):
         return
@@ -132,7 +134,7 @@ def _as_workers(
     return evaluated.values(standby, _with_synonyms(names), joining=joining).by_host
 
 
-def _site_balancers(values: Values, everyone: Iterable[str]) -> list[str]:
+def _site_balancers(values: HostVariables, everyone: Iterable[str]) -> list[str]:
     """Return the hosts that only ``worker_backends`` makes known."""
     entries = next((each["worker_backends"] for each in values.by_host.values() if "worker_backends" in each), None)
     names: set[str] = set()

@@ -13,8 +13,8 @@ import yaml
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import connections, variables
-from scaler.gateways.inventory.ini_file import IniFile, variables_of
-from scaler.gateways.inventory.yaml_file import pairs, value_of
+from scaler.gateways.inventory.editing.ini_file import IniFile, variables_of
+from scaler.gateways.inventory.editing.yaml_file import pairs, value_of
 from scaler.gateways.local import safe_yaml
 from scaler.model.redaction.forms import without_secret
 

@@ -11,7 +11,7 @@ from scaler.model.base import WrittenValue
 Group = Literal["masters", "etcd", "workers", "loadbalancers", "standby"]
 
 
-class Layout(WrittenValue):
+class TeamLayout(WrittenValue):
     """``groups`` has the name of the team's group for one of scaler's, or else its hosts.
 
     ``hosts`` has the variables that the inventory lacks for a host, and ``login`` those that it lacks for all.
@@ -26,4 +26,4 @@ class Layout(WrittenValue):
     )
 
 
-NAMES = frozenset(str(field.alias) for field in Layout.model_fields.values())
+NAMES = frozenset(str(field.alias) for field in TeamLayout.model_fields.values())

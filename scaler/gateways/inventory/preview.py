@@ -6,8 +6,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError, all_mistakes
-from scaler.gateways.inventory import connections, moves, reading
-from scaler.gateways.inventory.ansible import Request
+from scaler.gateways.inventory import connections, reading
+from scaler.gateways.inventory.ansible import ReadOptions
+from scaler.gateways.inventory.editing import moves
 from scaler.gateways.inventory.sources import files_of
 from scaler.gateways.local.places import playbook_directory
 from scaler.model.names import canonical
@@ -34,11 +35,10 @@ def as_members(cluster: Cluster, hosts: Sequence[Host], group: str) -> list[Host
     moving = [host for host in hosts if host.name not in members]
     if cluster.listed or not moving or not _may_get_other_variables(cluster, moving):
         return list(hosts)
-    try:
-        future = inherited(cluster, moving, group)
-    except moves.CannotEditError:
-        # The check of the plan reports it. A host that cannot be moved must not keep the others from their variables.
-        return [as_members(cluster, [host], group)[0] for host in hosts] if len(moving) > 1 else list(hosts)
+    future = inherited(cluster, moving, group)
+    if not future and len(moving) > 1:
+        # A host that cannot be moved must not keep the others from their variables.
+        return [as_members(cluster, [host], group)[0] for host in hosts]
     listed = cluster.hosts()
     return [_with_variables_of(host, future.get(host.name, host), listed.get(host.name)) for host in hosts]
 
@@ -99,9 +99,15 @@ def bare_entry(cluster: Cluster, host: Host, new_entry: NewEntry | None = None) 
 
 
 def inherited(cluster: Cluster, hosts: Sequence[Host], group: str) -> dict[str, Host]:
-    """Return ``hosts`` by their names, as the inventory has them in ``group`` with only their bare entries."""
+    """Return ``hosts`` by their names, as the inventory has them in ``group`` with only their bare entries.
+
+    Returns none if scaler cannot write them; the check of the plan reports why.
+    """
     entries = [bare_entry(cluster, host) for host in hosts]
-    return dict(zip((host.name for host in hosts), joined(cluster, entries, group), strict=True))
+    try:
+        return dict(zip((host.name for host in hosts), joined(cluster, entries, group), strict=True))
+    except moves.CannotEditError:
+        return {}
 
 
 def of_other_groups(cluster: Cluster, name: str, group: str) -> Host | None:
@@ -136,7 +142,7 @@ def read(cluster: Cluster, moved: moves.Moved, names: Sequence[str]) -> reading.
     for settings, other_key, inspected in _recent:
         if settings is cluster.settings and other_key == key:
             return inspected
-    inspected = reading.inspect(cluster.hosts_file, Request(moved.texts, only={*names, *_first_worker(cluster)}))
+    inspected = reading.inspect(cluster.hosts_file, ReadOptions(moved.texts, only={*names, *_first_worker(cluster)}))
     _recent[:] = [(cluster.settings, key, inspected), *_recent[: _KEPT - 1]]
     return inspected
 

@@ -12,7 +12,7 @@ from pydantic import ValidationError
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import dns
 from scaler.gateways.inventory import ansible, host_values, hosts, ignored, scopes, sources, unused_files
-from scaler.gateways.inventory.ansible import Request
+from scaler.gateways.inventory.ansible import ReadOptions
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.selection import PATHS, REQUIRED
 from scaler.gateways.local import text
@@ -90,13 +90,13 @@ def read(place: Path) -> Cluster:
     return inspect(place).must_be_valid()
 
 
-def inspect(place: Path, request: Request | None = None) -> Inspected:
+def inspect(place: Path, options: ReadOptions | None = None) -> Inspected:
     """Read as much as possible of the inventory ``place``; raises InputError if not even its hosts can be read."""
-    path, request = inventory_of(place), request or Request()
+    path, options = inventory_of(place), options or ReadOptions()
     try:
-        files = sources.Sources(path, path if path.is_dir() else path.parent, request.texts)
+        files = sources.Sources(path, path if path.is_dir() else path.parent, options.texts)
         files.must_own_its_file()
-        found = _inspect(ansible.read(files, request))
+        found = _inspect(ansible.read(files, options))
         others = [sources.ignored_file(other, f"scaler reads only {path.name}") for other in passed_over(place)]
         return found._replace(warnings=[*others, *found.warnings])
     except OSError as e:

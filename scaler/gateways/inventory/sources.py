@@ -16,7 +16,7 @@ from scaler.gateways.inventory import limits, ranges, variables
 from scaler.gateways.inventory.entries import InventoryEntries, YamlDocument
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.layout import NAMES as LAYOUT_NAMES
-from scaler.gateways.inventory.layout import Layout
+from scaler.gateways.inventory.layout import TeamLayout
 from scaler.gateways.local import safe_yaml, text, vault
 from scaler.gateways.local.places import IGNORED, OWN_FILE, own_file, playbook_directory
 from scaler.model.base import input_error
@@ -114,7 +114,7 @@ class Sources:
             self._add_variables(each, values)
         self.own_file = own_file(directory)
         self.own: list[str] | None = None
-        self.layout = Layout()
+        self.layout = TeamLayout()
         self.own_places: dict[str, str] = {}
         self._of_own_file: list[WrittenVariable] = []
         if self.own_file.is_file():
@@ -183,7 +183,7 @@ class Sources:
         self.own_places = {each.name: each.place for each in found}
         layout = {each.name: yaml.serialize(each.value) for each in found if each.name in LAYOUT_NAMES}
         try:
-            self.layout = Layout.model_validate({name: safe_yaml.load(name, each) for name, each in layout.items()})
+            self.layout = TeamLayout.model_validate({name: safe_yaml.load(name, each) for name, each in layout.items()})
         except ValidationError as e:
             raise input_error(str(self.own_file), e, places=self.own_places) from e
 

@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
-from scaler.gateways.inventory import connections, moves, preview
+from scaler.gateways.inventory import connections, preview
+from scaler.gateways.inventory.editing import moves
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.sources import digest
 from scaler.gateways.local.files import replace

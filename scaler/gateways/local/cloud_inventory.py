@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from scaler.errors import InputError, all_mistakes
 from scaler.gateways.ansible_reader.client import READERS
-from scaler.gateways.ansible_reader.evaluated import Evaluated, Source, evaluation_error
+from scaler.gateways.ansible_reader.evaluated import Evaluated, InventorySource, evaluation_error
 from scaler.gateways.local import cloud_variables, places, text
 from scaler.gateways.timeouts import set_factor
 from scaler.model.base import input_error
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-    from scaler.gateways.ansible_reader.client import Reader
+    from scaler.gateways.ansible_reader.client import AnsibleFork
 
 # Ansible evaluates variables only for a host.
 _HOST = "managed"
@@ -69,9 +69,9 @@ def must_have_kubeconfig(cluster: CloudCluster) -> None:
         )
 
 
-def _evaluate(reader: Reader, directory: Path, texts: Mapping[Path, str]) -> dict[str, Any]:
+def _evaluate(reader: AnsibleFork, directory: Path, texts: Mapping[Path, str]) -> dict[str, Any]:
     """Return the variables in ``directory``, without those that only serve others; raises InputError."""
-    evaluated = Evaluated(reader, Source(f"{_HOST},", directory, "host_list", texts=texts))
+    evaluated = Evaluated(reader, InventorySource(f"{_HOST},", directory, "host_list", texts=texts))
     referenced = evaluated.referenced([_HOST])
     names = [
         [name]

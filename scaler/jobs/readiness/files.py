@@ -13,6 +13,7 @@ from scaler.gateways.kube.kubeconfig_export import export
 from scaler.gateways.local.places import cache_dir
 from scaler.jobs import secrets
 from scaler.jobs.actions import Certs, Reboot, SaveSnapshot
+from scaler.jobs.check import edit_problems
 from scaler.jobs.readiness.result import (
     JobCheck,
     as_action,
@@ -43,6 +44,9 @@ def check(known: ClusterJobs, jobs: Sequence[NamedJob], search_path: str = "") -
             why = "is not executable" if "/" in program else f"is not on the PATH {search_path}"
             hint = "install it in /usr/local/bin, or name it by a full path that the user of the jobs can execute"
             yield Finding.unmet("program", f"{program}, {purpose}, {why}", fix=hint)
+    for named in jobs:
+        for error in edit_problems(named.job.action, known.inventory) if isinstance(known.inventory, Cluster) else ():
+            yield Finding.unmet("inventory", f"job {named.name}: {error.message}", fix=error.hint)
     # A job also runs without its metrics and notifications.
     if known.jobs.metrics:
         yield from map(as_action, _check_directory(known.jobs.metrics))

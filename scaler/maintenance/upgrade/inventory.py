@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app.runs.commit import InventoryEdits
-from scaler.gateways.inventory import variable_edits
+from scaler.gateways.inventory.editing import variable_edits
 from scaler.maintenance.upgrade.steps.components import upgrade_in
 
 if TYPE_CHECKING:

@@ -39,6 +39,8 @@ SHARED_KEYS = {
     "plan.hosts": {
         "name",
         "listed_as",
+        "node_labels",
+        "node_taints",
         "connection",
         "pool",
         "failure_domain",
@@ -49,6 +51,7 @@ SHARED_KEYS = {
         "what",
         "id",
     },
+    "plan.hosts.node_taints": {"key", "value", "effect"},
     "plan.hosts.connection": {"address"},
     "plan.steps": {"step", "hosts", "hooks", "preparations"},
     "plan.steps.preparations.*": {"packages", "swap_off", "hosts"},
@@ -168,6 +171,7 @@ SHARED_KEYS = {
 }
 # The objects whose keys are names, for example of hosts or labels.
 SHARED_MAPPINGS = {
+    "plan.hosts.node_labels",
     "plan.endpoint.away",
     "plan.steps.preparations",
     "plan.seen",

@@ -66,7 +66,7 @@ TOO_MUCH = {
 def test_an_inventory_over_a_limit_is_refused_before_ansible_reads_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, case: str
 ) -> None:
-    monkeypatch.setattr(ansible, "run", lambda *_, **__: pytest.fail("Ansible was started"))
+    monkeypatch.setattr(ansible, "read", lambda *_, **__: pytest.fail("Ansible was started"))
     files, message = TOO_MUCH[case]
     done = invoke_cli("show", "--cluster", written(tmp_path, files))
     assert (done.exit_code, message in done.stderr) == (3, True), done.stderr

@@ -22,6 +22,7 @@ from scaler.model.inventory import Connection
 from tests.fakes import context
 from tests.fakes.session import Opened, session
 from tests.servers.sshd import sshd
+from tests.unit.gateways.inventory.files import write
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -57,6 +58,8 @@ def test_options_override_that_and_are_written_even_if_they_are_the_defaults(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster, host = chosen(tmp_path, monkeypatch, "--user", "root", "--port", "22", user="ops", port=2222)
+    write(cluster.directory, {"group_vars/workers.yml": "ansible_user: ops\nansible_port: 2222"})
+    cluster = cluster.model_copy(update={"settings": cluster.settings.model_copy()})
     inventory.move(cluster, [host], "workers")
     written = yaml.safe_load(cluster.hosts_file.read_text())["all"]["children"]["workers"]["hosts"]["n7"]
     assert written == {"ansible_host": "10.0.0.17", "ansible_user": "root", "ansible_port": 22}

@@ -113,7 +113,7 @@ def test_u5_the_plan_fails_where_the_run_could_not_edit(
     jobs = {"jobs": {"down": {"schedule": "20:00", "action": {"do": "remove-node", "hosts": ["w1"]}}}}
     write_variables(tmp_path, "jobs.yaml", jobs | {"cluster": inventory.read(tmp_path).name, "time_zone": "UTC"})
     checked = CliRunner().invoke(app, ["job", "check", "--offline", "--cluster", str(tmp_path)])
-    assert (checked.exit_code, checked.output) == (3, naming("a program", "cannot edit"))
+    assert (checked.exit_code, checked.output) == (4, naming("a program", "cannot edit"))
 
 
 def test_a_worker_of_a_child_group_becomes_a_master(tmp_path: Path) -> None:

@@ -32,14 +32,14 @@ NEW = "--prepare --commit --allow-untested"
 # For each kind and command line, the options that are used, that get a warning, and that are refused.
 OPTIONS = {
     ("own", "add-node w6"): (
-        f"--name --pool --keep-going {NEW}",
+        f"--name --pool --label --taint --keep-going {NEW}",
         "--count --autoscaler --rollback --verify --user --port --key --ssh-config",
         f"--node-ip {SERVER}",
     ),
     ("cloud", "add-node --pool web"): (
         f"{POOL} --count",
         f"{HOST} --keep-going {NEW}",
-        SERVER,
+        f"{SERVER} --label --taint",
     ),
     ("own", "remove-node w1"): (
         f"{DRAIN} --keep-cordon --max-unavailable --dead --keep-binaries --commit",

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from scaler.drivers import installer
 from scaler.errors import InputError
 from scaler.gateways import inventory
-from scaler.gateways.inventory import variable_edits
+from scaler.gateways.inventory.editing import variable_edits
 from scaler.gateways.kube import endpoint
 from scaler.gateways.local import user_files
 from scaler.install.reference.endpoint import with_server

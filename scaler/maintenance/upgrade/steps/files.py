@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from scaler.gateways import inventory
 from scaler.gateways.ansible.payload import CACHE
-from scaler.gateways.inventory import variable_edits
+from scaler.gateways.inventory.editing import variable_edits
 from scaler.gateways.kube import endpoint
 from scaler.gateways.local.files import locked_directory
 from scaler.gateways.local.store import add_digests

@@ -48,7 +48,7 @@ def test_a_load_balancer_becomes_a_master_only_where_it_is_on_standby_too(tmp_pa
 
 def test_a_host_of_the_command_line_is_chosen_as_given(live: FakeSession) -> None:
     new = context.host("n7", 77, user="ops")
-    assert choose(live.cluster, [new]) == (new,)
+    assert choose(live.cluster, [new]) == (new.model_copy(update={"arch": "amd64"}),)
 
 
 def test_an_unknown_name_is_refused_with_the_hosts_on_standby(live: FakeSession) -> None:

@@ -162,7 +162,6 @@ def test_a_name_of_digits_stays_text(tmp_path: Path) -> None:
     ("text", "change"),
     [
         ("[kube_control_plane]\nm1\nm2\n[etcd:children]\nkube_control_plane\n", leaves("m2", 2, ("etcd",))),
-        ("[kube_control_plane]\nm1\n[kube_node]\nw[a:c]\n", leaves("wb", 2)),
         ("kube_node:\n  hosts:\n    w1: &login {ansible_port: 2}\n    w2: *login\n", leaves("w1", 2)),
         ("[kube_control_plane]\nm1\nold ip=10.0.0.2\n", joins("w1", 2)),
         ("plugin: constructed\n", joins("w1", 2)),

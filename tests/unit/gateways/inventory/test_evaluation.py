@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.ansible_reader import client
-from scaler.gateways.inventory.ini_file import IniFile
-from scaler.gateways.inventory.literals import as_text
+from scaler.gateways.inventory.editing.ini_file import IniFile
+from scaler.gateways.inventory.editing.literals import as_text
 from scaler.gateways.local import cloud_inventory
 from scaler.model.redaction import SECRETS
 from tests.messages import naming

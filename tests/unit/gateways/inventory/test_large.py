@@ -9,7 +9,7 @@ import yaml
 
 from scaler.errors import InputError
 from scaler.gateways import inventory
-from scaler.gateways.inventory import folding
+from scaler.gateways.inventory.editing import folding
 from tests.unit.gateways.inventory.files import VARIABLES, write
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from scaler.gateways.inventory.ini_file import IniFile
+from scaler.gateways.inventory.editing.ini_file import IniFile
 from tests.unit.gateways.inventory.files import Written
 
 if TYPE_CHECKING:

@@ -66,23 +66,14 @@ def test_a_host_with_another_role_keeps_it_and_its_variables(tmp_path: Path) -> 
     assert "standby" not in text(tmp_path)
 
 
-def test_a_host_of_an_inner_group_is_refused_and_the_file_is_left(tmp_path: Path) -> None:
-    fakes = leaving(tmp_path, "n1")
-    inner = INVENTORY.replace("workers:", "rack1:") + "    workers: {children: {rack1: }}\n"
-    written(fakes, tmp_path, inner)
-    with pytest.raises(InputError, match="not written there by its own name"):
-        STEP.apply(fakes.context, fakes.hosts)
-    assert text(tmp_path) == inner
-
-
 def test_an_unwritable_inventory_is_refused_before_anything_changes(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     steps = (StepSpec(step="nodes_drained", hosts=("n1",)), StepSpec(step="inventory_pruned", hosts=("n1",)))
     plan = fakes.context.plan.model_copy(update={"steps": steps})
     check_removals(plan, fakes.context.cluster)
     assert text(tmp_path) == INVENTORY
-    written(fakes, tmp_path, INVENTORY.replace("workers:", "rack1:") + "    workers: {children: {rack1: }}\n")
-    with pytest.raises(InputError, match="not written there by its own name"):
+    written(fakes, tmp_path, "plugin: constructed\n")
+    with pytest.raises(InputError, match="which scaler cannot edit"):
         check_removals(plan, fakes.context.cluster)
 
 
@@ -108,7 +99,7 @@ def test_a_file_that_was_edited_during_the_run_is_left_as_it_is(tmp_path: Path) 
 def test_a_master_leaves_all_its_groups(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     more = "    etcd:\n      hosts:\n        m1: {}\n        n1: {}\n"
-    written(fakes, tmp_path, INVENTORY.replace("    workers:", more + "    workers:"))
+    written(fakes, tmp_path, INVENTORY.replace("    workers:", f"        n1:\n{more}    workers:"))
     cluster = fakes.context.cluster
     masters = (*cluster.masters, *fakes.hosts)
     fakes.context.cluster = cluster.model_copy(update={"masters": masters, "etcd": masters})

@@ -42,7 +42,7 @@ def written(directory: Path, fakes: Fakes, text: str = TEXT) -> Fakes:
 
 
 def test_a_host_moves_from_standby_to_the_workers_with_its_variables_and_comments(tmp_path: Path) -> None:
-    fakes = written(tmp_path, Fakes(tmp_path, hosts("n1")))
+    fakes = written(tmp_path, Fakes(tmp_path, hosts("n1"), standby=hosts("n1")))
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     text = (tmp_path / "hosts.yml").read_text()
     assert text.startswith("# The cluster prod.\n")
@@ -58,9 +58,8 @@ def test_an_unwritable_inventory_is_refused_before_anything_changes(tmp_path: Pa
     fakes = written(tmp_path, Fakes(tmp_path, hosts("n1"), "kubelet_joined", "inventory_written", standby=hosts("n1")))
     check_additions(fakes.context.plan, fakes.context.cluster)
     assert (tmp_path / "hosts.yml").read_text() == TEXT
-    inner = TEXT.replace("standby:", "rack1:") + "    standby: {children: {rack1: }}\n"
-    written(tmp_path, fakes, inner)
-    with pytest.raises(InputError, match=r"hosts\.yml:10: n1 .*'standby'"):
+    written(tmp_path, fakes, "plugin: constructed\n")
+    with pytest.raises(InputError, match="which scaler cannot edit"):
         check_additions(fakes.context.plan, fakes.context.cluster)
 
 
@@ -89,6 +88,6 @@ def test_a_file_that_was_edited_during_the_run_is_left_as_it_is(tmp_path: Path) 
 
 def test_a_host_that_is_among_the_workers_already_is_not_written_twice(tmp_path: Path) -> None:
     text = TEXT.replace("    standby:", "    workers:")
-    fakes = written(tmp_path, Fakes(tmp_path, hosts("n1", "n2")), text)
+    fakes = written(tmp_path, Fakes(tmp_path, hosts("n1", "n2"), workers=hosts("n1", "n2")), text)
     STEP.apply(fakes.context, fakes.hosts)
     assert (tmp_path / "hosts.yml").read_text() == text

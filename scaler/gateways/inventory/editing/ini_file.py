@@ -12,13 +12,13 @@ from functools import lru_cache
 from itertools import accumulate, groupby
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from scaler.gateways.inventory.editing.yaml_file import YamlEntry
 from scaler.gateways.inventory.ranges import expand, without
-from scaler.gateways.inventory.yaml_file import YamlEntry
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
 
-    from scaler.gateways.inventory.yaml_file import Place
+    from scaler.gateways.inventory.editing.yaml_file import Place
 
 _HEADER = re.compile(r"\s*\[([^\]:\s]+)(?::(\w+))?\]\s*(?:[#;].*)?")
 _UNQUOTED = re.compile(r"[\w.:,=/@~\[\] \t\r\n-]*")

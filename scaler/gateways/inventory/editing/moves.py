@@ -9,9 +9,9 @@ from yaml import YAMLError
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import groups
-from scaler.gateways.inventory.edits import Edit, UnsafeEditError
+from scaler.gateways.inventory.editing.edits import Edit, UnsafeEditError
+from scaler.gateways.inventory.editing.literals import as_text
 from scaler.gateways.inventory.groups import GROUPS, STANDBY_FROM
-from scaler.gateways.inventory.literals import as_text
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -135,8 +135,8 @@ def _editing(cluster: Cluster, names: Collection[str], hint: str) -> Iterator[Ed
     try:
         edit = Edit(cluster.hosts_file, names, [cluster.group_name(group) for group in GROUPS])
         if not edit.files:
-            path, kind = next(iter(edit.others.items()))
-            raise CannotEditError(f"{path} is {kind.value}, which scaler cannot edit", hint=hint)
+            kinds = " and ".join(sorted({kind.value for kind in edit.others.values()})) or "missing"
+            raise CannotEditError(f"{cluster.hosts_file} is {kinds}, which scaler cannot edit", hint=hint)
         yield edit
     except (YAMLError, UnsafeEditError) as e:
         problem = "cannot be changed without changing other hosts or groups; it is left as it is"

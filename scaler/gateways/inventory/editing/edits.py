@@ -5,17 +5,17 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.inventory.folding import Folded
-from scaler.gateways.inventory.ini_file import IniFile
+from scaler.gateways.inventory.editing.folding import Folded
+from scaler.gateways.inventory.editing.ini_file import IniFile
+from scaler.gateways.inventory.editing.yaml_file import YamlFile
 from scaler.gateways.inventory.sources import SourceKind, files_of, kind_of
-from scaler.gateways.inventory.yaml_file import YamlFile
 from scaler.plan.standby import natural_key
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
     from pathlib import Path
 
-    from scaler.gateways.inventory.yaml_file import Place
+    from scaler.gateways.inventory.editing.yaml_file import Place
 
 File = YamlFile | IniFile
 _PARSERS: dict[SourceKind, type[File]] = {SourceKind.YAML: YamlFile, SourceKind.INI: IniFile}
@@ -65,6 +65,7 @@ class Edit:
 
         It stays in its file, so that no interruption can leave it in two groups or in none.
         """
+        wanted = self.groups_of(name).difference(leaving) | {target}
         homes = [file for file in self.files.values() if not file.groups_of(name).isdisjoint(leaving)]
         for file in homes:
             file.split(name, {*leaving, target})
@@ -78,6 +79,8 @@ class Edit:
                 entry, place = file.take(kept, name), place_of(file, target, self._own_groups)
                 file.put(place, entry, _index_in(file.keys(place), name) if by_name else None)
         self.add(name, target)
+        if self.groups_of(name) != wanted:
+            raise UnsafeEditError
 
     def add(self, name: str, group: str) -> None:
         """Write a host into ``group``, unless it is there: in the file that has the host, or else that group."""

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from scaler.errors import InputError
+from scaler.gateways.inventory.editing.yaml_file import pairs
 from scaler.gateways.inventory.sources import Sources
-from scaler.gateways.inventory.yaml_file import pairs
 from scaler.gateways.local import text
 from scaler.model.component_versions import VARIABLES
 

@@ -13,8 +13,8 @@ from scaler.plan.standby import natural_key
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
-    from scaler.gateways.inventory.ini_file import IniFile
-    from scaler.gateways.inventory.yaml_file import YamlFile
+    from scaler.gateways.inventory.editing.ini_file import IniFile
+    from scaler.gateways.inventory.editing.yaml_file import YamlFile
 
 
 class Folded:
