@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: GPL-3.0-or-later
 """Place all files of a host by one task: render here, send only what is not there yet, apply as a whole.
 
 Round trips: one where nothing big is missing or it was sent ahead, three otherwise (ask, send one archive, apply); and

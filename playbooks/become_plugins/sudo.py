@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: GPL-3.0-or-later
 """Ansible's become plugin for sudo, extended by the prompt and the messages of sudo-rs.
 
 It has the same name, so it also applies to inventories with ``ansible_become_method: sudo``.

@@ -32,7 +32,7 @@ ANSWERS = {r"own keys\? \[y/N\]": "y", r"Do this\? \[y/N\]": "y"}
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
-    with started(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), ["--workers=2"], ["--workers=3"]) as found:
+    with started(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), ["--workers=3"], []) as found:
         for name, host in found.hosts.items():
             found.shell(name, "useradd -m deploy; cp -r /root/.ssh /home/deploy/; chown -R deploy /home/deploy")
             found.shell(name, "echo 'deploy ALL=(ALL) ALL' > /etc/sudoers.d/deploy")

@@ -157,7 +157,7 @@ def test_no_check_is_explained_that_does_not_exist() -> None:
 
 @pytest.mark.parametrize("name", sorted(find_modules("scaler.drivers.cni", "DRIVER")))
 def test_every_cni_driver_has_its_heading(name: str) -> None:
-    assert f"`{name}`" in _sections("cni.md")
+    assert f"`{name}`" in _sections("inventory.md")
 
 
 @pytest.mark.parametrize("name", sorted(find_modules("scaler.drivers.lb", "DRIVER")))

@@ -1,16 +1,15 @@
 ---
 # All variables of a cluster. Those without a default are set. All others are commented out and show their default.
 #
-# Variables of the whole cluster, like versions and networks, are refused if they differ between hosts. These may differ
-# by host or group:
+# Variables of the whole cluster, like versions and networks, are refused if they differ between hosts, or if only
+# some of the hosts that they concern have them. These may differ by host or group:
 # * those below "How hosts are reached";
 # * those below "Hosts and components", except kube_apiserver_files, etcd_files, kube_apiserver_cert_sans,
 #   etcd_cert_sans, control_plane_may_differ, kube_proxy_mode and kube_proxy_ipvs_scheduler;
 # * bird_dir, cni_bin_dir, cni_reflector, containerd_restrict_oom_score_adj, images_ctr, kubernetes_arch,
 #   pod_routes_python and prefetch_packages.
 #
-# Values are data: a Jinja expression ({{ … }}) is refused, except for a password in registries. Put !unsafe before
-# a value whose braces are meant literally.
+# Ansible evaluates the values, as for a playbook. Put !unsafe before a value whose braces are meant literally.
 # A relative path starts at the inventory's directory (the one with hosts.yml).
 
 # ---- The cluster -----------------------------------------------------------------------------------------------------
@@ -169,7 +168,7 @@ cluster_dns: 10.96.0.10
 
 # How pods reach each other. routed: the bridge plugin and a route for each other node, for hosts on one link. calico,
 # cilium, flannel: the cluster has that network, and scaler reads its configuration from the cluster. none: another
-# network, which installs itself on new nodes. docs/reference/cni.md explains each.
+# network, which installs itself on new nodes. docs/reference/inventory.md explains each.
 # cni: routed
 
 # Files with the network's objects, as its project publishes them: scaler init applies them as soon as the API answers.
@@ -333,6 +332,10 @@ runc_version: "1.4.5"
 # The host's IPv6 address in a dual-stack cluster. Per host in hosts.yml. By default scaler chooses one of the interface
 # that has node_ip. Needed if you run ansible-playbook by hand.
 # node_ip6: 2001:db8::21
+
+# Labels and taints of the host's Node, on top of those of its pool. scaler add-node --label and --taint write them.
+# node_labels: {}
+# node_taints: []
 
 # User that logs in, also like jane.doe, jane@corp.example or 'CORP\jane'. Any other than root needs sudo without
 # requiretty, and without a password unless ansible_become_password is set.

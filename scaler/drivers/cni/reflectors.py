@@ -32,6 +32,6 @@ def mesh_warning(count: int) -> tuple[Finding, ...]:
     if count <= MESH_LIMIT:
         return ()
     sessions = count * (count - 1) // 2
-    page = assets.page("reference/cni.md")
+    page = assets.page("reference/inventory.md")
     message = f"{count} nodes in a full mesh keep {sessions} BGP sessions"
     return (Finding.action("bgp-mesh-too-large", message, fix=f"see {page} for route reflectors"),)

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: GPL-3.0-or-later
 """The process that loads Ansible once, and forks an ``ansible-playbook`` for each connection of a ``fork_client``.
 
 Its argument is the descriptor of the listening socket. Its standard input is a pipe from scaler: when scaler ends, for

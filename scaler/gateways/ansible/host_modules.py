@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: GPL-3.0-or-later
 """Run the modules in ``playbooks/library`` with the Python that a host has, from 3.6 on.
 
 Ansible wraps a module in code that needs a newer Python. So an action plugin validates the arguments here, and sends

@@ -29,7 +29,7 @@ def read_bytes(path: Path) -> bytes:
 
 def over_limit(where: Path | str, problem: str) -> InputError:
     """Return the error for input that exceeds a limit."""
-    return InputError(f"{where}: {problem}", hint=f"{assets.page('reference/limits.md')} has the limits")
+    return InputError(f"{where}: {problem}", hint=f"{assets.page('reference/inventory.md')} has the limits")
 
 
 def read(path: Path) -> str:

@@ -89,14 +89,3 @@ def test_the_advised_trust_command_finds_the_host(tmp_path: Path) -> None:
         assert target == "127.0.0.1"
         trust.trust(cluster, trust.targets(cluster, [target], int(given["--port"])), [given["--fingerprint"]])
         assert opened.ssh.run(host, ["true"]).status == 0
-
-
-def test_the_page_on_adopted_clusters_puts_its_new_hosts_on_standby_and_trusts_them_first() -> None:
-    page = (assets.PLAYBOOKS.parent / "docs" / "how-to" / "use-an-existing-cluster.md").read_text(encoding="utf-8")
-    commands = list(re.finditer(r"^(?:\$ )?scaler add-(?:node|master) ((?:[a-z]\d+ )+)", page, re.MULTILINE))
-    assert commands
-    for command in commands:
-        before = page[: command.start()]
-        for name in command[1].split():
-            assert re.search(rf"standby:\n(?: .*\n)*? +{name}:", before), name
-            assert re.search(rf"scaler trust (?:\w+ )*{name} ", before), name

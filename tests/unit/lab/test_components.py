@@ -154,7 +154,7 @@ def test_a_full_store_is_left_alone(tmp_path: Path) -> None:
 
 
 def test_the_reference_names_the_versions_that_a_lab_takes() -> None:
-    text = (Path(__file__).parents[3] / "docs" / "reference" / "systems.md").read_text()
+    text = (Path(__file__).parents[3] / "docs" / "reference" / "inventory.md").read_text()
     rows = re.findall(r"^\| (\d[\d.]+) \| (.*) \|$", text, re.MULTILINE)
     assert [release(kubernetes) for kubernetes, _ in rows] == ["1.37", "1.34", "1.30", "1.20"]
     for kubernetes, others in rows:

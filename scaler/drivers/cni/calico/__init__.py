@@ -374,7 +374,7 @@ def _reflector_violations(network: Calico) -> Iterator[Finding]:
             "reflector-unused",
             "cni_reflector is true while Calico's full mesh is on",
             fix="create BGPPeers for reflectors and switch nodeToNodeMeshEnabled off first "
-            f"({assets.page('reference/cni.md')})",
+            f"({assets.page('reference/inventory.md')})",
         )
     elif network.datastore != "kubernetes":
         yield Finding.unmet(
