@@ -109,7 +109,8 @@ def adopt(
         layout, warnings = _layout(team, inventory.read(partial), resolved)
         shutil.rmtree(partial / "group_vars")
         (partial / places.HOSTS_FILE).unlink()
-        variables = [*map(_in_own_directory, service.variables_to_write(found)), *_paths(), *layout]
+        found = found._replace(variables=(*map(_in_place, found.variables), *layout))
+        variables = [*service.variables_to_write(found), *_paths()]
         write_atomically(partial / places.OWN_FILE, files.variables_file(variables, found.refused).encode())
     progress("checking the inventory")
     try:
@@ -121,7 +122,7 @@ def adopt(
         raise
     if not is_hidden:
         disk.move(own / places.OWN_FILE, directory / places.OWN_FILE)
-    found = found._replace(variables=(*found.variables, *layout), warnings=(*found.warnings, *warnings))
+    found = found._replace(warnings=(*found.warnings, *warnings))
     return service.with_obstacles(found._replace(directory=directory), cluster, login, progress)
 
 
@@ -212,9 +213,13 @@ def _layout(team: TeamInventory, running: Cluster, resolved: Mapping[str, str]) 
     return variables, []
 
 
-def _in_own_directory(variable: Variable) -> Variable:
-    is_path = variable.name == "worker_model"
-    return variable.model_copy(update={"value": f"{places.OWN_DIRECTORY}/{variable.value}"}) if is_path else variable
+def _in_place(variable: Variable) -> Variable:
+    """Return a variable of a new inventory as it is beside a team's."""
+    changes: dict[str, dict[str, str]] = {
+        "cluster_name": {"source": "the inventory's path, or --name"},
+        "worker_model": {"value": f"{places.OWN_DIRECTORY}/{variable.value}"},
+    }
+    return variable.model_copy(update=changes.get(variable.name))
 
 
 def _paths() -> Iterator[Variable]:

@@ -123,7 +123,8 @@ def may_leave(session: Session, names: Sequence[str], state: ClusterState, lost:
     driver, found = cni.driver_for(session.cluster.settings.cni), read_pod_network(session, lost)
     if why := driver.may_leave(found, names, state.nodes):
         raise GuardError(
-            why, hint=f"see {assets.page('reference/inventory.md')} for what the remaining nodes need; nothing was changed"
+            why,
+            hint=f"see {assets.page('reference/inventory.md')} for what the remaining nodes need; nothing was changed",
         )
     return found
 

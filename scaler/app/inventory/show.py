@@ -50,6 +50,8 @@ def _host(host: Host) -> dict[str, Any]:
         "arch": host.arch,
         "pool": host.pool,
         "failure_domain": host.failure_domain,
+        "node_labels": host.node_labels,
+        "node_taints": [taint.text for taint in host.node_taints],
         "variables": without_secrets(host.variables),
         **({"power": without_secrets(host.power.model_dump(mode="json"))} if host.power else {}),
     }

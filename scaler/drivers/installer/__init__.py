@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers.installer.tools import Kubeadm, Kubeasz, Kubespray
+from scaler.model.names import is_address
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -39,7 +40,9 @@ def is_shared(cluster: Cluster, installer: ClusterTool) -> bool:
     """Return whether scaler runs directly on the inventory of ``installer``."""
     if path := cluster.settings.installer_inventory:
         return path.resolve() == cluster.hosts_file.resolve()
-    return cluster.group_name("masters") in installer.groups.get("masters", ())
+    master = cluster.masters[0]
+    has_its_names = is_address(master.listed_as or master.name) or not installer.lists_hosts_by_address
+    return has_its_names and cluster.group_name("masters") in installer.groups.get("masters", ())
 
 
 def path_of(cluster: Cluster, installer: ClusterTool) -> Path | None:

@@ -49,6 +49,7 @@ class ClusterTool:
     cluster_groups: tuple[str, ...] = ()
     # The variables with the name of a host's Node, and with its address in the cluster.
     name_variable = ""
+    lists_hosts_by_address = False
     address_variables: tuple[str, ...] = ()
     # Where its inventory usually is, and what does harm while that is out of date.
     usual_location = ""

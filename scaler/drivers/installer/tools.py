@@ -41,6 +41,7 @@ class Kubeasz(ClusterTool):
     )
     own_groups = frozenset({"kube_master", "ex_lb", "ex-lb"})
     name_variable = "k8s_nodename"
+    lists_hosts_by_address = True
     usual_location = "the cluster's file 'hosts' below /etc/kubeasz/clusters"
     commands = "ezctl or kubeasz's playbooks"
     upgrade_command = "ezctl upgrade CLUSTER"

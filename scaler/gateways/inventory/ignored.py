@@ -35,15 +35,18 @@ def hosts(inventory: Mapping[str, Any], addresses: Mapping[str, str], used: Coll
 
 
 def warnings(
-    inventory: Mapping[str, Any], names: Mapping[str, str], inside: Mapping[str, Sequence[str]]
+    inventory: Mapping[str, Any], names: Mapping[str, str], inside: Mapping[str, Sequence[str]], *, is_mapped: bool
 ) -> Iterator[Finding]:
     """Yield a warning for each group with hosts that are in no known group, or that seem meant for an empty one.
 
-    ``names`` and ``inside`` have the name in the inventory and the hosts of each known group.
+    ``names`` and ``inside`` have the name in the inventory and the hosts of each known group. In a team's inventory
+    that ``is_mapped`` to the cluster, other groups are no mistake.
     """
     known = {name for members in inside.values() for name in members}
     for group, members in groups.with_hosts(inventory).items():
         meant = groups.near(group)
+        if is_mapped and not meant:
+            continue
         if lost := [name for name in members if name not in known]:
             where = "in no group" if group in {"all", "ungrouped"} else f"in the unknown group '{group}'"
             advice = f"did you mean '{names[meant]}'?" if meant else f"scaler uses {', '.join(names.values())}"

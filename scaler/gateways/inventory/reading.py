@@ -115,7 +115,7 @@ def _inspect(found: RawInventory) -> Inspected:
     built, wrong = _build_hosts(found, by_host, as_workers)
     members = {group: tuple(built[name] for name in names if name in built) for group, names in found.members.items()}
     warnings = [
-        *ignored.warnings(output, found.group_names, found.members),
+        *ignored.warnings(output, found.group_names, found.members, is_mapped=bool(files.layout.file)),
         *ignored.become_warnings(by_host),
         *chosen.warnings,
         *files.warnings,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from typing import TYPE_CHECKING, Any
 
@@ -10,7 +9,6 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from scaler import assets
 from scaler.app import session as sessions
 from scaler.app import trust
 from scaler.app.workers import add as add_node
