@@ -60,7 +60,7 @@ def _of_hosts(hosts: Mapping[str, Mapping[str, Any]]) -> Iterator[list[str]]:
     """Yield the variables of components; one that is not the same on all hosts has their names."""
     mixed = len({host["arch"] for host in hosts.values()}) > 1
     own = {
-        name: host["variables"] | ({"kubernetes_arch": host["arch"]} if mixed else {}) for name, host in hosts.items()
+        name: _variables(host) | ({"kubernetes_arch": host["arch"]} if mixed else {}) for name, host in hosts.items()
     }
     for name in {name: None for variables in own.values() for name in variables}:
         values = dict[str, list[str]]()
@@ -73,3 +73,8 @@ def _of_hosts(hosts: Mapping[str, Mapping[str, Any]]) -> Iterator[list[str]]:
 
 def _text(value: object) -> str:
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+
+
+def _variables(host: Mapping[str, Any]) -> dict[str, Any]:
+    marks = {name: host[name] for name in ("node_labels", "node_taints") if host[name]}
+    return {**host["variables"], **marks}
