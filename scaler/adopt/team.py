@@ -6,6 +6,7 @@ import re
 import shutil
 from collections import Counter
 from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.adopt import files, hosts, installer, service, team_groups
@@ -16,6 +17,7 @@ from scaler.gateways import inventory
 from scaler.gateways.ansible_reader.client import READERS, VaultError
 from scaler.gateways.inventory import groups
 from scaler.gateways.inventory.selection import PATHS
+from scaler.gateways.inventory.sources import files_of
 from scaler.gateways.local import cloud_variables, git_ignore, places
 from scaler.gateways.local.files import new_directory, write_atomically
 from scaler.gateways.parallel import run_each
@@ -28,7 +30,6 @@ from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
-    from pathlib import Path
 
     from scaler.adopt.hosts import Accept, Login
     from scaler.adopt.service import Adopted, Choices
@@ -65,18 +66,31 @@ class TeamInventory(NamedTuple):
 
 def find(name: str, login: Mapping[str, Any]) -> TeamInventory | None:
     """Return the inventory ``name``, if it exists and is a team's that scaler cannot use yet."""
-    try:
-        place = places.find(name)
-    except InputError:
+    place = _place_of(name)
+    if place is None or (place.is_dir() and (places.own_file(place).exists() or cloud_variables.is_managed(place))):
         return None
-    if place.is_dir() and (places.own_file(place).exists() or cloud_variables.is_managed(place)):
-        return None
+    is_whole = place.is_dir() and (_is_configured(place) or not places.inventory_files(place))
+    options = inventory.ReadOptions(login=login, whole_directory=is_whole)
     try:
-        found = inventory.inspect(place, inventory.ReadOptions(every_host=True, login=login))
+        found = inventory.inspect(place, options._replace(every_host=True))
     except VaultError:
         # Hosts outside the cluster may have another password.
-        found = inventory.inspect(place, inventory.ReadOptions(login=login))
+        found = inventory.inspect(place, options)
     return TeamInventory(found, login) if found.missing else None
+
+
+def _place_of(name: str) -> Path | None:
+    with suppress(InputError):
+        return places.find(name)
+    # A directory of several files needs no group_vars.
+    return Path(name).resolve() if "/" in name and Path(name).is_dir() and files_of(Path(name)) else None
+
+
+def _is_configured(directory: Path) -> bool:
+    """Return whether ansible.cfg makes the team's playbooks read every file in ``directory`` as an inventory."""
+    READERS.directory = places.project_directory(directory)
+    configured = READERS.read(directory, lambda reader: reader.request("configured_inventories"))
+    return directory.resolve() in (Path(each).resolve() for each in configured)
 
 
 def adopt(
@@ -99,7 +113,7 @@ def adopt(
     resolved = _resolve(team.by_name)
     login = _with_logins(login, team, master, resolved)
     choices = choices._replace(listed_balancers=tuple(_balancers(team)))
-    is_hidden = _is_read_as_directory(team.found.path)
+    is_hidden = team.found.path == directory or _is_configured(directory)
     with new_directory(own) as partial:
         git_ignore.ignore(partial, git_ignore.USUAL_CREDENTIALS)
         at = master.node_ip if master.connection.jump or master.connection.way else None
@@ -170,14 +184,6 @@ def _balancers(team: TeamInventory) -> Iterator[NamedBalancer]:
     for group in team_groups.balancer_groups(listing):
         for host in filter(None, map(team.by_name.get, groups.members(listing, group))):
             yield NamedBalancer(host.connection.address, host.node_ip or "", group)
-
-
-def _is_read_as_directory(path: Path) -> bool:
-    """Return whether the team's own playbooks would take a visible scaler.yml for an inventory."""
-    configured = READERS.read(path, lambda reader: reader.request("configured_inventories"))
-    with suppress(OSError):
-        return path.is_dir() or any(path.parent.samefile(each) for each in configured)
-    return False
 
 
 def _layout(team: TeamInventory, running: Cluster, resolved: Mapping[str, str]) -> tuple[list[Variable], list[Finding]]:

@@ -13,6 +13,7 @@ from ruamel.yaml import YAML
 
 from scaler import assets
 from scaler.gateways import inventory
+from scaler.gateways.inventory import hosts
 from scaler.model.inventory import Connection, Settings
 
 if TYPE_CHECKING:
@@ -77,8 +78,8 @@ def test_the_example_is_an_inventory() -> None:
 def test_the_example_reads_with_every_variable_set(tmp_path: Path) -> None:
     whole = tmp_path / "whole"
     shutil.copytree(EXAMPLE, whole)
-    # No two hosts can have the same node_ip.
-    everything = re.sub(r"^# (?!node_ip6?:)([a-z0-9_]+: .+)$", r"\1", TEXT, flags=re.MULTILINE)
+    # No two hosts can have the same name or address.
+    everything = re.sub(r"^# (?!node_ip6?:|node_name:)([a-z0-9_]+: .+)$", r"\1", TEXT, flags=re.MULTILINE)
     (whole / "group_vars" / "all.yml").write_text(everything, encoding="utf-8")
     cluster = inventory.read(whole)
     assert cluster.settings.master_is_worker is False
@@ -98,7 +99,7 @@ def test_every_connection_variable_is_explained() -> None:
 
 def test_no_variable_is_explained_that_does_not_exist() -> None:
     by_hand = {"ansible_ssh_common_args", "ansible_become"}
-    known = set(Settings.model_fields) | _role_options() | set(CONNECTION.values()) | WAY | by_hand
+    known = set(Settings.model_fields) | _role_options() | set(CONNECTION.values()) | WAY | by_hand | hosts.MARKS
     assert set(SET) | set(COMMENTED) <= known
 
 

@@ -326,6 +326,9 @@ runc_version: "1.4.5"
 
 # ---- How hosts are reached: per cluster here, or per host in hosts.yml ------------------------------------------------
 
+# Name of the host's Node, if it is not its name in the inventory. Per host in hosts.yml.
+# node_name: w1
+
 # The host's address in the cluster, if it is not the one for SSH. Per host in hosts.yml; kubespray's ip counts too.
 # node_ip: 192.0.2.21
 
@@ -492,9 +495,6 @@ runc_version: "1.4.5"
 
 # ---- What scaler sets for each host itself ---------------------------------------------------------------------------
 # Only if you run ansible-playbook by hand. Leave them out of an inventory: a value here would apply to every host.
-
-# Name of the Node. By default the host's inventory name.
-# node_name: w1
 
 # The Node's pod CIDR, or its pair. Empty leaves the CNI configuration that is on the host.
 # node_pod_cidr: ""

@@ -10,7 +10,7 @@ from contextlib import suppress
 from datetime import date
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ansible.errors import AnsibleError, AnsibleTemplateSyntaxError, AnsibleUndefinedVariable, AnsibleValueOmittedError
+from ansible.errors import AnsibleError, AnsibleUndefinedVariable, AnsibleValueOmittedError
 from ansible.parsing.vault import EncryptedString
 from ansible.template import Templar
 
@@ -110,7 +110,7 @@ class Evaluator:
             READS.extend(self._templar.available_variables.items())
         sources = list(self._files.secrets_in([text, *(written for _, written in READS[first:])]))
         is_secret = bool(sources) or len(self._files.decrypted) > file_count
-        if isinstance(error, AnsibleTemplateSyntaxError) and _is_other_text(text):
+        if error and _is_other_text(text):
             value = str(text)
         elif error:
             return self._after_error(path, text, error, sources, is_secret=is_secret)
@@ -128,9 +128,9 @@ class Evaluator:
                 self._decrypted(path, source)
         if self._files.skipped:
             return PLACEHOLDER
-        # Filters and lookups quote their arguments.
-        is_hidden = is_secret and not isinstance(error, AnsibleUndefinedVariable)
-        reason = "the reason is not shown, since it may have a secret" if is_hidden else self._files.describe(error)
+        # Filters and lookups quote their arguments, and an undefined name may be a part of a password with braces.
+        is_hidden = any(templates_in(sources)) or (is_secret and not isinstance(error, AnsibleUndefinedVariable))
+        reason = "the reason may quote a secret" if is_hidden else self._files.describe(error)
         for plain in _readable(sources):
             reason = reason.replace(f"'{plain}'", "'***'")
         raise _EvaluationError(f"{_where(path, text)} cannot be evaluated: {reason}")
@@ -150,7 +150,7 @@ def _where(path: str, text: str) -> str:
 
 
 def _is_other_text(text: str) -> bool:
-    """Return whether ``text``, which is no valid Jinja, was not meant as Jinja either."""
+    """Return whether ``text``, which Ansible cannot evaluate, was not meant as Jinja."""
     return bool(_GO_TEMPLATE.search(text)) or not _JINJA.search(text)
 
 

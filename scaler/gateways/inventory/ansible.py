@@ -28,13 +28,14 @@ class ReadOptions(NamedTuple):
 
     ``texts`` replace the content of files. With ``only``, no other workers and hosts on standby are evaluated.
     ``without_vault`` skips what no password decrypts. ``every_host`` makes all hosts count as workers. ``login``
-    has variables for the hosts that lack them.
+    has variables for the hosts that lack them. With ``whole_directory``, no file of a directory is preferred.
     """
 
     texts: Mapping[Path, str] | None = None
     only: Collection[str] | None = None
     without_vault: bool = False
     every_host: bool = False
+    whole_directory: bool = False
     login: Mapping[str, Any] | None = None
 
 

@@ -48,12 +48,15 @@ def complete(found: RawInventory) -> tuple[Variables, Variables]:
 
 
 def _as_other_playbooks_mean_it(values: dict[str, Any], *, has_pools: bool) -> dict[str, Any]:
-    """Return ``values`` without what only a team's own playbooks can mean, and with labels as kubespray writes them."""
+    """Return ``values`` without what only a team's own playbooks can mean, and with labels as they would set them."""
     # The playbooks run on that host; scaler logs in to it like to any other.
     if values.get("ansible_connection") in {"local", "ansible.builtin.local"}:
         del values["ansible_connection"]
     if not has_pools:
         values.pop("pool", None)
-    if isinstance(labels := values.get("node_labels"), dict):
+    labels = values.get("node_labels")
+    if isinstance(labels, list):
+        labels = dict(str(label).partition("=")[::2] for label in labels)
+    if isinstance(labels, dict):
         values["node_labels"] = {key: "" if value is None else str(value) for key, value in labels.items()}
     return values

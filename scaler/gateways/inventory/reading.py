@@ -92,12 +92,17 @@ def read(place: Path) -> Cluster:
 
 def inspect(place: Path, options: ReadOptions | None = None) -> Inspected:
     """Read as much as possible of the inventory ``place``; raises InputError if not even its hosts can be read."""
-    path, options = inventory_of(place), options or ReadOptions()
+    options = options or ReadOptions()
+    path = place if options.whole_directory else inventory_of(place)
     try:
         files = sources.Sources(path, path if path.is_dir() else path.parent, options.texts)
         files.must_own_its_file()
         found = _inspect(ansible.read(files, options))
-        others = [sources.ignored_file(other, f"scaler reads only {path.name}") for other in passed_over(place)]
+        others = [
+            sources.ignored_file(other, f"scaler reads only {path.name}")
+            for other in passed_over(place)
+            if path != place
+        ]
         return found._replace(warnings=[*others, *found.warnings])
     except OSError as e:
         raise InputError(f"{e.filename or path}: {e.strerror}") from e

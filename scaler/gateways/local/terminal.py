@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import getpass
 import os
 import termios
@@ -39,6 +40,9 @@ def takes_answers() -> bool:
 
 def ask_password(prompt: str) -> str:
     """Return a password that the operator types; empty if there is none."""
+    with suppress(termios.error):
+        # After Ctrl-C, a thread that prompts ends without turning the echo on again.
+        atexit.register(_restore, termios.tcgetattr(STDERR))
     with lend(), suppress(EOFError):
         return getpass.getpass(f"{prompt}: ")
     return ""

@@ -226,9 +226,12 @@ def test_a_teams_inventory_gets_only_scalers_own_files(site: Site, tmp_path: Pat
 def test_scaler_yml_is_hidden_where_ansible_reads_the_directory(site: Site, tmp_path: Path) -> None:
     team_inventory(site, tmp_path / "team")
     directory = tmp_path / "team/berlin"
+    (directory / "production").rename(directory / "hosts.ini")
+    with (tmp_path / "team/ansible.cfg").open("a") as file:
+        file.write("inventory = berlin\n")
     assert adopt_in_place("first", "--directory", str(directory), "--name", "prod").get("error") is None
     assert not (directory / "scaler.yml").exists()
-    assert inventory.read(directory).name == "prod"
+    assert (inventory.read(directory).name, inventory.read(directory).hosts_file) == ("prod", directory)
 
 
 def test_an_inventory_without_a_master_of_the_cluster_gets_no_file(site: Site, tmp_path: Path) -> None:

@@ -158,6 +158,14 @@ def test_an_error_does_not_quote_a_secret(tmp_path: Path, monkeypatch: pytest.Mo
     assert SECRET not in message
 
 
+def test_a_password_with_braces_in_the_vault_is_not_quoted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    give_password(tmp_path, monkeypatch)
+    vault = {"group_vars/all/vault.yml": encrypt(f"vault_a: 'a{{{{{SECRET}}}}}'")}
+    message = refusal(tmp_path, "ansible_password: '{{ vault_a }}'", **vault)
+    assert message == naming("ansible_password cannot be evaluated", "!unsafe")
+    assert SECRET not in message
+
+
 def test_no_decrypted_value_is_left_on_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     give_password(tmp_path, monkeypatch)
     for name in ("HOME", "TMPDIR", "SCALER_CACHE_DIR", "SCALER_STATE_DIR"):
