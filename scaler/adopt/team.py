@@ -15,8 +15,8 @@ from scaler.adopt.model import Variable
 from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.ansible_reader.client import READERS, VaultError
-from scaler.gateways.inventory import groups
-from scaler.gateways.inventory.selection import PATHS
+from scaler.gateways.inventory import groups, selection
+from scaler.gateways.inventory.hosts import NAMES as HOST_NAMES
 from scaler.gateways.inventory.sources import files_of
 from scaler.gateways.local import cloud_variables, git_ignore, places
 from scaler.gateways.local.files import new_directory, write_atomically
@@ -29,7 +29,7 @@ from scaler.model.names import MAX_NAME, canonical
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from scaler.adopt.hosts import Accept, Login
     from scaler.adopt.service import Adopted, Choices
@@ -41,9 +41,13 @@ _SOURCE = "the inventory"
 
 
 class TeamInventory(NamedTuple):
-    """An inventory that lacks the cluster's variables; ``login`` has those variables that the options set."""
+    """An inventory that lacks the cluster's variables; ``login`` has those variables that the options set.
+
+    It ``is_directory`` if the team's playbooks may read every file beside it as an inventory.
+    """
 
     found: Inspected
+    is_directory: bool
     login: Mapping[str, Any]
 
     @property
@@ -69,14 +73,18 @@ def find(name: str, login: Mapping[str, Any]) -> TeamInventory | None:
     place = _place_of(name)
     if place is None or (place.is_dir() and (places.own_file(place).exists() or cloud_variables.is_managed(place))):
         return None
-    is_whole = place.is_dir() and (_is_configured(place) or not places.inventory_files(place))
+    is_whole = place.is_dir() and (place.resolve() in _configured(place) or not places.inventory_files(place))
     options = inventory.ReadOptions(login=login, whole_directory=is_whole)
     try:
         found = inventory.inspect(place, options._replace(every_host=True))
     except VaultError:
         # Hosts outside the cluster may have another password.
         found = inventory.inspect(place, options)
-    return TeamInventory(found, login) if found.missing else None
+    configured = _configured(found.directory)
+    is_directory = found.directory.resolve() in configured or (
+        place.is_dir() and found.path.resolve() not in configured
+    )
+    return TeamInventory(found, is_directory, login) if found.missing else None
 
 
 def _place_of(name: str) -> Path | None:
@@ -86,11 +94,11 @@ def _place_of(name: str) -> Path | None:
     return Path(name).resolve() if "/" in name and Path(name).is_dir() and files_of(Path(name)) else None
 
 
-def _is_configured(directory: Path) -> bool:
-    """Return whether ansible.cfg makes the team's playbooks read every file in ``directory`` as an inventory."""
+def _configured(directory: Path) -> list[Path]:
+    """Return the inventories that the ansible.cfg for ``directory`` names."""
     READERS.directory = places.project_directory(directory)
     configured = READERS.read(directory, lambda reader: reader.request("configured_inventories"))
-    return directory.resolve() in (Path(each).resolve() for each in configured)
+    return [Path(each).resolve() for each in configured]
 
 
 def adopt(
@@ -113,7 +121,6 @@ def adopt(
     resolved = _resolve(team.by_name)
     login = _with_logins(login, team, master, resolved)
     choices = choices._replace(listed_balancers=tuple(_balancers(team)))
-    is_hidden = team.found.path == directory or _is_configured(directory)
     with new_directory(own) as partial:
         git_ignore.ignore(partial, git_ignore.USUAL_CREDENTIALS)
         at = master.node_ip if master.connection.jump or master.connection.way else None
@@ -134,7 +141,7 @@ def adopt(
     except BaseException:
         shutil.rmtree(own)
         raise
-    if not is_hidden:
+    if not team.is_directory:
         disk.move(own / places.OWN_FILE, directory / places.OWN_FILE)
     found = found._replace(warnings=(*found.warnings, *warnings))
     return service.with_obstacles(found._replace(directory=directory), cluster, login, progress)
@@ -211,12 +218,23 @@ def _layout(team: TeamInventory, running: Cluster, resolved: Mapping[str, str]) 
         "inventory_groups": team_groups.match(team.found.raw.evaluated.groups, team.found.raw.group_names, present),
         "inventory_hosts": {name: lacking for name, lacking in of_hosts.items() if lacking},
         "inventory_login": dict(team.login),
+        "inventory_ignored": sorted(
+            selection.of_cluster().intersection(team.found.raw.selection.places) - {*HOST_NAMES}
+        ),
     }
     variables = [Variable(name=name, value=value, source=_SOURCE) for name, value in values.items() if value]
-    if unlisted := host_list(name for name, listed in listed_as.items() if not listed):
+    return variables, list(_warnings(path, [name for name, listed in listed_as.items() if not listed], values))
+
+
+def _warnings(path: Path, unlisted: Sequence[str], values: Mapping[str, Any]) -> Iterator[Finding]:
+    if unlisted:
         fix = "add each under the workers' group, with its address"
-        return variables, [Finding.action("node-not-listed", f"{path} lacks the Nodes {unlisted}", fix=fix)]
-    return variables, []
+        yield Finding.action("node-not-listed", f"{path} lacks the Nodes {host_list(unlisted)}", fix=fix)
+    if ignored := ", ".join(values["inventory_ignored"]):
+        message = f"{ignored}: scaler has variables with these names, and ignores yours"
+        yield Finding.action(
+            "variable-ignored", message, fix="to use one, delete it from inventory_ignored in scaler.yml"
+        )
 
 
 def _in_place(variable: Variable) -> Variable:
@@ -229,7 +247,7 @@ def _in_place(variable: Variable) -> Variable:
 
 
 def _paths() -> Iterator[Variable]:
-    for name, file in PATHS.items():
+    for name, file in selection.PATHS.items():
         yield Variable(name=name, value=f"{places.OWN_DIRECTORY}/{file}", source="scaler adopt")
 
 

@@ -47,16 +47,21 @@ def match(
             # A stacked etcd and the load balancers on the masters follow the masters' group.
             found[role] = found.get("masters", known["masters"])
         else:
-            found[role] = _outermost(inventory, named or same, members) or sorted(hosts)
+            found[role] = _choose(inventory, named or same, members, role) or sorted(hosts)
     return found
 
 
-def _outermost(inventory: Mapping[str, Any], names: Collection[str], members: Mapping[str, set[str]]) -> str:
-    """Return the one of ``names`` that has the others as child groups; empty if the choice is not clear."""
+def _choose(inventory: Mapping[str, Any], names: Collection[str], members: Mapping[str, set[str]], role: str) -> str:
+    """Return the one of the nested groups ``names`` that new hosts should join; empty if the choice is not clear."""
     fewest = min((len(members[name]) for name in names), default=0)
     smallest = {name for name in names if len(members[name]) == fewest}
-    parents = smallest - {child for name in smallest for child in inventory[name]["children"]}
-    return parents.pop() if len(parents) == 1 else ""
+    if role == "workers":
+        # The team may add further child groups of workers.
+        fitting = smallest - {child for name in smallest for child in inventory[name]["children"]}
+    else:
+        # A new master must be in every group that the others are in.
+        fitting = {name for name in smallest if smallest.isdisjoint(inventory[name]["children"])}
+    return fitting.pop() if len(fitting) == 1 else ""
 
 
 def lacking_variables(running: Host, listed: Host, resolved: str, usual_arch: str) -> dict[str, str]:

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways.silence import is_silent
-from scaler.gateways.ssh import JumpHostError, on_each
+from scaler.gateways.ssh import JumpHostError, SudoError, on_each
 from scaler.model.names import is_address
 from scaler.plan.plan import RecordedIdentity
 from scaler.steps.host_identity import other_owner, read_identity
@@ -219,7 +219,8 @@ def _absent_host_hint(host: Host, node: Node | None, group: str) -> str:
 
 
 def _failed_login_hint(host: Host, error: ScalerError) -> str:
-    return f"{error.hint or 'repair it'}; {_reused_address_hint(host)}"
+    # sudo runs only after the host's key and the login were accepted.
+    return f"{error.hint or 'repair it'}; {_UNCHANGED if isinstance(error, SudoError) else _reused_address_hint(host)}"
 
 
 def _reused_address_hint(host: Host) -> str:

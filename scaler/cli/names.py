@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 _HOSTS = "hosts.yml"
 _VARIABLES = "group_vars/all.yml"
-_JOBS = ("jobs.yaml", "jobs.yml")
+_JOBS = ("jobs.yaml", "jobs.yml", ".scaler/jobs.yaml")
 # The hosts that a command is for; other commands are for all hosts.
 _GROUPS = {
     "add-node": "standby",

@@ -16,6 +16,7 @@ from ruamel.yaml.nodes import ScalarNode
 from scaler import assets
 from scaler.errors import InputError
 from scaler.gateways.local import safe_yaml, text
+from scaler.gateways.local.places import OWN_DIRECTORY
 from scaler.jobs import actions, model, targets
 from scaler.jobs.model import Jobs
 from scaler.model.base import message_of
@@ -50,12 +51,12 @@ _REPLACED_KEYS = {
 
 
 def find(directory: Path) -> Path | None:
-    """Return ``jobs.yaml`` or ``jobs.yml`` of an inventory, or None; raises InputError if it has both."""
-    found = [path for path in (directory / FILE, directory / "jobs.yml") if os.path.lexists(path)]
+    """Return the file of an inventory's jobs, or None; raises InputError if it has several."""
+    paths = [place / name for place in (directory, directory / OWN_DIRECTORY) for name in (FILE, "jobs.yml")]
+    found = [path for path in paths if os.path.lexists(path)]
     if len(found) > 1:
-        raise InputError(
-            f"{directory} has both jobs.yaml and jobs.yml", hint="move all jobs into one, delete the other"
-        )
+        names = " and ".join(str(path.relative_to(directory)) for path in found)
+        raise InputError(f"{directory} has both {names}", hint="move all jobs into one, delete the other")
     return found[0] if found else None
 
 

@@ -44,6 +44,7 @@ def findings(found: Inspected) -> list[Finding]:
 def _host(host: Host) -> dict[str, Any]:
     return {
         **SECRETS.hide_json(host.connection.model_dump(mode="json")),
+        "listed_as": host.listed_as or None,
         "address": host.address,
         "ssh_address": host.connection.address,
         "unresolved": host.unresolved or None,

@@ -37,7 +37,8 @@ def _hosts(data: Mapping[str, Any]) -> Iterator[list[str]]:
     members = {group: set(names) for group, names in data.get("groups", {}).items()}
     for name, host in data.get("hosts", {}).items():
         groups = ", ".join(group for group, names in members.items() if name in names)
-        yield [name, groups, "unknown" if host["unresolved"] else host["address"], _login(host), _place(host)]
+        label = f"{name} ({host['listed_as']})" if host["listed_as"] else name
+        yield [label, groups, "unknown" if host["unresolved"] else host["address"], _login(host), _place(host)]
     for host in data.get("ignored_hosts", ()):
         yield [host["name"], f"{', '.join(host['groups'])} (ignored)", host["address"], "-", "-"]
 

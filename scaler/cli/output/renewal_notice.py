@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from scaler.app.certs import last_seen
 from scaler.gateways.kube import kubeconfig
+from scaler.gateways.local.places import own_file
 from scaler.install.workers import CERTIFICATES_END
 from scaler.model.findings import Finding
 from scaler.pki import bundles
@@ -39,7 +41,7 @@ def earliest_expiry(cluster: Cluster, outcome: Outcome | None) -> datetime | Non
 
 def _has_renewal_job(cluster: Cluster) -> bool:
     """Return whether a job of the cluster renews its certificates."""
-    if not any(cluster.directory.glob("jobs.y*ml")):
+    if not any(chain(cluster.directory.glob("jobs.y*ml"), cluster.directory.glob(".scaler/jobs.y*ml"))):
         return False
     # Imported late, to save the import time for clusters without jobs.
     from scaler.jobs.certificates import are_renewed
@@ -49,7 +51,7 @@ def _has_renewal_job(cluster: Cluster) -> bool:
 
 def finding(cluster: Cluster, end: datetime) -> Finding:
     """Return that a certificate expires at ``end``, and how to renew it."""
-    jobs_file = cluster.directory / "jobs.yaml"
+    jobs_file = own_file(cluster.directory).with_name("jobs.yaml")
     return Finding.action(
         "no-renewal-job",
         f"no job renews certificates, and the earliest known one expires on {end:%Y-%m-%d}",

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 MAX_SECONDS = 120
 # Replaces what is read without its Vault password. It is valid as a password, a user, a host and a proxy.
 PLACEHOLDER = "encrypted"
+_PROMPTS = ("Vault password", *["That password does not decrypt everything. Vault password"] * 2)
 _CONFIGURATIONS = ("ansible.cfg", "~/.ansible.cfg", "/etc/ansible/ansible.cfg")
 
 
@@ -108,20 +109,25 @@ class Readers:
         self.directory = None
 
     def read(self, about: object, use: Callable[[AnsibleFork], Any]) -> Any:  # noqa: ANN401 - the result of use
-        """Return what ``use`` gets from a new fork; on a terminal, prompt once for a missing Vault password."""
-        known = len(self._typed_passwords)
-        try:
-            with self._forked(about) as reader:
-                return use(reader)
-        except VaultError:
-            with self._lock:
-                if len(self._typed_passwords) == known:
-                    typed = terminal.ask_password("Vault password") if terminal.takes_answers() else ""
-                    if not typed:
-                        raise
-                    self._typed_passwords.append(typed)
+        """Return what ``use`` gets from a new fork; on a terminal, prompt for a missing Vault password."""
+        for prompt in _PROMPTS:
+            known = len(self._typed_passwords)
+            try:
+                with self._forked(about) as reader:
+                    return use(reader)
+            except VaultError:
+                if not self._has_more_passwords(known, prompt):
+                    raise
         with self._forked(about) as reader:
             return use(reader)
+
+    def _has_more_passwords(self, known: int, prompt: str) -> bool:
+        """Return whether another thread has got a further password, or the operator types one now."""
+        with self._lock:
+            is_needed = len(self._typed_passwords) == known and terminal.takes_answers()
+            if is_needed and (typed := terminal.ask_password(prompt)):
+                self._typed_passwords.append(typed)
+            return len(self._typed_passwords) > known
 
     @contextmanager
     def _forked(self, about: object) -> Iterator[AnsibleFork]:

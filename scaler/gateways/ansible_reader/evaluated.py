@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import os
+import re
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.errors import InputError
 from scaler.gateways.local import places
 from scaler.model.redaction import SECRETS
+from scaler.model.redaction.forms import HIDDEN, SHORTEST
 from scaler.model.registries import ENVIRONMENT_LOOKUP
 
 if TYPE_CHECKING:
@@ -18,17 +20,18 @@ if TYPE_CHECKING:
 
 # As PATH=TEXT. A registry's password is looked up only by commands that need it, and adopt quotes hosts in its reasons.
 _LITERAL = rf"(pools\.[^=]*\.)?registries\.[^=]*\.password={ENVIRONMENT_LOOKUP.pattern}|refused_commands\..*"
+_GIVEN = re.compile(r" \(given: .*")
 
 
 class InventorySource(NamedTuple):
     """What Ansible reads: the inventory ``name``, the variables beside ``playbooks``, and scaler's ``own_file``.
 
-    ``plugin`` is the only one that may parse it, if known. ``texts`` replace the content of files.
+    ``plugins`` has the plugin that parses a file, where that is known. ``texts`` replace the content of files.
     """
 
     name: str
     playbooks: Path
-    plugin: str = ""
+    plugins: Mapping[str, str]
     own_file: Path | None = None
     texts: Mapping[Path, str] | None = None
     without_vault: bool = False
@@ -53,7 +56,7 @@ class Evaluated:
             "texts": {os.path.realpath(path): text for path, text in (source.texts or {}).items()},
             "own_file": str(source.own_file.absolute()) if source.own_file else "",
             "playbook_directory": str(source.playbooks.absolute()),
-            "plugin": source.plugin,
+            "plugins": source.plugins,
             "ignored": places.IGNORED,
             "literal": _LITERAL,
             "without_vault": source.without_vault,
@@ -63,6 +66,7 @@ class Evaluated:
         self.addresses: dict[str, str] = loaded["addresses"]
         self.has_templates = False
         self.skipped: list[str] = []
+        self._secrets: set[str] = set()
 
     def places(self, hosts: Iterable[str]) -> dict[str, tuple[str, str]]:
         """Return each variable of ``hosts`` with a host that has it, and FILE:LINE if Ansible knows that."""
@@ -98,6 +102,7 @@ class Evaluated:
         for name, value, _, secrets in results:
             if secrets:
                 SECRETS.learn_encrypted({name: value}, secrets)
+                self._secrets.update(secret for secret in secrets if isinstance(secret, str))
         values = HostVariables({}, {})
         for host, indexes in response["hosts"].items():
             values.by_host[host] = {}
@@ -107,6 +112,17 @@ class Evaluated:
                 else:
                     values.by_host[host][name] = value
         return values
+
+    def without_secrets(self, error: InputError) -> InputError:
+        """Return ``error`` without the values from Vault that it quotes: an invalid version may be a password."""
+        for secret in self._secrets:
+            error.message = error.message.replace(repr(secret), repr(HIDDEN))
+        # A long value is quoted in part.
+        error.message = _GIVEN.sub(lambda given: "" if self._has_secret(given[0]) else given[0], error.message)
+        return error
+
+    def _has_secret(self, text: str) -> bool:
+        return any(len(secret) >= SHORTEST and repr(secret)[1:-1][:20] in text for secret in self._secrets)
 
 
 def evaluation_error(message: str) -> InputError:

@@ -7,7 +7,8 @@ import json
 import os
 import re
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from ansible import constants
 from ansible.errors import AnsibleError
@@ -30,6 +31,31 @@ _MAGIC = {"groups", "group_names", "hostvars", "playbook_dir", "omit", "inventor
 _MAGIC |= {"inventory_hostname", "inventory_hostname_short"}
 
 
+class _Parser(manager.InventoryManager):  # type: ignore[misc]
+    """Ansible's inventory, which raises the error of a file instead of a warning; ``plugins`` are by file."""
+
+    def __init__(self, files: Files, source: str, plugins: dict[str, str], ignored: list[str]) -> None:
+        self._plugins = {os.path.normpath(name): each for name, each in plugins.items()}
+        self._enabled = constants.INVENTORY_ENABLED
+        self._top = source
+        manager.display.error_as_warning = lambda msg, exception: self._fail(exception)  # noqa: ARG005
+        manager.IGNORED = re.compile("|".join([manager.IGNORED.pattern.decode(), *ignored]).encode())
+        constants.INVENTORY_ANY_UNPARSED_IS_FAILED = constants.INVENTORY_UNPARSED_IS_FAILED = True
+        super().__init__(loader=files, sources=[source])
+
+    def parse_source(self, source: str, cache: bool = False) -> object:  # noqa: FBT001, FBT002 - Ansible's signature
+        """Parse a file only with its own plugin: that for INI would accept a YAML file with a mistake."""
+        self._current = source
+        constants.INVENTORY_ENABLED = [self._plugins[source]] if source in self._plugins else self._enabled
+        return super().parse_source(source, cache=cache)
+
+    def _fail(self, error: AnsibleError) -> NoReturn:
+        file = "" if self._current == self._top else f"{Path(self._current).name}: "
+        # That has what a program has printed.
+        output = error._help_text if self._plugins.get(self._current) == "script" else ""  # noqa: SLF001
+        raise AnsibleError(f"{file}{error} {output or ''}")
+
+
 class LoadedInventory:
     """One inventory; call ``load`` first."""
 
@@ -47,10 +73,10 @@ class LoadedInventory:
         self._evaluator.literal = re.compile(options["literal"], re.DOTALL)
         add_all_plugin_dirs(options["playbook_directory"])
         AnsibleCollectionConfig.playbook_paths = [options["playbook_directory"]]
-        self._inventory = self._parse(source, options["plugin"], options["ignored"])
+        self._inventory = _Parser(self._files, source, options["plugins"], options["ignored"])
         self._variables = VariableManager(loader=self._files, inventory=self._inventory)
         # Beside the inventory, Ansible would read the same files twice.
-        self._variables.safe_basedir = options["playbook_directory"] not in {source, os.path.dirname(source)}  # noqa: PTH120
+        self._variables.safe_basedir = options["playbook_directory"] not in {source, str(Path(source).parent)}
         others = HostVars(self._inventory, self._variables, self._files)
         # Ansible would combine a host's variables again for each access.
         others.raw_get = cache(others.raw_get)
@@ -65,18 +91,6 @@ class LoadedInventory:
         written = {name: host.vars.get("ansible_host") for name, host in self._inventory.hosts.items()}
         addresses = {name: address for name, address in written.items() if isinstance(address, str)}
         return {"groups": groups, "addresses": addresses}
-
-    def _parse(self, source: str, plugin: str, ignored: list[str]) -> manager.InventoryManager:
-        """Return the inventory; raises the error of the last plugin that tried a file, of which Ansible only warns."""
-        failures: list[BaseException] = []
-        manager.display.error_as_warning = lambda msg, exception: failures.append(exception)  # noqa: ARG005
-        manager.IGNORED = re.compile("|".join([manager.IGNORED.pattern.decode(), *ignored]).encode())
-        constants.INVENTORY_ANY_UNPARSED_IS_FAILED = constants.INVENTORY_UNPARSED_IS_FAILED = True
-        constants.INVENTORY_ENABLED = [plugin] if plugin else constants.INVENTORY_ENABLED
-        try:
-            return manager.InventoryManager(loader=self._files, sources=[source])
-        except AnsibleError as e:
-            raise (failures[0] if failures else e) from None
 
     def _of_host(self, name: str) -> dict[str, Any]:
         if name not in self._by_host:

@@ -10,7 +10,7 @@ from contextlib import suppress
 from datetime import date
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ansible.errors import AnsibleError, AnsibleUndefinedVariable, AnsibleValueOmittedError
+from ansible.errors import AnsibleError, AnsibleValueOmittedError
 from ansible.parsing.vault import EncryptedString
 from ansible.template import Templar
 
@@ -128,11 +128,10 @@ class Evaluator:
                 self._decrypted(path, source)
         if self._files.skipped:
             return PLACEHOLDER
+        reason = self._files.describe(error)
         # Filters and lookups quote their arguments, and an undefined name may be a part of a password with braces.
-        is_hidden = any(templates_in(sources)) or (is_secret and not isinstance(error, AnsibleUndefinedVariable))
-        reason = "the reason may quote a secret" if is_hidden else self._files.describe(error)
-        for plain in _readable(sources):
-            reason = reason.replace(f"'{plain}'", "'***'")
+        if any(templates_in(sources)) or (is_secret and not _names_only_a_variable(reason)):
+            reason = "the reason may quote a secret"
         raise _EvaluationError(f"{_where(path, text)} cannot be evaluated: {reason}")
 
 
@@ -152,6 +151,12 @@ def _where(path: str, text: str) -> str:
 def _is_other_text(text: str) -> bool:
     """Return whether ``text``, which Ansible cannot evaluate, was not meant as Jinja."""
     return bool(_GO_TEMPLATE.search(text)) or not _JINJA.search(text)
+
+
+def _names_only_a_variable(reason: str) -> bool:
+    """Return whether ``reason`` is that a name in a template is undefined."""
+    undefined = re.fullmatch(r"'(\w+)' is undefined", reason)
+    return undefined is not None and any(name == undefined[1] for name, _ in READS)
 
 
 def _readable(sources: list[object]) -> Iterator[str]:

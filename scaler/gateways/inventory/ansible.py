@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from scaler.gateways.inventory.selection import Selection
     from scaler.gateways.inventory.sources import Sources
 
+_PLUGINS = {SourceKind.YAML: "yaml", SourceKind.INI: "ini", SourceKind.PROGRAM: "script"}
+
 
 class ReadOptions(NamedTuple):
     """How to read an inventory.
@@ -74,11 +76,11 @@ def read(files: Sources, options: ReadOptions) -> RawInventory:
 
 
 def _read(reader: AnsibleFork, files: Sources, options: ReadOptions) -> RawInventory:
-    plugin = files.kind.value if files.kind in {SourceKind.YAML, SourceKind.INI} else ""
+    plugins = {str(file.absolute()): _PLUGINS[kind] for file, kind in files.kinds.items() if kind in _PLUGINS}
     own_file = files.own_file if files.own is not None else None
     playbooks = files.directories[-1]
     source = InventorySource(
-        str(files.path.absolute()), playbooks, plugin, own_file, files.texts, options.without_vault
+        str(files.path.absolute()), playbooks, plugins, own_file, files.texts, options.without_vault
     )
     evaluated = Evaluated(reader, source)
     everyone = groups.members(evaluated.groups, "all")

@@ -39,7 +39,9 @@ def complete(found: RawInventory) -> tuple[Variables, Variables]:
         adopted: Mapping[Any, str] = found.files.layout.hosts.get(host, {})
         given = connections.with_defaults({**values, **adopted}, configured)
         if found.selection.is_shared:
-            given = _as_other_playbooks_mean_it(given, has_pools=bool(pools) or "pools" in found.selection.wanted)
+            given = _as_other_playbooks_mean_it(
+                given, has_pools=bool(pools) or not (found.selection.missing or found.files.own)
+            )
         # The cluster's settings are printed and sent to playbooks, and must have no password of a BMC.
         return power.with_pool(given, pools) | ({"pools": without_power} if "pools" in given else {})
 

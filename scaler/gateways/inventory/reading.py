@@ -11,7 +11,7 @@ from pydantic import ValidationError
 
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import dns
-from scaler.gateways.inventory import ansible, host_values, hosts, ignored, scopes, sources, unused_files
+from scaler.gateways.inventory import ansible, groups, host_values, hosts, ignored, scopes, sources, unused_files
 from scaler.gateways.inventory.ansible import ReadOptions
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.selection import PATHS, REQUIRED
@@ -112,18 +112,21 @@ def _inspect(found: RawInventory) -> Inspected:
     files, output, chosen = found.files, found.evaluated.groups, found.selection
     mistakes = list(chosen.mistakes)
     if not found.members["masters"]:
-        mistakes.insert(0, ignored.no_masters(files.path, output, ini=files.kind is sources.SourceKind.INI))
+        mistakes.insert(0, ignored.no_masters(files.path, output, ini=sources.SourceKind.INI in files.kinds.values()))
+    mistakes += files.layout.missing_groups(output, files.own_file)
     failed = host_values.evaluation_errors(found)
     by_host, as_workers = host_values.complete(found)
     SECRETS.learn_inventory(by_host)
     SECRETS.learn_inventory(as_workers)
-    built, wrong = _build_hosts(found, by_host, as_workers)
+    built, invalid = _build_hosts(found, by_host, as_workers)
+    wrong = list(map(found.evaluated.without_secrets, invalid))
     members = {group: tuple(built[name] for name in names if name in built) for group, names in found.members.items()}
     warnings = [
         *ignored.warnings(output, found.group_names, found.members, is_mapped=bool(files.layout.file)),
         *ignored.become_warnings(by_host),
         *chosen.warnings,
         *files.warnings,
+        *files.layout.missing_hosts(groups.members(output, "all"), files.own_file),
         *unused_files.check(output, files),
     ]
     by_group = {group: members[group] for group in GROUPS}
@@ -138,12 +141,12 @@ def _inspect(found: RawInventory) -> Inspected:
     # The validation would report a variable without a value again.
     if failed or not found.members["masters"]:
         return inspected
-    mistakes += scopes.conflicts(found)
+    mistakes += map(found.evaluated.without_secrets, scopes.conflicts(found))
     try:
         settings = _with_imported_images(_build_settings(found, by_host))
         cluster = None if mistakes else _build_cluster(found, settings, members, others)
     except InputError as e:
-        mistakes.append(e)
+        mistakes.append(found.evaluated.without_secrets(e))
         return inspected
     if cluster is None:
         return inspected
@@ -245,7 +248,6 @@ def _build_settings(found: RawInventory, by_host: Variables) -> Settings:
     try:
         return Settings.model_validate(known)
     except ValidationError as e:
-        if found.files.own is not None:
-            raise input_error(str(found.files.own_file), e, places=found.files.own_places, model=Settings) from e
-        places = {name: found.place(name, host) for name, (host, _) in first.items()}
-        raise input_error(str(directory / "group_vars" / "all.yml"), e, places=places, model=Settings) from e
+        places = {name: found.place(name, host) for name, (host, _) in first.items()} | found.files.own_places
+        home = directory / "group_vars" / "all.yml" if found.files.own is None else found.files.own_file
+        raise input_error(str(home), e, places=places, model=Settings) from e

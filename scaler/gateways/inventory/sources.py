@@ -90,7 +90,8 @@ class Sources:
     """
 
     def __init__(self, path: Path, directory: Path, texts: Mapping[Path, str] | None = None) -> None:
-        self.path, self.directory, self.kind = path, directory, kind_of(path)
+        self.path, self.directory = path, directory
+        self.kinds = {file: kind_of(file) for file in files_of(path)}
         self.texts = dict(texts or {})
         self.encrypted: list[Path] = []
         self.warnings: list[Finding] = []
@@ -98,8 +99,8 @@ class Sources:
         self.deferred: dict[Path, InputError] = {}
         self._may_have_more = False
         entries = InventoryEntries()
-        for file in files_of(path):
-            self._add_inventory(entries, file)
+        for file, kind in self.kinds.items():
+            self._add_inventory(entries, file, kind)
         members, values = limits.members(entries), limits.Values()
         # Ansible splits HOST:PORT.
         self._may_have_more |= any(":" in name for name in members["all"])
@@ -148,8 +149,7 @@ class Sources:
         groups.sort(key=lambda group: (group != "all", -len(self._members[group])))
         return _last(variable, [each for group in groups for each in self._of_groups[group]])
 
-    def _add_inventory(self, entries: InventoryEntries, file: Path) -> None:
-        kind = kind_of(file)
+    def _add_inventory(self, entries: InventoryEntries, file: Path, kind: SourceKind) -> None:
         self._may_have_more |= kind not in {SourceKind.YAML, SourceKind.INI}
         if kind is SourceKind.PROGRAM:
             return

@@ -21,7 +21,6 @@ from scaler.plan.standby import natural_key
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
-    from pathlib import Path
 
 _TYPES: dict[str, type] = {"str": str, "int": int, "bool": bool, "list": list, "dict": dict}
 # In the INI format these are text.
@@ -73,8 +72,8 @@ def _is_typo(name: str, right: str) -> bool:
     return wanted in {given[1:], wanted[:1] + given, wanted[:1] + given[1:], given[1::-1] + given[2:]}
 
 
-def unknown_error(places: Mapping[str, str], known: Collection[str], own_file: Path) -> InputError:
-    """Return one error for all unknown variables, of which ``places`` has FILE:LINE: typos, or another tool's."""
+def unknown_error(places: Mapping[str, str], known: Collection[str], otherwise: str) -> InputError:
+    """Return one error for all unknown variables, of which ``places`` has FILE:LINE; ``otherwise`` is for no typo."""
     near = {
         name: [each for each in sorted(known) if _is_typo(name, each)]
         or difflib.get_close_matches(name.lower(), known, n=1, cutoff=_SIMILAR)
@@ -82,21 +81,14 @@ def unknown_error(places: Mapping[str, str], known: Collection[str], own_file: P
     }
     if len(places) == 1:
         ((name, place),) = places.items()
-        hint = f"did you mean {near[name][0]}? If not: {_foreign(own_file)}" if near[name] else _foreign(own_file)
+        hint = f"did you mean {near[name][0]}? If not: {otherwise}" if near[name] else otherwise
         return InputError(f"{place}: unknown variable {name}", hint=hint)
     # Typos come first, since another tool can have hundreds of variables.
     names = sorted(places, key=lambda name: (not near[name], natural_key(places[name])))
     lines = [f"{places[name]}: {name}" + (f" (did you mean {near[name][0]}?)" if near[name] else "") for name in names]
     if len(lines) > _SHOWN:
         lines[_SHOWN:] = [f"and {', '.join(names[_SHOWN:])}"]
-    return InputError(f"{len(names)} unknown variables:\n" + "\n".join(lines), hint=_foreign(own_file))
-
-
-def _foreign(own_file: Path) -> str:
-    return (
-        "variables of your own begin with x_. If they belong to another tool, like kubespray, put scaler's variables "
-        f"into {own_file}: then scaler ignores those in group_vars and host_vars"
-    )
+    return InputError(f"{len(names)} unknown variables:\n" + "\n".join(lines), hint=otherwise)
 
 
 def validate(where: str, values: Mapping[str, Any], roles: Mapping[str, str], settings: set[str]) -> dict[str, Any]:

@@ -47,15 +47,17 @@ def read(directory: Path) -> CloudCluster | None:
             hint="keep the inventories of self-managed and managed clusters in separate directories",
         )
     texts = {path: text.read(path) for path in files}
+    evaluated = None
     if any(map(_FOR_ANSIBLE.search, texts.values())):
         READERS.directory = places.project_directory(directory)
-        variables = READERS.read(file, lambda reader: _evaluate(reader, directory, texts))
+        variables, evaluated = READERS.read(file, lambda reader: _evaluate(reader, directory, texts))
     variables["admin_kubeconfig"] = str(directory / str(variables.get("admin_kubeconfig", "admin.kubeconfig")))
     SECRETS.learn_inventory({"all": variables})
     try:
         settings = MANAGED.validate_python(variables)
     except ValidationError as e:
-        raise input_error(str(file), e, names={kind: ""}) from e
+        error = input_error(str(file), e, names={kind: ""})
+        raise (evaluated.without_secrets(error) if evaluated else error) from e
     set_factor(settings.timeout_factor)
     return CloudCluster(directory=directory, settings=settings)
 
@@ -69,9 +71,9 @@ def must_have_kubeconfig(cluster: CloudCluster) -> None:
         )
 
 
-def _evaluate(reader: AnsibleFork, directory: Path, texts: Mapping[Path, str]) -> dict[str, Any]:
+def _evaluate(reader: AnsibleFork, directory: Path, texts: Mapping[Path, str]) -> tuple[dict[str, Any], Evaluated]:
     """Return the variables in ``directory``, without those that only serve others; raises InputError."""
-    evaluated = Evaluated(reader, InventorySource(f"{_HOST},", directory, "host_list", texts=texts))
+    evaluated = Evaluated(reader, InventorySource(f"{_HOST},", directory, {f"{_HOST},": "host_list"}, texts=texts))
     referenced = evaluated.referenced([_HOST])
     names = [
         [name]
@@ -81,4 +83,4 @@ def _evaluate(reader: AnsibleFork, directory: Path, texts: Mapping[Path, str]) -
     values = evaluated.values([_HOST], names)
     if errors := values.errors.get(_HOST):
         raise all_mistakes([evaluation_error(message) for message in errors.values()])
-    return values.by_host[_HOST]
+    return values.by_host[_HOST], evaluated

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import node_inputs
-from scaler.gateways.local.places import own_file
+from scaler.gateways.local.places import OWN_DIRECTORY
 from scaler.gateways.local.process import run
 from scaler.jobs.actions import Apply, Reboot
 from scaler.model.inventory import Cluster, Host
@@ -157,7 +157,7 @@ def _credentials(cluster: Cluster | CloudCluster) -> Iterator[Path]:
         return
     settings, connections = cluster.settings, [host.connection for host in cluster.ssh_hosts().values()]
     yield settings.known_hosts
-    yield from filter(Path.is_file, [own_file(cluster.directory)])
+    yield from sorted(cluster.directory.glob(f"{OWN_DIRECTORY}/*.y*ml"))
     for host in cluster.ssh_hosts().values():
         _must_be_reachable_from_a_pod(host)
         yield from host.connection.key_files

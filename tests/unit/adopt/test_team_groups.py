@@ -14,6 +14,7 @@ from scaler.gateways.inventory import groups
     ("listed", "balancers", "expected"),
     [
         ({"kube_master": "m1", "etcd": "m1", "kube_node": "w1 w2 planned"}, "", {}),
+        ({"brains": "m1", "kv": "+brains", "workers": "w1 w2"}, "", {"masters": "brains", "etcd": "brains"}),
         ({"master": "m1", "worker": "w1 w2"}, "", {"etcd": "master"}),
         (
             {"cp": "m1", "monitoring": "m1", "compute": "+a +b", "a": "w1", "b": "w2", "k8s": "+cp +compute"},

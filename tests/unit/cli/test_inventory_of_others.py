@@ -71,9 +71,8 @@ def test_a_typo_beside_the_clusters_variables_is_refused_with_its_line(tmp_path:
     files = {"hosts": f"{OTHERS['kubeasz']['hosts']}{typo}=1\n", "group_vars/all.yml": VARIABLES}
     done = invoke_cli("show", "--cluster", written(tmp_path, files))
     assert done.exit_code == 3
-    assert done.stderr == naming(
-        f"{tmp_path}/hosts:10: unknown variable {typo}", f"did you mean {right}?", "scaler.yml"
-    )
+    assert done.stderr == naming(f"{tmp_path}/hosts:10: unknown variable {typo}")
+    assert done.stderr == naming(f"did you mean {right}?", "scaler.yml")
     assert "192.0.2.21" in done.stdout
 
 

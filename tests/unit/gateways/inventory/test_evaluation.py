@@ -151,6 +151,17 @@ def test_a_value_from_vault_stays_secret_through_references(
     assert SECRETS.hide_variables(values) == {"kubelet_extra_args": {"a": "***", "b": "plain"}}
 
 
+@pytest.mark.parametrize("name", ["cgroup_driver", "ansible_port", "kubernetes_version", "pool", "node_taints"])
+@pytest.mark.parametrize("template", ["vault_a", "vault_a ~ ' ' * 400 ~ vault_a", "{}[vault_a | lower]", "[vault_a]"])
+def test_a_wrong_reference_to_a_secret_does_not_show_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, template: str
+) -> None:
+    give_password(tmp_path, monkeypatch)
+    message = refusal(tmp_path, f'vault_a: {inline(SECRET)}\n{name}: "{{{{ {template} }}}}"')
+    assert name in message
+    assert SECRET.lower() not in message.lower()
+
+
 def test_an_error_does_not_quote_a_secret(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     give_password(tmp_path, monkeypatch)
     message = refusal(tmp_path, f"vault_a: {inline(SECRET)}\nvip: \"{{{{ lookup('pipe', 'false ' ~ vault_a) }}}}\"")
@@ -181,7 +192,7 @@ def test_a_missing_vault_password_is_prompted_for_on_a_terminal(tmp_path: Path) 
     code, shown = at_terminal(argv, {"Vault password: ": "key"}, cwd=tmp_path)
     assert (code, shown.count("Vault password"), "from.vault" in shown) == (0, 1, True)
     code, shown = at_terminal(argv, {"Vault password: ": "wrong"}, cwd=tmp_path)
-    assert (code, shown) == (3, naming("b.yml is encrypted"))
+    assert (code, shown.count("Vault password:"), shown) == (3, 3, naming("b.yml is encrypted"))
 
 
 @pytest.mark.parametrize("is_in_project", [True, False], ids=["shell", "job"])
@@ -252,6 +263,31 @@ def test_scaler_yml_refers_to_the_teams_variables(tmp_path: Path) -> None:
     assert found.cluster
     assert (found.cluster.settings.bin_dir, found.cluster.settings.pause_image) == ("/opt/bin", "localhost/pause:prod")
     assert naming("cni: ignored", "scaler.yml") in [each.message for each in found.warnings]
+
+
+ADOPTED = f"{VARIABLES}inventory_file_name: hosts.yml\ninventory_ignored: [images]\n"
+
+
+def test_u2_what_a_team_sets_after_adopt_takes_effect_or_is_refused(tmp_path: Path) -> None:
+    files = {"hosts.yml": HOSTS, "scaler.yml": ADOPTED, "group_vars/workers.yml": "images: own\nkubelet_max_pods: 50"}
+    assert inventory.read(write(tmp_path, files)).workers[0].variables == {"kubelet_max_pods": 50}
+    for line, words in {"containerd_proxy: http://127.0.0.1": "not for m1", "cluster_name: x": "also set in"}.items():
+        with pytest.raises(InputError, match=rf"workers\.yml:1: .*{words}"):
+            inventory.read(write(tmp_path, files | {"group_vars/workers.yml": line}))
+
+
+def test_a_renamed_group_or_host_is_named(tmp_path: Path) -> None:
+    own = f"{ADOPTED}inventory_groups: {{workers: muscle}}\ninventory_hosts: {{old: {{node_name: w1}}}}\n"
+    found = inventory.inspect(write(tmp_path, {"hosts.yml": HOSTS, "scaler.yml": own}))
+    assert [error.message for error in found.mistakes] == [naming("inventory_groups", "no group 'muscle'")]
+    assert naming("inventory_hosts", "no host old") in [each.message for each in found.warnings]
+
+
+def test_a_program_that_fails_is_named_with_its_output(tmp_path: Path) -> None:
+    write(tmp_path, {"10-own.yml": HOSTS, "group_vars/all.yml": VARIABLES})
+    write(tmp_path, {"20-cloud": "#!/bin/sh\necho token expired >&2; exit 1\n"}).chmod(0o755)
+    with pytest.raises(InputError, match=r"20-cloud: .*token expired"):
+        inventory.read(tmp_path)
 
 
 def test_a_managed_cluster_has_the_same_rules(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
