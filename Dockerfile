@@ -1,9 +1,8 @@
-# scaler in a container: docs/how-to/install-and-upgrade.md. BASE: Debian or Ubuntu with Python 3.11 to 3.15.
-ARG BASE=debian:13-slim
+# scaler in a container: docs/how-to/install-and-upgrade.md. BASE: Debian or Ubuntu whose python3 is 3.15.
+ARG BASE=python:3.15-slim
 
 FROM ${BASE} AS build
 ARG EXTRAS=autoscaler
-RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends python3-venv
 COPY . /src
 # The versions of requirements.txt. pip cannot check its hashes, because a directory has none.
 RUN sed -E '/^ *--|^--/d; s/ \\$//' /src/requirements.txt >/constraints.txt \
@@ -13,7 +12,7 @@ RUN sed -E '/^ *--|^--/d; s/ \\$//' /src/requirements.txt >/constraints.txt \
 FROM ${BASE}
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
-        ca-certificates git libnss-wrapper openssh-client python3 tzdata \
+        ca-certificates git libnss-wrapper openssh-client tzdata \
     && apt-get clean && rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/scaler /opt/scaler
 COPY scripts/container.sh /usr/local/bin/scaler-container

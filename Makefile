@@ -1,21 +1,15 @@
 # Two commands matter: `make demo` shows the main job, `make test` runs the quick tests. Both install what they need.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
-# The system's Python, unless it is too old: users have that one, and it is faster than most self-built ones.
-PYTHON ?= $(shell /usr/bin/python3 -c 'import tomllib' 2>/dev/null && echo /usr/bin/python3 || echo python3)
+PYTHON ?= python3.15
 VENV := .venv
 BIN := $(VENV)/bin
 NEWEST := cache/newest
-IMAGE := cache/image
 DOCS := cache/docs
 LINTED := cache/linted
 REPORTS := cache/demo
 LAB := demo
 MINUTES ?= 10
-# Releases of Python, each with one of ansible-core, beside those of .venv.
-CONTROLLERS ?= 3.12/2.20 3.13/2.21 3.14/2.21 3.15/2.22
-# The Python of the container image, which gets the newest ansible-core that scaler allows.
-IMAGE_PYTHON := 3.13
 # A unit test that hangs fails after five minutes, with the stacks of its threads.
 NO_HANG := -o faulthandler_timeout=300 -o faulthandler_exit_on_timeout=true
 UNITS := tests -n 2 --dist worksteal $(NO_HANG)
@@ -23,9 +17,6 @@ UNIT_MARKERS := not ansible and not lab and not cloud and not long
 STAGE := scripts/stage.sh
 PYTEST := $(BIN)/python -m pytest
 FILL_STORE := $(STAGE) "components for the store" $(BIN)/python -m scripts.fill_store
-INVENTORY_TESTS := tests/unit/gateways/inventory tests/unit/cli/test_vault.py tests/unit/cli/test_inventory_of_others.py \
-    tests/unit/cli/test_registry_passwords.py tests/golden/test_encrypted_source.py tests/released/test_inventories.py \
-    tests/unit/test_private_names.py tests/unit/cli/test_team_inventory.py
 LONG = $(PART) $(SINCE:%=--since=%) $(TURN:%=--turn=%) $(if $(filter-out 0,$(ALL)),--all)
 # The tests start thousands of Python processes: without bytecode each of them compiles scaler and its libraries again.
 unexport PYTHONDONTWRITEBYTECODE
@@ -46,7 +37,7 @@ ifneq ($(filter demo test-system $(ONLY_WITH_LAB),$(MAKECMDGOALS)),)
   export SIMULATED := The hosts and their clock are simulated, because $(NO_LAB). $(HOW)
   export LEFT_OUT := All tests on the lab's hosts are left out, because $(NO_LAB). $(HOW)
   ifeq ($(NO_LAB),failed)
-    $(error $(PYTHON) cannot check this machine. scaler needs Python 3.11 or newer, like PYTHON=python3.12)
+    $(error $(PYTHON) cannot check this machine. scaler needs Python 3.15: install it, or name it with PYTHON=PATH)
   else ifneq ($(and $(NO_LAB),$(filter $(ONLY_WITH_LAB),$(MAKECMDGOALS))),)
     $(error make $(MAKECMDGOALS) needs a lab$(if $(CI), in CI), but $(NO_LAB))
   else ifneq ($(NO_LAB),)
@@ -54,7 +45,7 @@ ifneq ($(filter demo test-system $(ONLY_WITH_LAB),$(MAKECMDGOALS)),)
   endif
 endif
 
-.PHONY: demo test test-system store check lint style types roles bench long parts conformance versions soak newest controllers lock format reference docs clean packages
+.PHONY: demo test test-system store check lint style types roles bench long parts conformance versions soak newest lock format reference docs clean packages
 .DELETE_ON_ERROR:
 
 help:
@@ -80,12 +71,10 @@ test: $(BIN)/.installed
 
 ## make test-system  the rest of the gate: commands, Ansible, clouds on loopback, and the lab's hosts where a lab can run
 test-system: PACKAGES += zsh jq ipmitool iputils-ping
-test-system: store $(IMAGE)/bin/.installed
+test-system: store
 	@$(STAGE) "commands and programs" $(PYTEST) $(UNITS) -m "not quick and $(UNIT_MARKERS)" --durations=10
 	@$(STAGE) "Ansible and clouds" $(PYTEST) tests -n 2 --dist loadscope --durations=10 \
 	    -m "(ansible or cloud) and not quick and not lab and not long"
-	@$(STAGE) "inventories and Vault with the newest ansible-core" $(IMAGE)/bin/python -m pytest -q -n 2 $(NO_HANG) \
-	    $(INVENTORY_TESTS) -m "not long"
 ifeq ($(NO_LAB),)
 	@$(STAGE) "hosts" $(PYTEST) tests/lab -n 2 --dist loadscope -m "gate and not long" --durations=10
 else
@@ -177,24 +166,16 @@ newest: $(BIN)/.installed
 	$(BIN)/uv pip install --quiet --python $(NEWEST) --upgrade --editable .
 	$(NEWEST)/bin/python -m pytest $(UNITS) -m "$(UNIT_MARKERS)"
 
-## make controllers  tests without lab hosts, with each pair of Python and ansible-core in CONTROLLERS
-controllers: $(BIN)/.installed
-	for pair in $(CONTROLLERS); do \
-	    $(BIN)/uv venv --quiet --clear --python $${pair%/*} $(NEWEST); \
-	    $(BIN)/uv pip install --quiet --python $(NEWEST) --editable '.[dev]' "ansible-core==$${pair#*/}.*"; \
-	    $(NEWEST)/bin/python -m pytest tests -n 2 -m "not lab and not cloud and not long"; \
-	done
-
 ## make lock    write requirements.txt with the newest releases that pyproject.toml allows
 lock: $(BIN)/.installed
-	@echo hatchling | $(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --extra dev \
+	@echo hatchling | $(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.15 --extra dev \
 	    --only-binary :all: --emit-build-options --generate-hashes --no-emit-index-url \
 	    --custom-compile-command "make lock" --output-file requirements.txt pyproject.toml - >/dev/null
 
 ## make clean   take the demo's lab down and remove the virtual environment
 clean:
 	-$(BIN)/scaler lab down --name $(LAB)
-	rm -rf $(VENV) $(NEWEST) $(IMAGE) cache/python-* $(DOCS) $(LINTED) $(REPORTS)
+	rm -rf $(VENV) $(NEWEST) $(DOCS) $(LINTED) $(REPORTS)
 
 packages:
 	@missing=""; for package in $(PACKAGES); do \
@@ -207,9 +188,4 @@ packages:
 
 $(BIN)/.installed: pyproject.toml requirements.txt
 	@$(STAGE) "installing scaler and its tools into $(VENV)" scripts/install.sh $(VENV) $(PYTHON)
-	@touch $@
-
-$(IMAGE)/bin/.installed: $(BIN)/.installed
-	@$(STAGE) "installing them with Python $(IMAGE_PYTHON) into $(IMAGE)" \
-	    bash -ec 'python=$$(scripts/python.sh $(IMAGE_PYTHON) $(BIN)/uv); scripts/install.sh $(IMAGE) "$$python"'
 	@touch $@

@@ -9,7 +9,7 @@ import sys
 from datetime import UTC, datetime
 from pathlib import Path
 from statistics import median
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from pydantic import BaseModel
 
@@ -18,7 +18,6 @@ from scaler.gateways.local.files import write_atomically
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-T = TypeVar("T")
 # The value of one figure in each round, by the number of the round.
 Rounds = dict[int, float]
 
@@ -114,7 +113,7 @@ class Recorder:
         self._round = 0
         directory.mkdir(parents=True, exist_ok=True)
 
-    def turns(self, rounds: int, variants: Sequence[T]) -> Iterator[T]:
+    def turns[T](self, rounds: int, variants: Sequence[T]) -> Iterator[T]:
         """Yield ``variants`` for each round; every second round reverses them, so that none is always first."""
         for number in range(rounds):
             self._round = number + 1

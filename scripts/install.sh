@@ -11,8 +11,8 @@ fail() {
     exit 1
 }
 
-"$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
-    fail "scaler needs Python 3.11 or newer; name one, like: make demo PYTHON=python3.12"
+"$python" -c 'import sys; sys.exit(sys.version_info < (3, 15))' ||
+    fail "scaler needs Python 3.15 or newer; name one, like: make demo PYTHON=python3.15"
 "$python" -c 'import shutil, sys; sys.exit(shutil.disk_usage(".").free < 2e9)' ||
     fail "$PWD has less than 2 GB free, which the Python packages need"
 

@@ -19,13 +19,13 @@ jobs:
     timeout-minutes: 90
     # The lab needs root, and a file system that can be a layer of an overlay.
     container:
-      image: debian:12
+      image: python:3.15-bookworm
       options: --privileged --cgroupns=host --init
       volumes:
         - /var/lib/scaler-lab
         - /github/home/.cache
     steps:
-      - run: apt-get update -qq && apt-get install -y -qq ca-certificates git make python3-venv zstd
+      - run: apt-get update -qq && apt-get install -y -qq ca-certificates git make zstd
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # tests run earlier releases from the history
@@ -45,4 +45,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - run: make docs

@@ -21,7 +21,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - run: sudo make packages PACKAGES=zsh
       - run: make newest
 
@@ -34,6 +34,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       # A job may take six hours, so each part of make long has its own.
       - id: list
         name: List the targets of make
@@ -59,13 +62,13 @@ jobs:
         target: ${{ fromJSON(needs.targets.outputs.targets) }}
     # The lab needs root, and a file system that can be a layer of an overlay.
     container:
-      image: debian:12
+      image: python:3.15-bookworm
       options: --privileged --cgroupns=host --init
       volumes:
         - /var/lib/scaler-lab
         - /github/home/.cache
     steps:
-      - run: apt-get update -qq && apt-get install -y -qq ca-certificates git make python3-venv
+      - run: apt-get update -qq && apt-get install -y -qq ca-certificates git make
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0

@@ -39,7 +39,7 @@ def portable(found: Administrator, server: str, certified_as: str = "") -> str:
         context = next(each["context"] for each in config["contexts"] if each["name"] == name)
         cluster = dict(next(each["cluster"] for each in config["clusters"] if each["name"] == context["cluster"]))
         user = dict(next(each["user"] for each in config["users"] if each["name"] == context["user"]))
-    except (yaml.YAMLError, KeyError, TypeError, ValueError, StopIteration):
+    except yaml.YAMLError, KeyError, TypeError, ValueError, StopIteration:
         # The cause would quote the file, which has a key.
         raise InputError(f"{found.path} is not a kubeconfig with a current context") from None
     for part in (cluster, user):

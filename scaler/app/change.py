@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from functools import partial, reduce
 from itertools import product
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from scaler import __version__
 from scaler.app import node_variables, trust
@@ -54,7 +54,6 @@ if TYPE_CHECKING:
 
     Round = tuple[Plan, Outcome | None]
 
-T = TypeVar("T")
 # How many times in a row another run may change the cluster between planning and running.
 _ATTEMPTS = 5
 _REFUSALS = (PreflightError, GuardError, LockedError)
@@ -167,7 +166,7 @@ class Change:
     # The findings about runs that were unfinished when the command began.
     _unfinished: list[Finding] = field(default_factory=list)
 
-    def on_hosts(
+    def on_hosts[T](
         self,
         cluster: str,
         command: str,
@@ -186,7 +185,7 @@ class Change:
 
         return self.on_chosen_hosts(cluster, command, choose_no_hosts, lambda session, _: act(session))
 
-    def on_chosen_hosts(
+    def on_chosen_hosts[T](
         self,
         cluster: str,
         command: str,
@@ -211,14 +210,14 @@ class Change:
 
         return self._repeat_if_stale(attempt)
 
-    def on_new_cluster(self, cluster: Cluster, command: str, act: Callable[[sessions.Session], T]) -> T:
+    def on_new_cluster[T](self, cluster: Cluster, command: str, act: Callable[[sessions.Session], T]) -> T:
         """Lock a cluster that has no API yet, and call ``act``."""
         with self._lock_and_connect(cluster, command, sessions.opened) as session:
             session.require_known_hosts()
             self._warn_of_unfinished(cluster.name)
             return act(session)
 
-    def in_cloud(self, cluster: CloudCluster, command: str, act: Callable[[cloud_session.CloudSession], T]) -> T:
+    def in_cloud[T](self, cluster: CloudCluster, command: str, act: Callable[[cloud_session.CloudSession], T]) -> T:
         """Lock a managed cluster and call ``act``; other users see ``command`` in the lock."""
 
         def attempt() -> T:
@@ -229,7 +228,7 @@ class Change:
 
         return self._repeat_if_stale(attempt)
 
-    def on_runs(self, cluster: str, command: str, act: Callable[[Any, list[Run]], T]) -> T:
+    def on_runs[T](self, cluster: str, command: str, act: Callable[[Any, list[Run]], T]) -> T:
         """Lock a cluster of any kind, and call ``act`` with its session and the runs of all machines."""
 
         def attempt() -> T:
@@ -551,7 +550,7 @@ class Change:
         if commit_id:
             self.report.commit_id = commit_id
 
-    def _repeat_if_stale(self, attempt: Callable[[], T]) -> T:
+    def _repeat_if_stale[T](self, attempt: Callable[[], T]) -> T:
         """Call ``attempt``, and again if another run changed the cluster between its planning and its run."""
 
         def report_and_return_pause(_attempt_number: int) -> float:

@@ -313,6 +313,6 @@ def _list_test_objects(
 def _is_abandoned(metadata: dict[str, Any], now: datetime) -> bool:
     try:
         holder = NamespaceHolder.model_validate_json(metadata.get("annotations", {})[HOLDER_ANNOTATION])
-    except (KeyError, ValidationError):
+    except KeyError, ValidationError:
         return now - datetime.fromisoformat(metadata["creationTimestamp"]) > ORPHANED * factor()
     return now > holder.until or (holder.host == socket.gethostname() and not alive(holder.pid))

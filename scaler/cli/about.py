@@ -76,7 +76,7 @@ def rejoin_words(environment: Mapping[str, str]) -> dict[str, str]:
     """Return bash's variables for completion with the words whole that it splits at = and :, like --cluster=prod."""
     try:
         words, cursor = shlex.split(environment["COMP_WORDS"]), int(environment["COMP_CWORD"])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return {}
     before: list[str] = []
     split = False

@@ -13,7 +13,7 @@ import random
 from collections.abc import Callable
 from datetime import UTC
 from email.utils import parsedate_to_datetime
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from scaler.cloud.secrets import learn_quoted_tokens
 from scaler.errors import (
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from scaler.gateways.clock import Clock
     from scaler.model.pools import Cause
 
-T = TypeVar("T")
 Translate = Callable[[Exception], ScalerError | None]
 """Return the error for an SDK's exception; None if it is not from the SDK, but an internal error of scaler."""
 
@@ -87,7 +86,7 @@ def retry_after(headers: Mapping[str, str]) -> float:
 def _http_date(text: str) -> datetime | None:
     try:
         parsed = parsedate_to_datetime(text)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return parsed.replace(tzinfo=parsed.tzinfo or UTC)
 
@@ -110,18 +109,18 @@ class Calls:
         self._translate = translate
         self._pause = pause
 
-    def read(self, request: Callable[[], T]) -> T:
+    def read[T](self, request: Callable[[], T]) -> T:
         """Make a request that changes nothing."""
         try:
             return self._retry(request, lambda e: is_temporary(e) or isinstance(e, AmbiguousError))
         except AmbiguousError as e:
             raise CloudError(e.message, hint=e.hint, transient=True) from e
 
-    def absolute(self, request: Callable[[], T]) -> T:
+    def absolute[T](self, request: Callable[[], T]) -> T:
         """Make a request that sets an absolute value."""
         return self._retry(request, is_temporary)
 
-    def once(self, request: Callable[[], T]) -> T:
+    def once[T](self, request: Callable[[], T]) -> T:
         """Make a request that must not be made twice."""
         try:
             return self._retry(request, lambda e: isinstance(e, UnreachableError))
@@ -130,7 +129,7 @@ class Calls:
                 raise
             raise AmbiguousError(e.message, hint="check the result before you repeat it") from e
 
-    def _retry(self, request: Callable[[], T], when: Callable[[ScalerError], bool]) -> T:
+    def _retry[T](self, request: Callable[[], T], when: Callable[[ScalerError], bool]) -> T:
         """Repeat ``request`` after throttling, and after other errors for which ``when`` is true."""
 
         def send() -> T:
@@ -143,7 +142,7 @@ class Calls:
                 e.hint = f"the cloud accepts the next request in {e.retry_after:.0f} s: run the same command again then"
             raise
 
-    def _back_off(self, send: Callable[[], T], when: Callable[[ScalerError], bool], growth: int) -> T:
+    def _back_off[T](self, send: Callable[[], T], when: Callable[[ScalerError], bool], growth: int) -> T:
         return retry(
             self._clock,
             send,
@@ -153,7 +152,7 @@ class Calls:
             pause=lambda attempt: with_jitter(self._pause * growth ** (attempt - 1)),
         )
 
-    def _send(self, request: Callable[[], T]) -> T:
+    def _send[T](self, request: Callable[[], T]) -> T:
         try:
             return request()
         except Exception as e:

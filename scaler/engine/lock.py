@@ -99,7 +99,7 @@ def this_process(doing: str, since: datetime, run: str = "") -> Holder:
     """Return this process as the holder of a lock; ``doing`` is its command, like "add-node n1"."""
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         # In a container, the user may have no entry in /etc/passwd.
         user = f"uid {os.getuid()}"
     if job := os.environ.get(JOB_VARIABLE):
@@ -129,7 +129,7 @@ def _read_holder(cluster: str) -> Holder | None:
     """Return the recorded holder of the lock; None if its file is missing or invalid."""
     try:
         return Holder.model_validate_json(_holder_path(cluster).read_text(encoding="utf-8"))
-    except (OSError, ValidationError):
+    except OSError, ValidationError:
         return None
 
 

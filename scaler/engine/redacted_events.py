@@ -33,7 +33,7 @@ def _plan_without_secrets(original: dict[str, Any]) -> dict[str, Any]:
     SECRETS.learn_plan(original)
     plan = _hide_key(original, "warnings")
     if hosts := plan.get("hosts"):
-        plan["hosts"] = list(map(_host_without_secrets, hosts, SECRETS.hide_json(hosts)))
+        plan["hosts"] = list(map(_host_without_secrets, hosts, SECRETS.hide_json(hosts), strict=True))
     for field, key in SHELL_LINES.items():
         if field in plan:
             plan[field] = {**plan[field], key: recorded_command(plan[field][key])}

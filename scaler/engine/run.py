@@ -455,7 +455,7 @@ class Engine:
             observer.on_event(event)
         except ScalerError:
             raise
-        except (Exception, SystemExit):  # noqa: BLE001 - rich exits the program when its output is closed
+        except Exception, SystemExit:  # noqa: BLE001 - rich exits the program when its output is closed
             self._observers.remove(observer)
 
 

@@ -177,7 +177,7 @@ def _parse_kubeconfig(path: str, text: str, files: Mapping[str, str]) -> _Kubeco
             return None
         clusters = [dict(each["cluster"] or {}) for each in parsed.get("clusters") or ()]
         users = [dict(each.get("user") or {}) for each in parsed.get("users") or ()]
-    except (InputError, KeyError, TypeError, ValueError, AttributeError):
+    except InputError, KeyError, TypeError, ValueError, AttributeError:
         return None
     directory = PurePosixPath(path).parent
     return _Kubeconfig(
@@ -201,7 +201,7 @@ def _pem(fields: Mapping[str, Any], name: str, directory: PurePosixPath, files: 
     if data := fields.get(f"{name}-data"):
         try:
             return base64.b64decode(data).decode()
-        except (binascii.Error, UnicodeDecodeError):
+        except binascii.Error, UnicodeDecodeError:
             return ""
     return files.get(str(directory / fields[name]), "") if fields.get(name) else ""
 

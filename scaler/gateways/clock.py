@@ -6,16 +6,13 @@ import math
 import sys
 import time
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 from scaler.errors import ScalerError
 from scaler.gateways.timeouts import scaled
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-
-
-T = TypeVar("T")
 
 
 class Clock(Protocol):
@@ -55,7 +52,7 @@ def difference(clock: Clock, ask: Callable[[], float]) -> float:
     return max(0.0, abs(other - (before + after) / 2) - (after - before) / 2)
 
 
-def retry(
+def retry[T](
     clock: Clock,
     work: Callable[[], T],
     *,
@@ -82,7 +79,7 @@ def retry(
             clock.sleep(e.retry_after + pause(attempt))
 
 
-def wait_while(clock: Clock, problem: Callable[[], T], *, timeout: float, every: float) -> T:
+def wait_while[T](clock: Clock, problem: Callable[[], T], *, timeout: float, every: float) -> T:
     """Call ``problem`` every ``every`` seconds until it reports none, for at most ``timeout`` seconds, scaled.
 
     Return its last result: empty, false or None if the wait succeeded, else the reason why it did not.

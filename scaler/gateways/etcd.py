@@ -10,7 +10,7 @@ import copy
 import json
 import shlex
 from contextlib import suppress
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 from urllib.parse import urlsplit
 
 from pydantic import TypeAdapter, ValidationError
@@ -74,7 +74,6 @@ _UNAUTHORIZED = ("permission denied", "user name is empty", "invalid auth token"
 _AUTH_HINT = (
     f"etcd's authentication is enabled: grant the role root to the user with the common name of {PKI}/server.crt"
 )
-T = TypeVar("T")
 
 
 class EtcdError(ScalerError):
@@ -476,10 +475,10 @@ class Etcdctl:
         listener = urlsplit(self._client.url(host)).netloc
         return [*_CLEAN, *(["sh", "-c", _IN_POD, listener] if self._client.in_pod else []), path]
 
-    def _parse(self, model: type[T], text: str) -> T:
+    def _parse[T](self, model: type[T], text: str) -> T:
         return self._validate(TypeAdapter(model), text)
 
-    def _validate(self, adapter: TypeAdapter[T], text: str) -> T:
+    def _validate[T](self, adapter: TypeAdapter[T], text: str) -> T:
         try:
             return adapter.validate_json(text.strip() or "{}")
         except ValidationError as e:

@@ -7,7 +7,7 @@ from concurrent.futures import Future, wait
 from contextlib import suppress
 from functools import partial
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Any, ParamSpec, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self
 
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.timeouts import limit_text, scaled
@@ -17,8 +17,6 @@ if TYPE_CHECKING:
     from types import TracebackType
 
 
-P = ParamSpec("P")
-T = TypeVar("T")
 _AT_ONCE = 50
 _Task = tuple["Future[Any]", "Callable[[], Any]"]
 
@@ -52,7 +50,7 @@ class Threads:
             self._end()
             raise
 
-    def submit(self, work: Callable[P, T], *arguments: P.args, **named: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, work: Callable[P, T], *arguments: P.args, **named: P.kwargs) -> Future[T]:
         """Run ``work`` in a thread; return its future."""
         future: Future[T] = Future()
         self._tasks.put((future, partial(work, *arguments, **named)))
@@ -62,7 +60,7 @@ class Threads:
             thread.start()
         return future
 
-    def map(self, work: Callable[..., T], *of: Iterable[object]) -> Iterator[T]:
+    def map[T](self, work: Callable[..., T], *of: Iterable[object]) -> Iterator[T]:
         """Run ``work`` for each of ``of``; yield the results in order."""
         futures = [self.submit(work, *each) for each in zip(*of, strict=True)]
         return (future.result() for future in futures)
@@ -89,7 +87,7 @@ class Threads:
                 future.set_exception(e)
 
 
-def catch_error(work: Callable[[], T]) -> T | ScalerError:
+def catch_error[T](work: Callable[[], T]) -> T | ScalerError:
     """Return the result of ``work``, or its error, since one failure must not hide the other results."""
     try:
         return work()
@@ -99,7 +97,7 @@ def catch_error(work: Callable[[], T]) -> T | ScalerError:
         return ScalerError(f"{type(e).__name__}: {e}")
 
 
-def in_background(work: Callable[[], T]) -> Future[T | ScalerError]:
+def in_background[T](work: Callable[[], T]) -> Future[T | ScalerError]:
     """Start ``work`` in a thread for which nothing waits; the future gets its result or its error."""
     future: Future[T | ScalerError] = Future()
     threading.Thread(target=lambda: future.set_result(catch_error(work)), daemon=True).start()
@@ -111,7 +109,7 @@ def timeout_error(seconds: float) -> ScalerError:
     return UnreachableError(f"no answer within {limit_text(seconds)}")
 
 
-def run_each(
+def run_each[T](
     names: Iterable[str], work: Callable[[str], T], *, at_once: int = _AT_ONCE, seconds: float | None = None
 ) -> dict[str, T | ScalerError]:
     """Run ``work`` for all ``names``, up to ``at_once`` in parallel; a ScalerError becomes the result of its name.

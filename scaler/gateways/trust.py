@@ -12,7 +12,7 @@ import ipaddress
 import ssl
 import warnings
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
     from datetime import datetime
 
-E = TypeVar("E", bound=x509.ExtensionType)
 _LONGEST_CHAIN = 10
 _SMALLEST_RSA_BITS = 1024
 _LARGEST_SENT_RSA_BITS = 8192
@@ -153,7 +152,7 @@ def _path_faults(
 def _has_signed(issuer: x509.Certificate, certificate: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(issuer)
-    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+    except ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm:
         return False
     return True
 
@@ -313,7 +312,7 @@ def _names(certificate: x509.Certificate) -> list[x509.GeneralName]:
     return list(_extension(certificate, x509.SubjectAlternativeName) or ())
 
 
-def _extension(certificate: x509.Certificate, kind: type[E]) -> E | None:
+def _extension[E: x509.ExtensionType](certificate: x509.Certificate, kind: type[E]) -> E | None:
     return next((each.value for each in certificate.extensions if isinstance(each.value, kind)), None)
 
 

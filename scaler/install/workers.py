@@ -34,7 +34,7 @@ from scaler.model.endpoints import first_ipv6
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import BootstrapTokens, Fact, facts_of_type
 from scaler.model.node_marks import Marks
-from scaler.model.run_state import RunState, T
+from scaler.model.run_state import RunState
 from scaler.model.state import Csr, Taint
 from scaler.pki import bundles
 from scaler.pki.certificates import CertificateSubject, new_key, pem, request
@@ -96,7 +96,7 @@ class JoinContext(Protocol):
     measures: dict[str, Any]
     store: Store
 
-    def __getitem__(self, key: RunState[T]) -> T:
+    def __getitem__[T](self, key: RunState[T]) -> T:
         """Return the run's value for ``key``."""
 
     @property
@@ -492,7 +492,7 @@ def node_ca(settings: Settings, *, master: bool) -> bytes:
     path, kubeconfig_ca = settings.pki_dir / "ca.crt", kubeconfig.read(settings.admin_kubeconfig).ca
     try:
         pki_ca = user_files.read_pem(path)
-    except (OSError, VaultError):
+    except OSError, VaultError:
         # Workers need no pki_dir, and the user of a job may not be allowed to read it.
         return kubeconfig_ca
     return (

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-T = TypeVar("T")
 
-
-def values_by_host(option: str, words: Sequence[str], hosts: Sequence[str], parse: Callable[[str], T]) -> dict[str, T]:
+def values_by_host[T](
+    option: str, words: Sequence[str], hosts: Sequence[str], parse: Callable[[str], T]
+) -> dict[str, T]:
     """Return the value of each of ``hosts`` that ``words`` name: VALUE for all of them, or HOST=VALUE, which wins."""
     values: dict[str, T] = {}
     for word in sorted(words, key=lambda word: "=" in word):

@@ -6,7 +6,7 @@ import contextlib
 import os
 import shutil
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from filelock import FileLock, Timeout
 
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from scaler.lab.layout import HostKind
     from scaler.lab.machine import LabMachine
 
-T = TypeVar("T")
 
 DISK_BYTES = 8 << 30
 
@@ -232,7 +231,7 @@ def _write_known_hosts(lab: Lab, hosts: Sequence[LabMachine]) -> None:
     new.replace(lab.known_hosts)
 
 
-def _all_at_once(verb: Callable[[LabMachine], T], hosts: Sequence[LabMachine]) -> list[T]:
+def _all_at_once[T](verb: Callable[[LabMachine], T], hosts: Sequence[LabMachine]) -> list[T]:
     with Threads(len(hosts)) as pool:
         return list(pool.map(verb, hosts))
 

@@ -25,7 +25,7 @@ def is_complete(leaf: Path, names: Collection[str] = ()) -> bool:
     """Return whether a leaf has its digests, every file that they name, and at least the files in ``names``."""
     try:
         listed = {line.split("  ", 1)[1] for line in (leaf / SUMS).read_text().splitlines()}
-    except (FileNotFoundError, NotADirectoryError, IndexError):
+    except FileNotFoundError, NotADirectoryError, IndexError:
         return False
     return listed >= set(names) and all((leaf / name).is_file() for name in listed)
 

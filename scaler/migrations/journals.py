@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from scaler.model.redaction import SECRETS
 from scaler.plan.pods import Fate
@@ -19,13 +19,10 @@ class _Run(Protocol):
     recorded_continues: ContinuedRuns | None
 
 
-R_contra = TypeVar("R_contra", bound=_Run, contravariant=True)
+class _Tracker[R: _Run](Protocol):
+    def add(self, run: R) -> object: ...
 
-
-class _Tracker(Protocol[R_contra]):
-    def add(self, run: R_contra) -> object: ...
-
-    def continued_by(self, run: R_contra) -> ContinuedRuns: ...
+    def continued_by(self, run: R) -> ContinuedRuns: ...
 
 
 def migrate_plan(plan: dict[str, Any]) -> dict[str, Any]:
@@ -45,7 +42,7 @@ def _migrate_pod(pod: object) -> object:
     return pod
 
 
-def add_continued_runs(runs: Sequence[R_contra], tracker: _Tracker[R_contra]) -> None:
+def add_continued_runs[R: _Run](runs: Sequence[R], tracker: _Tracker[R]) -> None:
     """Give each run of b388adc the runs that it continued, which that release did not record; ``tracker`` is empty."""
     if all(run.recorded_continues is not None for run in runs):
         return

@@ -47,7 +47,7 @@ class ApiServerSettings(Value):
     def _read_issuers(self) -> list[_Issuer]:
         try:
             config = _AuthenticationConfig.model_validate(yaml.safe_load(self.authentication_config) or {})
-        except (yaml.YAMLError, ValueError):
+        except yaml.YAMLError, ValueError:
             # The API server does not load such a file either.
             config = _AuthenticationConfig()
         issuers = [_Issuer(url=self.oidc_issuer), *(each.issuer for each in config.jwt or ())]

@@ -7,7 +7,7 @@ A field whose default is None is optional, and is written only if it has a value
 from __future__ import annotations
 
 from functools import cache
-from typing import TYPE_CHECKING, Annotated, Any, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any
 
 from pydantic import Field, field_serializer
 
@@ -246,10 +246,7 @@ class DrainEnded(Fact):
     drain_ended: str
 
 
-F = TypeVar("F", bound=Fact)
-
-
-def facts_of_type(fact_type: type[F], facts: Iterable[Fact]) -> list[F]:
+def facts_of_type[F: Fact](fact_type: type[F], facts: Iterable[Fact]) -> list[F]:
     """Return the ``facts`` of one type, in their order."""
     return [fact for fact in facts if isinstance(fact, fact_type)]
 

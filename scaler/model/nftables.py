@@ -164,7 +164,7 @@ class _Walk:
             case _, {"elem": {"val": value}}:
                 return self._is(left, value)
             case {"concat": keys}, {"concat": values}:
-                results = set(map(self._is, keys, values))
+                results = set(map(self._is, keys, values, strict=False))
                 return False not in results and (None not in results or None)
             case {"payload": {"protocol": "ip" | "ip6", "field": "saddr" | "daddr" as field}}, _:
                 return _has_address(element, packet.source if field == "saddr" else packet.destination)

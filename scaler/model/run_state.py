@@ -1,14 +1,12 @@
 """Declare the working state that steps keep for the length of one run."""
 
-from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Any
+lazy from collections.abc import Callable
 
 
 @dataclass(frozen=True, eq=False)
-class RunState(Generic[T]):
+class RunState[T]:
     """The key of one value in a run's context: declare it beside its step, and use it as ``context[KEY]``.
 
     ``create`` gets the context when a run first reads the value, and may restore it from ``context.earlier_facts``.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated
 from urllib.parse import quote
 
 from pydantic import AfterValidator, BeforeValidator
@@ -13,7 +13,6 @@ from scaler.model.names import matches
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-T = TypeVar("T")
 _HOST_PORT = r"(?:[A-Za-z0-9_][-\w.]*|\[[0-9A-Fa-f:.]+\])(?::[0-9]{1,5})?"
 _PROXY = re.compile(rf"(?:(https?)://|(?!\w+://))(?:([^\x00-\x1f]+)@)?({_HOST_PORT})/?", re.ASCII)
 _MIRROR = re.compile(rf"https?://{_HOST_PORT}(?:/[-\w.~]+)*/?", re.ASCII)
@@ -35,7 +34,7 @@ def proxy_url(text: str) -> str:
     return f"{scheme or 'http'}://{encoded}{server}"
 
 
-def _entries(given: T) -> T | list[str]:
+def _entries[T](given: T) -> T | list[str]:
     """Return a list for a text with commas, as NO_PROXY is usually written."""
     return [each.strip() for each in given.split(",") if each.strip()] if isinstance(given, str) else given
 

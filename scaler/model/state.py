@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import datetime
 from functools import cached_property
-from typing import Generic, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationInfo, field_validator
 
@@ -23,16 +22,13 @@ class ApiObject(BaseModel):
     model_config = ConfigDict(frozen=True, extra="ignore", populate_by_name=True, defer_build=True)
 
 
-Item = TypeVar("Item", bound=ApiObject)
-
-
 class PageMeta(ApiObject):
     """metadata of a list."""
 
     next_page: str = Field(default="", alias="continue")
 
 
-class ListPage(ApiObject, Generic[Item]):
+class ListPage[Item: ApiObject](ApiObject):
     """One page of a list."""
 
     # Threads use the same kind of page at once, so it is complete when it is first named.

@@ -8,7 +8,7 @@ from __future__ import annotations
 import fnmatch
 from functools import cache
 from importlib.resources import files
-from typing import Literal, TypeVar
+from typing import Literal
 
 import yaml
 from pydantic import Field
@@ -123,7 +123,6 @@ def facts() -> VersionTable:
 
 
 Parts = tuple[int, ...]
-T = TypeVar("T")
 FIRST, LAST = (1, 20), (1, 37)
 
 
@@ -201,7 +200,7 @@ def knows_field(kind: str, field: str) -> bool:
     return bool(parent) and not any(path.startswith(f"{parent}.") for path in known) and knows_field(kind, parent)
 
 
-def newest_row(table: dict[str, T], version: str) -> T | None:
+def newest_row[T](table: dict[str, T], version: str) -> T | None:
     """Return the value of the newest row of ``table`` that is not newer than ``version``."""
     rows = [(parts(row), value) for row, value in table.items() if parts(row) <= minor(version)]
     return max(rows, key=lambda row: row[0])[1] if rows else None

@@ -70,7 +70,7 @@ def has_signed(ca: x509.Certificate, certificate: x509.Certificate) -> bool:
     """Return whether ``certificate`` has the signature of ``ca``."""
     try:
         certificate.verify_directly_issued_by(ca)
-    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+    except ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm:
         return False
     return True
 

@@ -127,7 +127,7 @@ def alternative_names(certificate: str) -> list[str]:
     try:
         extensions = x509.load_pem_x509_certificate(certificate.encode()).extensions
         return [str(each.value) for each in extensions.get_extension_for_class(x509.SubjectAlternativeName).value]
-    except (ValueError, x509.ExtensionNotFound):
+    except ValueError, x509.ExtensionNotFound:
         return []
 
 

@@ -78,7 +78,7 @@ def choose(pod_cidr: str, node_mask: int, known: Mapping[str, str], given: Mappi
         try:
             parts = [ipaddress.ip_network(given[name])] if given[name] else network.subnets(new_prefix=node_mask)
             used[name] = next(p for p in parts if p.overlaps(network) and not any(map(p.overlaps, used.values())))
-        except (ValueError, StopIteration):
+        except ValueError, StopIteration:
             what = f"node_pod_cidr {given[name]} is not a" if given[name] else "there is no"
             raise PreflightError(f"{name}: {what} free part of the pod network", hint=hint) from None
     return {name: str(used[name]) for name in given}

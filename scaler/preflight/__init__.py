@@ -168,7 +168,7 @@ def on_host(host: str, check: str, finding: Finding, *, prepare: bool | None = N
 
     ``prepare`` says whether scaler applies the fix if it can; None means that --prepare does not apply to the host.
     """
-    result = HostFinding(**vars(finding) | {"subject": host, "check": check})
+    result = replace(HostFinding(**vars(finding)), subject=host, check=check)
     if prepare or not result.preparation:
         return result
     condition = ", if the host reaches a package repository" if result.preparation.packages else ""

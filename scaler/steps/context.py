@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Subject
     from scaler.model.journal_facts import Fact
     from scaler.model.roster import Roster
-    from scaler.model.run_state import RunState, T
+    from scaler.model.run_state import RunState
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import AnyPlan
 
@@ -73,14 +73,14 @@ class RunContext:
     _state: dict[RunState[Any], Any] = field(default_factory=dict)
     _state_lock: RLock = field(default_factory=RLock)
 
-    def __getitem__(self, key: RunState[T]) -> T:
+    def __getitem__[T](self, key: RunState[T]) -> T:
         """Return this run's value for ``key``; all threads, and all copies of the context, get the same value."""
         with self._state_lock:
             if key not in self._state:
                 self._state[key] = key.create(self)
             return cast("T", self._state[key])
 
-    def __setitem__(self, key: RunState[T], value: T) -> None:
+    def __setitem__[T](self, key: RunState[T], value: T) -> None:
         """Replace this run's value for ``key``."""
         with self._state_lock:
             self._state[key] = value

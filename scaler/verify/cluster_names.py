@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from contextlib import suppress
 from itertools import islice
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from pydantic import AliasPath, Field
 
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from scaler.gateways.kube import Kube
     from scaler.gateways.kube.resources import Resource
 
-M = TypeVar("M", bound=ApiObject)
 # The cost of a plan does not grow with the cluster.
 _MAX_OBJECTS = 1000
 _FORWARD = re.compile(r"(?m)^[ \t]*(?:forward|proxy)[ \t]+\S+([^{#\n]*)")
@@ -111,7 +110,7 @@ def _served_names(kube: Kube) -> Iterator[str]:
         yield from (rule.host for rule in ingress.rules)
 
 
-def _scan(kube: Kube, resource: Resource, model: type[M], fields: str = "") -> list[M]:
+def _scan[M: ApiObject](kube: Kube, resource: Resource, model: type[M], fields: str = "") -> list[M]:
     with suppress(ForbiddenError, NotFoundError, UnknownResourceError):
         return list(islice(kube.scan(resource, model, fields=fields), _MAX_OBJECTS))
     return []

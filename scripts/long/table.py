@@ -39,6 +39,6 @@ def render(parts: Mapping[str, Sequence[LongTest]], directories: Sequence[Path])
         )
         rows.append((name, *(figure if found else "" for figure in figures), outcome(tests, directories)))
     widths = [*(max(len(row[column]) for row in rows) for column in range(5)), len("result")]
-    lines = [" | ".join(map(str.ljust, row, widths)) for row in rows]
+    lines = [" | ".join(map(str.ljust, row, widths, strict=True)) for row in rows]
     lines.insert(1, " | ".join("-" * width for width in widths))
     return "\n".join(f"| {line} |" for line in lines)

@@ -2,12 +2,12 @@
 
 import inspect
 from collections import defaultdict
-from collections.abc import Iterator
 from typing import NamedTuple
+lazy from collections.abc import Iterator
 
 import typer
-from typer._click import Command
 from typer.core import TyperArgument, TyperGroup, TyperOption
+lazy from typer._click import Command
 
 from scaler.cli import options
 from scaler.cli.main import app

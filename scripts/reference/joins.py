@@ -2,10 +2,10 @@
 
 from scaler import steps
 from scaler.plan.catalog.steps import STEPS
-from scaler.plan.plan import Plan
 from scaler.plan.recipes import add_master, add_node
 from scripts.reference.markdown import code, from_text, table
 from tests.unit import examples
+lazy from scaler.plan.plan import Plan
 
 
 def blocks() -> dict[str, str]:

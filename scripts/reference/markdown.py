@@ -1,7 +1,10 @@
 """Write Markdown."""
 
 import re
-from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
 
 _LITERAL = re.compile(r"(?<!\S)(--[a-z-]+|\$\w+|[\w~.]*[/_][\w/.=-]*\w)")
 

@@ -1,4 +1,4 @@
-"""The first run with internet access: the system's Python, an empty cache, and the publishers' sites on loopback."""
+"""The first run with internet access: a bare environment, an empty cache, and the publishers' sites on loopback."""
 
 from __future__ import annotations
 
@@ -20,11 +20,6 @@ from tests.unit.releases import archive, serve
 if TYPE_CHECKING:
     from pytest_httpserver import HTTPServer
 
-SYSTEM_PYTHON = Path("/usr/bin/python3")
-pytestmark = pytest.mark.skipif(
-    SYSTEM_PYTHON.resolve().name != f"python3.{sys.version_info.minor}" or not Path("/etc/debian_version").exists(),
-    reason="Debian's Python needs the packages of an environment with the same minor version",
-)
 VERSIONS = {"kubernetes": "1.34.4", "etcd": "3.6.17", "containerd": "2.1.9", "runc": "1.3.7", "cni-plugins": "1.9.1"}
 PLUGINS = [name for names in CNI.values() for name in names]
 IN_PLUGINS = [f"./{name}" for name in ("LICENSE", "dhcp", *PLUGINS)]
@@ -82,14 +77,14 @@ def run_python(sites: HTTPServer, cache: Path, *arguments: str) -> None:
     environment = {
         "HOME": str(cache.parent),
         "PATH": os.defpath,
-        "PYTHONPATH": f"{Path(__file__).parents[2]}:{sysconfig.get_path('purelib')}",
+        "PYTHONPATH": str(Path(__file__).parents[2]),
         "SCALER_CACHE_DIR": str(cache),
         "SCALER_KUBERNETES_MIRROR": sites.url_for("/kubernetes"),
         "SCALER_GITHUB_MIRROR": sites.url_for("/github"),
         "https_proxy": sites.url_for(""),  # a request that ignores the mirrors stays on this machine
     }
     done = subprocess.run(
-        [SYSTEM_PYTHON, *arguments], cwd=cache.parent, env=environment, capture_output=True, text=True, check=False
+        [sys.executable, *arguments], cwd=cache.parent, env=environment, capture_output=True, text=True, check=False
     )
     assert done.returncode == 0, done.stdout + done.stderr
 

@@ -226,7 +226,7 @@ class FakeSsh:
             raise IntegrityError(f"the file on {host.name} has a different SHA-256")
         target.write_text(text)
 
-    def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
+    def read_blocks(self, host: Host, path: str) -> Generator[bytes]:
         """Yield the output of ``cat``, which is Latin-1."""
         result = self.run(host, ["cat", path])
         if result.status != 0:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import sys
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -43,6 +44,8 @@ def built(where: Path) -> Iterator[Image]:
     """Build the image, with buildah's storage in ``where``."""
     base = where / "rootfs"
     bootstrap(base, RELEASE, ["ca-certificates"], "--variant=minbase")
+    # Like the image python:3.15-slim, which no test may download.
+    shutil.copytree(sys.base_prefix, base / "usr/local", symlinks=True, dirs_exist_ok=True)
     for name in MACHINE:
         if Path("/", name).is_file():
             shutil.copy(Path("/", name), base / name)

@@ -50,7 +50,7 @@ def access(admin: Kube, kubelet: Kube, name: str) -> tuple[bool, bool]:
     def may_create(document: JsonObject) -> bool:
         try:
             kubelet.create([document], dry_run=True)
-        except (ForbiddenError, WebhookError):
+        except ForbiddenError, WebhookError:
             return False
         except AlreadyExistsError:
             pass

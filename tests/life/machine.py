@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from hypothesis import HealthCheck, Phase, Verbosity, assume, seed, settings
 from hypothesis import strategies as st
@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 
 
 STEPS = 15
-T = TypeVar("T")
 
 
 def weighted(**weights: int) -> st.SearchStrategy[str]:
@@ -37,7 +36,7 @@ MOMENTS = st.builds(Moment, PERCENT, st.sampled_from((0, 1, 1, 2, 3, 5, 99)), st
 REACTIONS = weighted(follows_advice=2, gives_up=1, goes_on=1)
 
 
-def pick(options: Sequence[T], percent: int) -> T:
+def pick[T](options: Sequence[T], percent: int) -> T:
     return options[percent * len(options) // 100]
 
 

@@ -356,7 +356,7 @@ class AckServer(ExistingInstances, CloudServer):
         found = self._free(pool)
         try:
             names = json.loads(request.query["instance_ids"][0])
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             raise RefusedError(400, "InvalidParameter", "instance_ids is no JSON list") from None
         there = {each.id: each for each in found.machines}
         if not names or set(names) - set(there):

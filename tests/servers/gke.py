@@ -186,7 +186,8 @@ class GkeServer(CloudServer):
 
     def add_pool(self, name: str, size: int, **more: Any) -> FakePool:
         """Add a pool with ``size`` machines, in one zone where ``zones`` says nothing else."""
-        return self.fleet.put(FakePool(name, name, LABEL, name, size, **({"zones": ZONES[:1]} | more)))
+        more.setdefault("zones", ZONES[:1])
+        return self.fleet.put(FakePool(name, name, LABEL, name, size, **more))
 
     def requested_size(self, request: Request) -> int:
         """Return the size of the whole pool that a request asked for; on the wire is that of a zone."""

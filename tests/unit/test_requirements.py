@@ -21,7 +21,6 @@ WITH_PRIVATE_PARTS = (
     *("ansible-core", "ansible-runner", "azure-mgmt-containerservice", "cryptography"),
     *("httpx2", "paramiko", "sushy", "typer"),
 )
-PYTHONS = ("3.11.2", "3.12.1", "3.13.0", "3.14.0", "3.15.0")
 
 
 def required(extra: str) -> Iterator[Requirement]:
@@ -34,17 +33,15 @@ def required(extra: str) -> Iterator[Requirement]:
             yield requirement
 
 
-def locked(python: str) -> dict[str, str]:
-    """Return the version of each package that is installed for a version of Python on Linux."""
-    environment = {"python_full_version": python, "python_version": python.rpartition(".")[0], "sys_platform": "linux"}
+def locked() -> dict[str, str]:
+    """Return the version of each package that is installed on this machine."""
     lines = [line.removesuffix("\\") for line in LOCK.splitlines() if "==" in line and not line.startswith((" ", "#"))]
-    found = [each for each in map(Requirement, lines) if each.marker is None or each.marker.evaluate(environment)]
+    found = [each for each in map(Requirement, lines) if each.marker is None or each.marker.evaluate()]
     return {each.name: str(each.specifier).removeprefix("==") for each in found}
 
 
-@pytest.mark.parametrize("python", PYTHONS)
-def test_every_dependency_is_locked_at_a_version_that_pyproject_allows(python: str) -> None:
-    versions = locked(python)
+def test_every_dependency_is_locked_at_a_version_that_pyproject_allows() -> None:
+    versions = locked()
     project = map(Requirement, (*PYPROJECT["project"]["dependencies"], *PYPROJECT["build-system"]["requires"]))
     for each in (*project, *required("dev")):
         name = canonicalize_name(each.name)
@@ -62,14 +59,11 @@ def test_a_library_whose_private_parts_are_used_has_an_upper_limit(name: str) ->
 def test_the_lock_names_no_index_and_neither_scaler_nor_its_namesake() -> None:
     assert not [line for line in LOCK.splitlines() if "://" in line or "index" in line or "find-links" in line]
     # scaler on PyPI is another product.
-    assert {"scaler", PYPROJECT["project"]["name"]} & set(locked("3.11.2")) == set()
+    assert {"scaler", PYPROJECT["project"]["name"]} & set(locked()) == set()
 
 
 def test_the_image_and_the_gate_get_the_newest_ansible_core_that_is_allowed() -> None:
-    # Debian 13 has Python 3.13.
-    assert "BASE=debian:13-slim" in (ROOT / "Dockerfile").read_text(encoding="utf-8")
-    assert "IMAGE_PYTHON := 3.13\n" in (ROOT / "Makefile").read_text(encoding="utf-8")
     requirements = map(Requirement, PYPROJECT["project"]["dependencies"])
     (allowed,) = (each.specifier for each in requirements if each.name == "ansible-core")
-    major, minor, _ = locked("3.13.0")["ansible-core"].split(".")
+    major, minor, _ = locked()["ansible-core"].split(".")
     assert not allowed.contains(f"{major}.{int(minor) + 1}.0")

@@ -67,7 +67,7 @@ def read_last_run(session: Runner) -> str:
     """Return the run that has recorded its inventory last; empty if there is none, or the record is not accessible."""
     try:
         return applied.read(session.kube).last_run
-    except (ForbiddenError, InvalidError):
+    except ForbiddenError, InvalidError:
         return ""
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from scaler.app.applied import record as records
 from scaler.app.applied.host_history import HostHistory, PastInventory
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from scaler.gateways.kube.applied import AppliedInventory
     from scaler.gateways.kube.journals import InventoryOrigin
 
-P = TypeVar("P", bound=Plan)
 _CONFIRM = "run the command in a terminal without --yes, or use: scaler apply --allow-outdated"
 
 
@@ -75,7 +74,7 @@ class InventoryReview:
             hint=f"{self.update_advice}; to apply this inventory as it is, {confirm}",
         )
 
-    def annotate(self, plan: P, *, is_reviewed: bool) -> P:
+    def annotate[P: Plan](self, plan: P, *, is_reviewed: bool) -> P:
         """Return ``plan`` with each change that it may undo; refuse it unless it ``is_reviewed``."""
         if not self.lines or self.is_settled_by(plan):
             return plan

@@ -31,7 +31,7 @@ def read(cluster: Cluster) -> list[CertificateSnapshot]:
     """Return the cached certificates of the current workers; the list is empty if the cache cannot be read."""
     try:
         stored = _Stored.model_validate_json((state_dir() / cluster.name / _FILE).read_bytes())
-    except (OSError, ValidationError):
+    except OSError, ValidationError:
         return []
     non_master_workers = cluster.working()
     worker_names = {host.name for host in non_master_workers}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import wraps
-from typing import TYPE_CHECKING, Concatenate, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Concatenate
 
 from scaler.errors import ScalerError
 from scaler.gateways.silence import is_silent
@@ -18,12 +18,8 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.model.inventory import Host
 
-P = ParamSpec("P")
-HostsOrNames = TypeVar("HostsOrNames", bound="Sequence[Host | str]")
-T = TypeVar("T")
 
-
-def with_down_host_hints(
+def with_down_host_hints[HostsOrNames: "Sequence[Host | str]", **P, T](
     inspect: Callable[Concatenate[Session, HostsOrNames, P], T],
 ) -> Callable[Concatenate[Session, HostsOrNames, P], T]:
     """Decorate a function that inspects the cluster for a change of some hosts.

@@ -6,7 +6,7 @@ from concurrent.futures import as_completed, wait
 from contextlib import suppress
 from functools import partial
 from threading import Lock
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from scaler.app.joining import node_samples
 from scaler.errors import ScalerError
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from scaler.model.state import ClusterState
     from scaler.model.worker_model import WorkerModel
 
-T = TypeVar("T")
 # A probe that fails only on the new host is repeated with the longer timeout, which outlasts a resolver's first server.
 _SECONDS, _LONGER_SECONDS = 1.5, 7.0
 # How long the plan waits for a running host, which may be down although its Node is Ready.
@@ -66,11 +65,11 @@ class Comparisons:
         """Wait for the comparison of ``host``; raises ScalerError if that host or the cluster cannot be read."""
         return _value(self._tasks[host.name])
 
-    def _once(self, work: Callable[..., T], host: Host, *arguments: Hashable) -> Future[T | ScalerError]:
+    def _once[T](self, work: Callable[..., T], host: Host, *arguments: Hashable) -> Future[T | ScalerError]:
         """Start ``work`` on the running ``host``, unless the comparison of another new host has done so."""
         return self._share((work, host.name, arguments), partial(work, self._session.ssh, host, *arguments))
 
-    def _share(self, key: Hashable, work: Callable[[], T]) -> Future[T | ScalerError]:
+    def _share[T](self, key: Hashable, work: Callable[[], T]) -> Future[T | ScalerError]:
         with self._lock:
             if key not in self._shared:
                 self._shared[key] = in_background(work)
@@ -225,7 +224,7 @@ def _with_servers(servers: Sequence[str], found: NameServerRecords | ScalerError
     return NameServerRecords(records={server: records.get(server, {}) for server in servers})
 
 
-def _value(task: Future[T | ScalerError]) -> T:
+def _value[T](task: Future[T | ScalerError]) -> T:
     result = task.result()
     if isinstance(result, ScalerError):
         raise result

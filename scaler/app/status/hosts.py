@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import lb
 from scaler.errors import ScalerError, UnreachableError
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
 LOCAL_LIMIT = 20
 # The limit for a host that answers slowly; one that is down costs only the timeout of the SSH connection.
 SECONDS = 30.0
-T = TypeVar("T")
 
 
 class _FailedReload(Value):
@@ -131,7 +130,7 @@ def _inspect_member(session: Session, host: Host, snapshot: HostSnapshot) -> Non
     snapshot.members = read_twice(etcd.members, lambda first: snapshot.etcd_healthy and isinstance(first, ScalerError))
 
 
-def read_twice(read: Callable[[], T], needs_retry: Callable[[T | ScalerError], bool]) -> T | ScalerError:
+def read_twice[T](read: Callable[[], T], needs_retry: Callable[[T | ScalerError], bool]) -> T | ScalerError:
     """Return the result or the error of ``read``; repeat it once if it ``needs_retry``: the host may only be busy."""
     first = catch_error(read)
     return catch_error(read) if needs_retry(first) else first

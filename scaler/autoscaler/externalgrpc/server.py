@@ -101,7 +101,7 @@ def _credentials(certificates: Certificates) -> grpc.ServerCredentials:
             if now == seen:
                 return None
             fresh = configuration()
-        except (OSError, ScalerError):
+        except OSError, ScalerError:
             return None
         seen = now
         return fresh

@@ -83,7 +83,7 @@ def report_result(report: Report, result: CombinedResult, cluster: Cluster, *, p
 
 def _result_data(result: CombinedResult) -> dict[str, Any]:
     """Return the keys of a single change, with the hosts, warnings and measures of all runs."""
-    data = outcome.data(result.plan, None, {}) | {"runs": [], "skipped": result.skipped}
+    data: dict[str, Any] = outcome.data(result.plan, None, {}) | {"runs": [], "skipped": result.skipped}
     for plan, run in result.runs:
         part = outcome.data(plan, run, {})
         if plan.applies_settings:

@@ -197,7 +197,7 @@ class Report:
         try:
             yield
             sys.stdout.flush()
-        except (BrokenPipeError, SystemExit):
+        except BrokenPipeError, SystemExit:
             # The reader has closed the pipe; the library rich reports that by raising SystemExit.
             self._discard_further_output()
 

@@ -121,7 +121,7 @@ def _must_be_terminable(cloud: AcceptsServers, plan: PoolPlan, pool: Pool, leavi
     to_terminate = [each for each in leaving if each.id in names and not wants.kept.get(each.id)]
     try:
         refused = cloud.servers().must_be_kept(pool, to_terminate)
-    except (CloudError, UnreachableError):
+    except CloudError, UnreachableError:
         # Nothing is lost without this: the cloud itself refuses the removal.
         return
     if nodes := sorted(names[instance] for instance in refused & names.keys()):

@@ -61,7 +61,7 @@ def send_once(kube: Kube, servers: Sequence[str], send: Callable[[], Operation])
         operation = send()
     except AmbiguousError:
         raise
-    except (CloudError, UnreachableError):
+    except CloudError, UnreachableError:
         for server in servers:
             _write(kube, [server], earlier.get(server))
         raise

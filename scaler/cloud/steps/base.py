@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import TYPE_CHECKING, TypedDict, TypeVar
+from typing import TYPE_CHECKING, TypedDict
 
 from scaler.cloud.machines import alive, counted, nodes_of
 from scaler.cloud.retry import error_of, is_temporary, with_jitter
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from scaler.plan.pool_plan import PoolPlan
 
 RESUME = "continue to wait: scaler runs resume"
-T = TypeVar("T")
 _SHOWN_ERRORS = RunState[set[str]](lambda _: set())
 
 
@@ -102,7 +101,7 @@ def note_intent(context: CloudContext, what: str) -> None:
     context.note(Intent(intent=what))
 
 
-def wait(context: CloudContext, poll: Callable[[], T], what: str, operation: Operation | None = None) -> T:
+def wait[T](context: CloudContext, poll: Callable[[], T], what: str, operation: Operation | None = None) -> T:
     """Return the result of ``poll``; repeat it while it raises StillGoingError, for at most ``wait_seconds``.
 
     The cloud continues its work while it or the API server throttles, fails or does not answer, so the wait continues

@@ -138,7 +138,7 @@ def validated(run: str, content: bytes) -> bytes:
                 planned = _planned(event)
             is_start = event.kind == "run-started"
             valid = event.run == run and is_start == is_first and _is_valid(event, planned)
-        except (AttributeError, KeyError, TypeError, ValueError):
+        except AttributeError, KeyError, TypeError, ValueError:
             valid = False
         if not valid:
             raise ValueError(f"line {number} is not understood")

@@ -71,7 +71,7 @@ class HostModule(ActionBase):  # type: ignore[misc]
         done = self._low_level_execute_command(command, in_data=program(self.module, called_with).encode())
         try:
             result: dict[str, Any] = json.loads([line for line in done["stdout_lines"] if line.startswith("{")][-1])
-        except (IndexError, ValueError):
+        except IndexError, ValueError:
             why = done["stderr"].strip() or f"exit status {done['rc']}"
             return {"failed": True, "msg": f"{self.module} did not finish: {why}"}
         for warning in (*result.pop("warnings", ()), *result.get("faults", ())):

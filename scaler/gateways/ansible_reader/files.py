@@ -102,7 +102,7 @@ class Files(DataLoader):  # type: ignore[misc]
         """Return the plain content of ``ciphertext``; raises NoPasswordError."""
         try:
             return bytes(self.unlock().decrypt(ciphertext))
-        except (AnsibleError, ValueError):
+        except AnsibleError, ValueError:
             raise NoPasswordError(what) from None
 
     def secrets_in(self, value: object) -> Iterator[object]:

@@ -220,7 +220,7 @@ def _with_imported_images(settings: Settings) -> Settings:
     """Add the imported images in the manifest of binaries to ``images``; the store reports faults of that file."""
     try:
         lines = [line.strip() for line in text.read(settings.binaries_manifest).splitlines()]
-    except (OSError, InputError):
+    except OSError, InputError:
         return settings
     imported = imported_images.among(line for line in lines if not line.startswith("#"))
     paths = [image.path() for image in imported.values() if image.path() not in settings.images]

@@ -181,7 +181,8 @@ class Sources:
         values.add(found, len(self._members["all"]))
         self.own = [each.name for each in found]
         self.own_places = {each.name: each.place for each in found}
-        layout = {each.name: yaml.serialize(each.value) for each in found if each.name in LAYOUT_NAMES}
+        nodes = {each.name: each.value for each in found if isinstance(each.value, yaml.Node)}
+        layout = {name: yaml.serialize(node) for name, node in nodes.items() if name in LAYOUT_NAMES}
         try:
             self.layout = TeamLayout.model_validate({name: safe_yaml.load(name, each) for name, each in layout.items()})
         except ValidationError as e:

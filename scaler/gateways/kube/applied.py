@@ -81,7 +81,7 @@ def update(kube: Kube, edit: Callable[[AppliedRecord], AppliedRecord]) -> None:
     """Replace the record by the result of ``edit``, which is called again if the record changes meanwhile."""
     try:
         _update(kube.sharing(), edit)
-    except (AlreadyExistsError, ObjectChangedError):
+    except AlreadyExistsError, ObjectChangedError:
         _update(kube.sharing(), edit)
 
 
@@ -92,7 +92,8 @@ def _update(kube: Kube, edit: Callable[[AppliedRecord], AppliedRecord]) -> None:
     if edited == record:
         return
     content = edited.model_dump_json(exclude_defaults=True).encode()
-    secret = journals.pack({"name": NAME, "labels": {LABEL: _FORMAT}}, _KEY, content) | {"type": LABEL}
+    secret = journals.pack({"name": NAME, "labels": {LABEL: _FORMAT}}, _KEY, content)
+    secret["type"] = LABEL
     if stored is None:
         kube.create([secret])
     else:

@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from http import HTTPStatus
 from itertools import count, islice
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self
 
 import httpx2 as httpx
 
@@ -31,9 +31,6 @@ if TYPE_CHECKING:
     from scaler.gateways.routes import Routes
 
 JsonObject = dict[str, Any]
-T = TypeVar("T")
-R = TypeVar("R")
-M = TypeVar("M", bound=ApiObject)
 
 PAGE_SIZE = 500
 # Requests for several objects are sent so many at a time, since each waits for up to three round trips.
@@ -97,7 +94,7 @@ class Kube:
         client._shares = True  # noqa: SLF001
         return client
 
-    def retry_throttled(self, request: Callable[[], T]) -> T:
+    def retry_throttled[T](self, request: Callable[[], T]) -> T:
         """Repeat a throttled ``request`` after its Retry-After; without one, as often as a read."""
         attempt = count(1)
 
@@ -106,7 +103,7 @@ class Kube:
 
         return retry(self._clock, request, when=repeats, seconds=self._throttled_seconds)
 
-    def retry_on_conflict(self, update: Callable[[], T]) -> T:
+    def retry_on_conflict[T](self, update: Callable[[], T]) -> T:
         """Repeat ``update``, which reads an object and writes it, while the object is changed in between."""
         return retry(self._clock, update, when=lambda e: isinstance(e, errors.ObjectChangedError), attempts=10)
 
@@ -165,7 +162,7 @@ class Kube:
             objects += ({**item, "apiVersion": each.api_version, "kind": each.kind} for item in items)
         return objects
 
-    def scan(
+    def scan[M: ApiObject](
         self, resource: Resource, model: type[M], *, labels: str = "", fields: str = "", metadata_only: bool = False
     ) -> Iterator[M]:
         """Yield the objects of all namespaces as ``model``; a page is read only when its first object is needed.
@@ -510,7 +507,7 @@ class Kube:
     def _json(self, method: str, path: str, action: str, body: JsonObject | None = None, **how: Any) -> JsonObject:  # noqa: ANN401
         return self._parsed(lambda data: dict(json.loads(data)), method, path, action, body, **how)
 
-    def _parsed(
+    def _parsed[T](
         self,
         parse: Callable[[bytes], T],
         method: str,
@@ -598,7 +595,7 @@ def _replacing_ports(part: Any, key: str = "") -> Any:  # noqa: ANN401 - any JSO
     return part
 
 
-def _try_each(request: Callable[[T], R], subjects: Iterable[T], at_once: int = AT_ONCE) -> list[R]:
+def _try_each[T, R](request: Callable[[T], R], subjects: Iterable[T], at_once: int = AT_ONCE) -> list[R]:
     """Send ``request`` for each subject, also after one was refused; then raise the first refusal."""
     results, refusals, waiting = [], [], iter(subjects)
     while batch := list(islice(waiting, at_once)):

@@ -333,7 +333,7 @@ def _send_shared(route: _Route, request: httpx.Request) -> Iterator[httpx.Respon
         request.extensions["timeout"] = short
         try:
             response = _exchange(idle, request)
-        except (httpx.RequestError, NoAnswerError):
+        except httpx.RequestError, NoAnswerError:
             response = None
         request.extensions["timeout"] = timeouts
         if response is not None and _is_serving(response):

@@ -212,7 +212,7 @@ def write(kube: Kube, upload: Upload, previous: StoredJournal | None) -> StoredJ
     kube = kube.sharing()
     try:
         return _write(kube, upload, previous)
-    except (AlreadyExistsError, ObjectChangedError, NotFoundError):
+    except AlreadyExistsError, ObjectChangedError, NotFoundError:
         # The response to an earlier write was lost, etcd was restored, or somebody has changed or deleted the Secret.
         secret = read(kube, upload.run)
         current = _stored(secret).without_parts() if secret else None

@@ -74,7 +74,7 @@ def expiry_message(path: Path) -> str:
 
     try:
         ends = x509.load_pem_x509_certificate(client_certificate(path)).not_valid_after_utc
-    except (InputError, ValueError):
+    except InputError, ValueError:
         return ""
     return f"the client certificate in {path} expired on {ends:%Y-%m-%d}" if ends < datetime.now(UTC) else ""
 
@@ -142,7 +142,8 @@ def _update(path: Path, pin: pins.Pin) -> None:
     config = _load(path, text.read(path))
 
     def entry(kind: str, name: object) -> dict[str, Any]:
-        return next(each for each in config[f"{kind}s"] if str(each["name"]) == str(name))
+        entries: list[dict[str, Any]] = config[f"{kind}s"]
+        return next(each for each in entries if str(each["name"]) == str(name))
 
     context = entry("context", pin.identity.context if pin.identity else config["current-context"])
     cluster, user = (entry(kind, context["context"][kind]) for kind in ("cluster", "user"))

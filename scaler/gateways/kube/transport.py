@@ -102,8 +102,7 @@ def _verify_handshakes(context: ssl.SSLContext, cas: list[str]) -> None:
                 raise ssl.SSLCertVerificationError(
                     trust.CertificateFault(e.verify_message, remedy, undecided=True)
                 ) from e
-            # The method is public only from Python 3.13 on.
-            chain = [certificate.public_bytes() for certificate in self._sslobj.get_unverified_chain() or ()]
+            chain = [ssl.DER_cert_to_PEM_cert(certificate) for certificate in self.get_unverified_chain() or ()]
             fault = trust.find_fault(chain, cas, self.server_hostname or "", datetime.now(UTC))
             has_passed_openssl = context.verify_mode == ssl.CERT_REQUIRED
             if fault and not (fault.undecided and has_passed_openssl):

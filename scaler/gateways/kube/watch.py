@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import threading
 from contextlib import suppress
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from scaler.gateways.kube.client import JsonObject, Kube
     from scaler.gateways.kube.resources import Resource
 
-T = TypeVar("T")
 
 RELIST_SECONDS = 5
 # A watch can select only one name, and has a connection of its own.
@@ -65,7 +64,7 @@ class Watcher:
                 threading.Thread(target=copy.follow, args=(events,), daemon=True).start()
         return found
 
-    def wait_while(self, problem: Callable[[], T], *, timeout: float, every: float = 0.3) -> T:
+    def wait_while[T](self, problem: Callable[[], T], *, timeout: float, every: float = 0.3) -> T:
         """Call ``problem`` after each change of what it has read with ``get``, and at least ``every`` seconds."""
         return wait_while(self, problem, timeout=timeout, every=every)
 

@@ -91,7 +91,7 @@ def read_names(path: Path) -> set[str]:
                 names += image.get("RepoTags") or ()
             for descriptor in _read_json(archive, "index.json").get("manifests", ()):
                 names.append(descriptor.get("annotations", {}).get(_NAME))
-    except (OSError, EOFError, ValueError, tarfile.TarError):
+    except OSError, EOFError, ValueError, tarfile.TarError:
         return set()
     return {full_name(name) for name in names if name}
 

@@ -14,7 +14,7 @@ from gzip import BadGzipFile
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import MappingProxyType
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 import httpx2 as httpx
 
@@ -32,14 +32,13 @@ _CONNECT_SECONDS, _READ_SECONDS = 10, 30
 _MAX_TEXT = 1 << 20
 # The seconds to wait before each retry.
 PAUSES = (1, 2, 4)
-T = TypeVar("T")
 
 
 class UnknownHostError(UnreachableError):
     """The host name does not resolve; a retry would not help."""
 
 
-def _with_retries(url: str, request: Callable[[], T]) -> T:
+def _with_retries[T](url: str, request: Callable[[], T]) -> T:
     def attempt() -> T:
         try:
             return request()
@@ -228,7 +227,6 @@ def _extract(url: str, release: Release, files: Collection[str], into: Path, pro
     downloaded, hint = into / ".download" / "archive", "check the address of the mirror and the version"
     download(url, downloaded, fetch_digest(url, release), progress)
     try:
-        # The filters of TarFile.extract need Python 3.11.4, and Debian 12 has 3.11.2.
         with tarfile.open(downloaded, "r:gz") as archive:
             for member in archive:
                 if member.isfile() and (content := archive.extractfile(member)):

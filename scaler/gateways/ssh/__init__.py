@@ -5,7 +5,7 @@ Host keys come only from the inventory's known_hosts; an unknown or changed key 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol, TypeGuard, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeGuard
 
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import retry
@@ -67,7 +67,6 @@ __all__ = [
     "on_each",
     "run_with_retries",
 ]
-T = TypeVar("T")
 
 
 class Ssh(Protocol):
@@ -94,7 +93,7 @@ class SshFiles(Ssh, Protocol):
 class BlockSsh(Protocol):
     """SSH for data that does not fit in memory."""
 
-    def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
+    def read_blocks(self, host: Host, path: str) -> Generator[bytes]:
         """Yield the content of the file ``path`` of ``host``."""
 
     def feed(self, host: Host, argv: Sequence[str], blocks: Iterable[bytes], *, timeout: float) -> SshResult:
@@ -135,7 +134,7 @@ class RetryingSsh:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine, without a retry."""
         self._ssh.fetch(host, path, target, meter, sha256=sha256)
 
-    def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
+    def read_blocks(self, host: Host, path: str) -> Generator[bytes]:
         """Wait until ``host`` answers, and yield the content of its file ``path``, without a retry."""
         self.run(host, ["true"])
         return self._ssh.read_blocks(host, path)
@@ -172,7 +171,7 @@ def is_away(error: ScalerError) -> bool:
     )
 
 
-def on_each(hosts: Iterable[Host], work: Callable[[Host], T]) -> dict[str, T | ScalerError]:
+def on_each[T](hosts: Iterable[Host], work: Callable[[Host], T]) -> dict[str, T | ScalerError]:
     """Run ``work`` for all hosts in parallel; a ScalerError becomes the result of its host, the others continue."""
     by_name = {host.name: host for host in hosts}
     return run_each(by_name, lambda name: work(by_name[name]))

@@ -92,7 +92,7 @@ class ParamikoSsh(SshConnections):
                 channel.settimeout(scaled(timeout))
                 return self._result(host, argv[0], reader, errors)
 
-    def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
+    def read_blocks(self, host: Host, path: str) -> Generator[bytes]:
         """Yield the content of the file ``path`` of ``host``; raises LostError if the stream stalls or breaks."""
         line, before = self._as_root(host, ["cat", path])
         with self._copying(host, path):

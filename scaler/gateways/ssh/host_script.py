@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from pydantic import ValidationError
 
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh.stream import Stream
     from scaler.model.inventory import Host
 
-T = TypeVar("T", bound=Value)
 # The exit status of a shell for a program that does not exist.
 _NOT_FOUND = 127
 _CALL = """\
@@ -85,7 +84,7 @@ def start(ssh: StreamingSsh, host: Host, function: str, request: Mapping[str, ob
     return stream
 
 
-def read(
+def read[T: Value](
     ssh: Ssh,
     host: Host,
     function: str,
@@ -99,7 +98,7 @@ def read(
     return parse(host, run(ssh, host, function, request, timeout=timeout), model, failed=failed)
 
 
-def change(
+def change[T: Value](
     ssh: Ssh,
     host: Host,
     function: str,
@@ -113,7 +112,7 @@ def change(
     return parse(host, run_change(ssh, host, function, request, timeout=timeout), model, failed=failed)
 
 
-def parse(host: Host, result: SshResult, model: type[T], *, failed: str) -> T:
+def parse[T: Value](host: Host, result: SshResult, model: type[T], *, failed: str) -> T:
     """Return the result of an operation as ``model``; raises ScalerError, which says ``failed`` and the cause."""
     if result.status != 0:
         hint = "install the package python3 there, or set ansible_python_interpreter"

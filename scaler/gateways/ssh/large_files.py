@@ -48,7 +48,7 @@ class _Source(NamedTuple):
     label: str
     size_bytes: int
     sha256: str
-    read: Callable[[], Generator[bytes, None, None]]
+    read: Callable[[], Generator[bytes]]
 
 
 def send(ssh: BlockSsh, path: Path, target: RemoteFile, sha256: str, progress: Callable[[str], None]) -> None:
@@ -70,7 +70,7 @@ def copy(
     _write(ssh, source, target, progress)
 
 
-def _read_local(path: Path) -> Generator[bytes, None, None]:
+def _read_local(path: Path) -> Generator[bytes]:
     try:
         with path.open("rb") as file:
             while block := file.read(BLOCK_BYTES):

@@ -87,7 +87,7 @@ def shown_key(raw: Link, where: str, seconds: float | None = None) -> paramiko.P
         if transport.is_active() and not transport.initial_kex_done:
             raise TimeoutError
         return transport.get_remote_server_key()
-    except (OSError, paramiko.SSHException, EOFError):
+    except OSError, paramiko.SSHException, EOFError:
         transport.must_share_algorithms(where)
         raise
     finally:

@@ -103,7 +103,7 @@ class _UntilClosed:
             self._ended = kind == cMSG_CHANNEL_CLOSE
             try:
                 self._transport._send_user_message(message)  # type: ignore[attr-defined]  # noqa: SLF001 - channels call it
-            except (EOFError, OSError, SSHException):
+            except EOFError, OSError, SSHException:
                 # A channel of a lost connection closes without an error.
                 if kind not in {cMSG_CHANNEL_EOF, cMSG_CHANNEL_CLOSE}:
                     raise

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import threading
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from scaler.gateways.timeouts import scaled
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-T = TypeVar("T")
 # How long a TCP connection is tried alone, before the next way is tried beside it.
 HEAD_START_SECONDS = 0.3
 
@@ -22,7 +21,7 @@ class Race:
     def __init__(self) -> None:
         self._changed = threading.Condition()
 
-    def start(self, work: Callable[[], T]) -> Future[T]:
+    def start[T](self, work: Callable[[], T]) -> Future[T]:
         """Run ``work`` in a thread of its own."""
         attempt: Future[T] = Future()
         attempt.add_done_callback(self._notify)

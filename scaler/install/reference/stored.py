@@ -57,7 +57,7 @@ def secret_files(directory: Path) -> list[Path]:
     """Return where the model in ``directory`` keeps its files with secrets; ``read`` reports a faulty model."""
     try:
         model = WorkerModel.model_validate(safe_yaml.read(directory / INDEX))
-    except (OSError, InputError, ValidationError):
+    except OSError, InputError, ValidationError:
         return []
     return [local_path(directory, path) for path, file in model.files.items() if file.secret]
 

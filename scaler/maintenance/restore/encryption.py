@@ -59,7 +59,7 @@ def _read(session: Session, master: HostState, *, rebuilt: bool) -> tuple[str, E
             text = host_files.read(session.ssh, master.host, path).encode("latin-1").decode(errors="replace")
             content = safe_yaml.load(path, text)
         return path, EncryptionConfiguration.model_validate(content)
-    except (InputError, ValidationError):
+    except InputError, ValidationError:
         # The error may quote a key.
         return str(path), None
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
@@ -18,10 +18,8 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.model.inventory import Host
 
-T = TypeVar("T")
 
-
-def read_if_api_is_down(
+def read_if_api_is_down[T](
     session: Session, hosts: Iterable[Host], read: Callable[[Host], T], progress: Callable[[str], None]
 ) -> dict[str, T]:
     """Return the result of ``read`` for each host that answers; empty if the API needs no recovery."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
@@ -14,8 +14,6 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
     from scaler.model.status import Status
     from scaler.plan.plan import AnyPlan
-
-P = TypeVar("P", bound="AnyPlan")
 
 
 def is_outage(cordoned: int, *, ready: int, ready_in_cluster: int) -> bool:
@@ -39,7 +37,7 @@ def uncordon_advice(names: Iterable[str]) -> str:
     return f"if they need no more maintenance: scaler kubectl -- uncordon {' '.join(names)}"
 
 
-def add_to_plan(plan: P, pool: str, nodes: Collection[Node]) -> P:
+def add_to_plan[P: "AnyPlan"](plan: P, pool: str, nodes: Collection[Node]) -> P:
     """Return ``plan`` with a note on the cordoned ones of ``nodes``, which count toward the size of ``pool``."""
     names = sorted(node.name for node in nodes if node.spec.unschedulable)
     if not names:

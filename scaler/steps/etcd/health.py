@@ -408,7 +408,7 @@ def _read_state_or_refusal(
     """
     try:
         state = etcd.inspect()
-    except (HostKeyError, LoginError, SudoError):
+    except HostKeyError, LoginError, SudoError:
         raise
     except ScalerError as e:
         return Finding.unmet(Reason.UNKNOWN, e.message, fix=e.hint)

@@ -24,7 +24,8 @@ GPU = "nvidia.com/gpu"
 
 def declare(fleet: FakeReboots, seconds: int = 20, **of_pools: object) -> None:
     live = fleet.plane.session()
-    values = live.cluster.settings.model_dump() | {"pool_resources_seconds": seconds}
+    values = live.cluster.settings.model_dump()
+    values["pool_resources_seconds"] = seconds
     for pool in values["pools"].values():
         pool.update(of_pools)
     settings = live.cluster.settings.model_validate(values)

@@ -76,7 +76,7 @@ def test_a_host_has_kubectls_verdicts(tmp_path: Path, python: str) -> None:
     host = HERE.model_copy(update={"connection": HERE.connection.model_copy(update={"python": python})})
     with ExitStack() as stack:
         servers = [stack.enter_context(Presenter(tmp_path, case.served)) for case in CASES.values()]
-        responses = https.send(Here(), host, list(map(request, servers, CASES.values())), seconds=60)
+        responses = https.send(Here(), host, list(map(request, servers, CASES.values(), strict=True)), seconds=60)
     for (name, case), server, response in zip(CASES.items(), servers, responses, strict=True):
         assert (response.status, bool(server.requests)) == ((0, False) if case.fault else (200, True)), name
         assert case.fault in response.error, name
@@ -92,7 +92,7 @@ def test_a_host_has_the_controllers_verdict_where_openssl_is_more_lenient(tmp_pa
         cases = {name: case for name, case in cases.items() if case.fault != "polic"}
     with ExitStack() as stack:
         servers = [stack.enter_context(Presenter(tmp_path, case.served)) for case in cases.values()]
-        responses = https.send(Here(), host, list(map(request, servers, cases.values())), seconds=60)
+        responses = https.send(Here(), host, list(map(request, servers, cases.values(), strict=True)), seconds=60)
     refused = [name for name, response in zip(cases, responses, strict=True) if response.error]
     assert refused == [name for name, case in cases.items() if case.fault]
 

@@ -20,7 +20,6 @@ from scaler.model.certificates import DueCertificate, Renewal
 from scaler.model.drain import Drain
 from scaler.model.etcd import Database
 from scaler.model.etcd_data import Restore
-from scaler.model.inventory import Cluster, Host
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
 from scaler.model.servers import ServerRequest
 from scaler.model.settings_change import ForwardChange, HostChange, SettingsChange
@@ -48,6 +47,7 @@ from tests.unit.examples import cluster, host, node, settings, state
 
 if TYPE_CHECKING:
     from scaler.cloud.session import CloudSession
+    from scaler.model.inventory import Cluster, Host
 
 _PODS = tuple(
     Leaving(node=name, namespace="shop", name="web", uid=name, fate=Fate.moves) for name in ("w1", "w2", "m2", "m3")

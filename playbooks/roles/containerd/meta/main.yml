@@ -5,5 +5,5 @@ galaxy_info:
   author: scaler
   description: Containerd runs with the configuration kubelet needs
   license: Apache-2.0
-  min_ansible_version: "2.19"
+  min_ansible_version: "2.22"
 dependencies: []

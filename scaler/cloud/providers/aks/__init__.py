@@ -7,7 +7,7 @@ only some of the machines, the pool keeps the requested size.
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar
 from urllib.parse import urljoin, urlsplit
 
 from azure.core import MatchConditions
@@ -48,7 +48,6 @@ CONNECT_SECONDS, READ_SECONDS = 10, 60
 _OPERATION = "Azure-AsyncOperation"
 _NOT_FOUND = 404
 _SIZE_CHANGES = {"set-size", "create"}
-T = TypeVar("T")
 # The SDK's exceptions repeat what it logs as warnings; without a handler Python would print those.
 logging.getLogger("azure").addHandler(logging.NullHandler())
 
@@ -271,7 +270,7 @@ class AksCloud:
         """Return the machines of a pool; none if the pool does not exist."""
         return self._paged(self._client.machines.list(*self._group_and_cluster, pool_id), of_pool=True)
 
-    def _paged(self, items: ItemPaged[T], *, of_pool: bool) -> list[T]:
+    def _paged[T](self, items: ItemPaged[T], *, of_pool: bool) -> list[T]:
         """Return the items of all pages; each page is one request, which is repeated if it fails."""
         pages: Iterator[Iterator[T]] = items.by_page()
         found: list[T] = []
@@ -397,7 +396,7 @@ def _json(response: HttpResponse) -> dict[str, Any]:
     return dict(response.json())
 
 
-def _if_found(send: Callable[[], T]) -> T | None:
+def _if_found[T](send: Callable[[], T]) -> T | None:
     """Return the result of a request about a pool; None if the pool does not exist. A missing cluster is an error."""
     try:
         return send()

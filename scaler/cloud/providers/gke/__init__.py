@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import uuid
 from functools import cached_property
-from typing import TYPE_CHECKING, ClassVar, TypeVar
+from typing import TYPE_CHECKING, ClassVar
 from urllib.parse import urlsplit
 
 from google.api_core.exceptions import NotFound
@@ -55,7 +55,6 @@ if TYPE_CHECKING:
 
 _MASTERS = "Google manages the masters of a GKE cluster"
 _SIZE_CHANGES = {"set-size", "create"}
-T = TypeVar("T")
 
 
 class GkeCloud:
@@ -321,7 +320,7 @@ class GkeCloud:
         request = container.GetOperationRequest(name=f"{self._place}/operations/{name}")
         return self._if_found(lambda: self._client.get_operation(request, retry=None, timeout=self._timeout))
 
-    def _if_found(self, read: Callable[[], T]) -> T | None:
+    def _if_found[T](self, read: Callable[[], T]) -> T | None:
         def send() -> T | None:
             try:
                 return read()

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from google.api_core.exceptions import NotFound
 from pydantic import Field
@@ -33,7 +33,6 @@ _NEW = {"CREATING", "CREATING_WITHOUT_RETRIES"}
 _CREATING = {*_NEW, "RECREATING"}
 _LEAVING = {"DELETING", "ABANDONING", "STOPPING", "SUSPENDING"}
 _STARTING = {"", "PENDING", "PROVISIONING", "STAGING", "REPAIRING"}
-T = TypeVar("T", bound="RestResponse")
 
 
 class Fault(RestResponse):
@@ -160,7 +159,9 @@ class InstanceGroups:
         path = f"/projects/{project}/zones/{zone}/operations/{name}"
         return self._calls.read(lambda: self._if_found(ZoneOperation, "GET", path))
 
-    def _if_found(self, kind: type[T], method: str, path: str, params: Mapping[str, str] | None = None) -> T | None:
+    def _if_found[T: RestResponse](
+        self, kind: type[T], method: str, path: str, params: Mapping[str, str] | None = None
+    ) -> T | None:
         try:
             return self._api.send(kind, method, path, params)
         except NotFound:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import google.auth
 from google.api_core.exceptions import from_http_response
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
 
 SCOPES = ("https://www.googleapis.com/auth/cloud-platform",)
 TIMEOUT_SECONDS = 60.0
-T = TypeVar("T", bound="RestResponse")
 
 
 class RestResponse(BaseModel):
@@ -38,7 +37,7 @@ class RestApi:
         self._host = f"{service}.googleapis.com"
         self._base = (context.endpoint(service) or f"https://{self._host}") + prefix
 
-    def send(
+    def send[T: RestResponse](
         self,
         kind: type[T],
         method: str,

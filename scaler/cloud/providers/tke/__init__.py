@@ -11,7 +11,7 @@ import json
 import re
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar
 from urllib.parse import urlsplit
 
 from tencentcloud.common.common_client import CommonClient
@@ -57,7 +57,6 @@ _WRITES: dict[str, dict[Change, str]] = {
         "delete": "DeleteNodePool",
     },
 }
-T = TypeVar("T", bound=api.Response)
 
 
 class TkeCloud:
@@ -329,7 +328,7 @@ class TkeCloud:
         for page in self._pages(version, "DescribeClusterInstances", more, api.Instances, of):
             yield from page
 
-    def _pages(
+    def _pages[T: api.Response](
         self,
         version: type[Any],
         action: str,
@@ -350,7 +349,7 @@ class TkeCloud:
     def _write(self, version: type[Any], action: str, params: Mapping[str, Any]) -> api.WriteResponse:
         return self._calls.absolute(lambda: self._call(version, action, params, api.WriteResponse))
 
-    def _call(
+    def _call[T: api.Response](
         self,
         version: type[Any],
         action: str,

@@ -367,7 +367,7 @@ def _comments(lines: Sequence[str]) -> list[str]:
     text = "\n".join(lines) + "\n"
     starts = [0, *accumulate(len(line) + 1 for line in lines)]
     for token in reversed(list(yaml.scan(text, Loader=Loader))):
-        if isinstance(token, yaml.ScalarToken):
+        if isinstance(token, yaml.ScalarToken) and token.start_mark and token.end_mark:
             start, end = (starts[mark.line] + mark.column for mark in (token.start_mark, token.end_mark))
             text = text[:start] + "\n" * text.count("\n", start, end) + text[end:]
     return re.findall(r"#.*", text)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import posixpath
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from scaler.errors import IntegrityError, ScalerError, StepError
 from scaler.facts import etcd_data
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.steps.base import Failures, StepContext
 
-T = TypeVar("T", bound=Value)
 # A script starts several programs in a row, and may first wait for the script of a killed run.
 _PROGRAMS_PER_SCRIPT = 10
 # Before this release, --force-new-cluster panics if the log has added a learner, as scaler does for each new member.
@@ -102,7 +101,7 @@ def on_all(members: Sequence[Host], read: Callable[[Host], MemberFiles]) -> dict
     return found
 
 
-def run_script(
+def run_script[T: Value](
     context: StepContext,
     host: Host,
     function: str,

@@ -39,7 +39,7 @@ def other_cas(files: HostFiles) -> Iterator[Finding]:
         source = (given and given.source) or files.cluster.settings.pki_dir / name
         try:
             wanted = user_files.read_pem(source).decode(errors="replace")
-        except (OSError, VaultError):
+        except OSError, VaultError:
             # The user of a job may not be allowed to read pki_dir.
             continue
         if _keys(wanted) == _keys(found.text):
@@ -127,6 +127,6 @@ def _encryption(files: HostFiles, texts: Mapping[str, str]) -> EncryptionConfigu
     path, text = _encryption_file(files, texts)
     try:
         return EncryptionConfiguration.model_validate(safe_yaml.load(path, text) if path else {})
-    except (InputError, ValidationError):
+    except InputError, ValidationError:
         # The error may quote a key.
         return None

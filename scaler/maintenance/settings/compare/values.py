@@ -63,7 +63,7 @@ def parse_fields(path: str, text: str) -> Mapping[str, object] | None:
             document = safe_yaml.load(path, text) or {}
         else:
             return None
-    except (InputError, tomllib.TOMLDecodeError):
+    except InputError, tomllib.TOMLDecodeError:
         return None
     return dict(_flatten(document, "")) if isinstance(document, dict) else None
 

@@ -19,7 +19,7 @@ def test_a_range_has_the_same_hosts_as_for_ansible(parts: list[str]) -> None:
     pattern = f"w{'-'.join(parts)}.example"
     try:
         hosts = expand_hostname_range(pattern)
-    except (AnsibleError, ValueError):
+    except AnsibleError, ValueError:
         reject()
     assert ranges.expand(pattern) == hosts
     assert ranges.count(pattern, 10_000) >= len(hosts)

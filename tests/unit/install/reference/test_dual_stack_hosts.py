@@ -56,7 +56,8 @@ SSH: Any = TableSsh(respond)
 def dual(number: int, peer: int, *, allocated: bool = True) -> RunningWorker:
     cidrs = [f"10.244.{number}.0/24", f"fd00:2::{number}00/120"]
     running = worker(number, RANGES.format(number) + ROUTES.format(peer))
-    node = running.node.model_dump() | {"spec": {"podCIDR": cidrs[0], "podCIDRs": cidrs} if allocated else {}}
+    node = running.node.model_dump()
+    node["spec"] = {"podCIDR": cidrs[0], "podCIDRs": cidrs} if allocated else {}
     node["status"]["addresses"] += ({"type": "InternalIP", "address": f"fd00::{number}"},)
     return replace(running, node=Node.model_validate(node), pod_network=PODS)
 

@@ -1,9 +1,9 @@
 """On a site without a registry, a new node gets the images of the network from a running node."""
 
 import base64
-from pathlib import Path
 from typing import TYPE_CHECKING
 from unittest.mock import Mock
+lazy from pathlib import Path
 
 import pytest
 
@@ -12,13 +12,13 @@ from scaler.gateways.ssh import SshResult
 from scaler.install.reference.binaries import directory
 from scaler.install.reference.images import fetch_images, imported_images
 from scaler.install.reference.workers import copy_from_node
-from scaler.model.inventory import Host
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 from tests.messages import naming
 from tests.unit import examples
 from tests.unit.examples import host
 from tests.unit.install.reference.workers import model_of, worker
+lazy from scaler.model.inventory import Host
 
 if TYPE_CHECKING:
     from scaler.model.findings import Finding
