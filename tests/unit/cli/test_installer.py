@@ -253,6 +253,7 @@ def test_kubeadm_has_no_lines_but_its_upgrade(live: FakeSession) -> None:
 def run_directly_on(live: FakeSession, monkeypatch: pytest.MonkeyPatch, file: Path, **hosts: Any) -> None:
     names = {"masters": "kube_master", "workers": "kube_node"}
     update = {"hosts_file": file, "hosts_digest": inventory.digest(file), "group_names": names, **hosts}
+    update["masters"] = tuple(each.model_copy(update={"listed_as": each.address}) for each in live.cluster.masters)
     live.cluster = with_settings(live.cluster, installer="").model_copy(update=update)
     monkeypatch.setattr(sessions, "opened", lambda _: nullcontext(live))
 
