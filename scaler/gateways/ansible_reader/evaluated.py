@@ -113,6 +113,11 @@ class Evaluated:
                     values.by_host[host][name] = value
         return values
 
+    def learn_encrypted_files(self) -> None:
+        """Remember the values that scaler does not use as secrets too: a hook or a host may quote them."""
+        for variables in self._reader.request("encrypted_variables"):
+            SECRETS.learn_encrypted(variables)
+
     def without_secrets(self, error: InputError) -> InputError:
         """Return ``error`` without the values from Vault that it quotes: an invalid version may be a password."""
         for secret in self._secrets:

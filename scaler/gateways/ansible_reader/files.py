@@ -38,13 +38,19 @@ class Files(DataLoader):  # type: ignore[misc]
         super().__init__()
         self.texts: dict[str, str] = {}
         self.decrypted: list[str] = []
+        self.encrypted_variables: dict[str, dict[str, Any]] = {}
         self.skipped: set[str] | None = None
         self.typed_passwords: list[str] = []
         self.password_error = ""
 
     def load_from_file(self, file_name: str, cache: str = "all", **options: bool) -> Any:  # noqa: ANN401 - any value
         """Return the data of a file. Ansible would copy data that it does not cache, which takes most of its time."""
-        return super().load_from_file(file_name, cache, **(options | {"unsafe": True} if cache == "none" else options))
+        if cache == "none":
+            return super().load_from_file(file_name, cache, **options | {"unsafe": True})
+        variables = super().load_from_file(file_name, cache, **options)
+        if isinstance(variables, dict) and self.decrypted and self.path_dwim(file_name) in self.decrypted:
+            self.encrypted_variables[file_name] = variables
+        return variables
 
     def _get_file_contents(self, file_name: str) -> tuple[bytes, bool]:
         """Return the content, and whether it was plain text; Ansible takes a byte order mark in INI for a name."""

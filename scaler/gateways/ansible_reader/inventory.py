@@ -20,7 +20,7 @@ from ansible.vars.hostvars import HostVars
 from ansible.vars.manager import VariableManager
 
 from scaler.gateways.ansible_reader.files import place_of
-from scaler.gateways.ansible_reader.templates import OMITTED, Evaluator, templates_in
+from scaler.gateways.ansible_reader.templates import OMITTED, Evaluator, as_written, templates_in
 
 if TYPE_CHECKING:
     from scaler.gateways.ansible_reader.files import Files
@@ -138,6 +138,10 @@ class LoadedInventory:
                 with_own[name] = self._own[name]
             found[host] = [index for index in indexes if index is not None]
         return {"hosts": found, **table.as_json(), "skipped": sorted(self._files.skipped or ())}
+
+    def encrypted_variables(self) -> list[dict[str, Any]]:
+        """Return the content of each encrypted file of variables that was read."""
+        return list(map(as_written, self._files.encrypted_variables.values()))
 
     def _in_groups(self, name: str, groups: list[str]) -> dict[str, Any]:
         """Return the variables of a host with those of ``groups``, where it has none or only those of 'all'."""

@@ -38,6 +38,7 @@ class Requests:
         self.names = self._inventory.names
         self.referenced = self._inventory.referenced
         self.values = self._inventory.values
+        self.encrypted_variables = self._inventory.encrypted_variables
         self.configured_login = logins.configured
         self.configured_inventories = logins.inventories
 

@@ -144,6 +144,15 @@ def templates_in(value: object) -> Iterator[str]:
         yield from re.findall(r"\{\{.*?\}\}|\{%.*?%\}", value, re.DOTALL)
 
 
+def as_written(value: object) -> Any:  # noqa: ANN401 - any JSON value
+    """Return ``value`` as JSON, without evaluating or decrypting any part of it."""
+    if isinstance(value, Mapping):
+        return {_key(key): as_written(inner) for key, inner in value.items()}
+    if isinstance(value, list):
+        return list(map(as_written, value))
+    return None if isinstance(value, EncryptedString) else _as_json(value)
+
+
 def _where(path: str, text: str) -> str:
     return f"{place_of(text)}: {path}".removeprefix(": ")
 

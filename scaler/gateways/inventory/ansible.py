@@ -100,6 +100,7 @@ def _read(reader: AnsibleFork, files: Sources, options: ReadOptions) -> RawInven
     as_workers = _as_workers(evaluated, members["standby"], group_names["workers"], chosen)
     members["site_balancers"] = _site_balancers(values, everyone)
     _add(values, evaluated.values(members["site_balancers"], _with_synonyms(connections.NAMES)))
+    evaluated.learn_encrypted_files()
     login = options.login or files.layout.login
     configured = evaluated.configured_login() | {name: (value, str(files.own_file)) for name, value in login.items()}
     return RawInventory(files, evaluated, group_names, members, chosen, values, as_workers, configured)

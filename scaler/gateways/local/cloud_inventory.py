@@ -81,6 +81,7 @@ def _evaluate(reader: AnsibleFork, directory: Path, texts: Mapping[Path, str]) -
         if name in _SETTINGS or not (name in referenced or name.startswith(("ansible_", "vault_", "x_")))
     ]
     values = evaluated.values([_HOST], names)
+    evaluated.learn_encrypted_files()
     if errors := values.errors.get(_HOST):
         raise all_mistakes([evaluation_error(message) for message in errors.values()])
     return values.by_host[_HOST], evaluated

@@ -76,10 +76,10 @@ class Secrets:
                 self._in_inventory.add(leaf.value)
                 self._learn(leaf)
 
-    def learn_encrypted(self, variables: Mapping[str, Any], secrets: Sequence[object]) -> None:
-        """Remember the ``secrets`` from Ansible Vault, which are values in ``variables``, or parts of these."""
+    def learn_encrypted(self, variables: Mapping[str, Any], secrets: Sequence[object] = ()) -> None:
+        """Remember ``variables`` from Ansible Vault; with ``secrets``, only those values or parts of values."""
         for leaf in leaves(variables):
-            if leaf.is_public or leaf.value not in secrets or _is_small_number(leaf.value):
+            if leaf.is_public or (secrets and leaf.value not in secrets) or _is_small_number(leaf.value):
                 continue
             self._learn(leaf)
             for key, text in (leaf.whole, leaf.setting):
