@@ -47,7 +47,7 @@ _TIMED_OUT = re.compile(r"(via|over) ssh: .*(timed out|not responding)|Timeout \
 
 # What Ansible, Python and OpenSSH need of scaler's environment. The rest may be secrets, like the keys of a cloud.
 _INHERITED = re.compile(
-    r"HOME|USER|LOGNAME|SHELL|TMPDIR|TZ|LANG|LC_\w+|XDG_\w+|LD_LIBRARY_PATH|PYTHON\w+|OPENSSL_\w+|SSH_AUTH_SOCK"
+    r"HOME|USER|LOGNAME|SHELL|TZ|LANG|LC_\w+|XDG_\w+|LD_LIBRARY_PATH|PYTHON\w+|OPENSSL_\w+|SSH_AUTH_SOCK"
     r"|KRB5CCNAME|KRB5_CONFIG|OBJC_DISABLE_INITIALIZE_FORK_SAFETY|SCALER_\w+_DIR|RUNNER_(OMIT|ONLY_FAILED)_EVENTS"
     # In the container image, ssh finds its user by these.
     r"|LD_PRELOAD|NSS_WRAPPER_\w+"
@@ -193,6 +193,8 @@ class RunnerPlaybooks:
             "ANSIBLE_NOCOLOR": "1",
             # Ansible needs a writable directory.
             "ANSIBLE_LOCAL_TEMP": str(self._private),
+            # A fork, or a playbook that is killed, does not remove its temporary files.
+            "TMPDIR": str(self._private),
             "ANSIBLE_SSH_CONTROL_PATH_DIR": str(self._control),
         }
 
