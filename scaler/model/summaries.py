@@ -15,6 +15,7 @@ _SEVERAL = 3
 _NUMBERED = re.compile(r"(.*?)(\d+)(\D*)")
 # What differs between hosts with the same fault: addresses, fingerprints, IDs, and measured values.
 _DETAILS = re.compile(r"\b\d+(\.\d+){3}\b|SHA256:\S+|\b[0-9a-f]{12,}\b|\b[\d.]+ ?(s|[KMG]i?B|%)(?!\w)")
+_LOGIN = re.compile(r" \(([^\s()]+@[^()]+)\): ")
 _WORD = re.compile(r"[\w-]+(?:\.[\w-]+)*")
 
 
@@ -53,7 +54,8 @@ def as_lines(parts: Iterable[str]) -> Summarized:
 def without_name(name: str, message: str) -> str:
     """Return ``message`` for a line that begins with the host's ``name`` already; the login of an SSH error stays."""
     reason = message.removeprefix(f"{name}: ")
-    return re.sub(rf"^{re.escape(name)} \(([^\s()]+@[^()]+)\): ", r"\1: ", reason)
+    login = _LOGIN.match(reason, len(name)) if reason.startswith(name) else None
+    return f"{login[1]}: {reason[login.end() :]}" if login else reason
 
 
 def host_list(names: Iterable[str]) -> Summarized:

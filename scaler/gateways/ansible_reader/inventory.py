@@ -172,7 +172,7 @@ class _Table:
         The order of keys is that of flags and fields in the files of hosts, so it must not change.
         """
         _, result, index = self._last.get((name, id(written)), (None, None, None))
-        if result and all(variables.get(other) is value for other, value in result.read.items()):
+        if result and (not result.read or all(variables.get(other) is value for other, value in result.read.items())):
             return index
         result, index = self._evaluator.evaluate(name, written, variables), None
         self._has_templates |= result.has_templates
