@@ -56,7 +56,7 @@ def measure(recorder: Recorder, rounds: int, bed: Bed, checkout: Path, crowd: in
 def _time_reading(program: Scaler, line: str) -> Sample:
     """Return the time of a command that changes nothing; raises LabError if it fails."""
     done, sample = program.timed(*line.split(), *(() if line == "--help" else ("--cluster", program.inventory)))
-    # In a small cluster, status logs in to each host, and reports those of the crowd.
+    # status logs in to some workers, and reports those of the crowd.
     if done.status and "is unhealthy" not in done.err:
         raise LabError(f"scaler {line} failed: {done.out}{done.err}")
     return sample

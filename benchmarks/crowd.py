@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 ADDRESSES = list(SUBNETS.subnets(new_prefix=19))[-1]
 # After the names of real hosts, which are therefore the first peers of smoke tests.
-_PREFIX = "other-"
+PREFIX = "other-"
 LABEL = "scaler.dev/benchmark"
 _MARK = "scaler benchmark: other hosts"
 _CONTROLLERS, _ROUTES = "kube-controller-manager.service", "pod-routes.service"
@@ -83,7 +83,7 @@ class Crowd:
             )
         if any(ADDRESSES.overlaps(taken) for taken in machine_networks() if taken.prefixlen):
             raise LabError(f"{ADDRESSES} is in use on this machine")
-        wanted = {f"{_PREFIX}{number:04}": number for number in range(1, count + 1)}
+        wanted = {f"{PREFIX}{number:04}": number for number in range(1, count + 1)}
         for host in self._hosts.values():
             if host.running:
                 _set_routes(host, present=count > 0)
@@ -157,7 +157,7 @@ class Crowd:
     def _write_inventory(self, wanted: dict[str, int]) -> None:
         yaml = YAML()
         lines = self._hosts_file.read_text(encoding="utf-8").splitlines(keepends=True)
-        tree = yaml.load("".join(line for line in lines if not line.lstrip().startswith(_PREFIX)))
+        tree = yaml.load("".join(line for line in lines if not line.lstrip().startswith(PREFIX)))
         workers = tree["all"]["children"]["workers"]
         hosts = workers["hosts"] = workers["hosts"] or CommentedMap()
         for name, number in wanted.items():

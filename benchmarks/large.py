@@ -6,7 +6,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from benchmarks.contenders import with_scaler
-from benchmarks.crowd import LABEL, Crowd, fence
+from benchmarks.crowd import LABEL, PREFIX, Crowd, fence
 from benchmarks.quiet import wait_until_idle
 from scaler.gateways.kube import resources
 
@@ -48,12 +48,12 @@ def measure(recorder: Recorder, rounds: int, bed: Bed, many: int, *, restore: bo
 
 
 def _status(bed: Bed, count: int) -> list[Sample]:
-    """Time status as text. A run is complete if it finds the cluster healthy, and a last one as JSON has all Nodes."""
+    """Time status as text. A run is complete if it counts all Nodes, and a further one as JSON is complete."""
     argv, samples = ["status", "--cluster", bed.scaler.inventory], []
     for _ in _STATUS:
         with fence() as packets:
             done, sample = bed.scaler.timed(*argv)
-            sample.figures |= {"complete": done.status == 0, "packets": packets()}
+            sample.figures |= {"complete": f"nodes: {count} of {count} Ready" in done.out, "packets": packets()}
         samples.append(sample)
     if not is_complete(bed.scaler.run(*argv, succeeds=False).data, count):
         for sample in samples:
@@ -62,5 +62,6 @@ def _status(bed: Bed, count: int) -> list[Sample]:
 
 
 def is_complete(status: dict[str, Any], count: int) -> bool:
-    """Return whether the output of status has ``count`` Ready Nodes, and nothing that it could not read."""
-    return sum(node["ready"] for node in status.get("nodes") or ()) == count and not status["unknown"]
+    """Return whether the output of status has ``count`` Ready Nodes, and could read all but the missing hosts."""
+    unread = [each for each in status["unknown"] if not each["what"].startswith(f"certificates of {PREFIX}")]
+    return sum(node["ready"] for node in status.get("nodes") or ()) == count and not unread

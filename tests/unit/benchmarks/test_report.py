@@ -141,7 +141,13 @@ def test_a_status_that_gave_up_is_counted() -> None:
 
 @pytest.mark.parametrize(
     ("ready", "unknown", "complete"),
-    [([True, True], [], True), ([True], [], False), ([True, False], [], False), ([True, True], [{}], False)],
+    [
+        ([True, True], [], True),
+        ([True], [], False),
+        ([True, False], [], False),
+        ([True, True], [{"what": "certificates of n1"}], False),
+        ([True, True], [{"what": "certificates of other-0001"}], True),
+    ],
 )
 def test_a_status_is_complete_with_all_nodes_ready_and_nothing_unknown(
     ready: list[bool], unknown: list[object], *, complete: bool
