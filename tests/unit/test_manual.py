@@ -44,6 +44,14 @@ def test_the_first_page_links_each_other_one() -> None:
     assert linked == set(index.parent.rglob("*.md")) - {index}
 
 
+def test_the_toctrees_name_only_pages_that_exist() -> None:
+    docs = ROOT / "docs"
+    trees = re.findall(r"```\{toctree\}\n(.*?)```", (docs / "index.md").read_text("utf-8"), re.DOTALL)
+    pages = [line for tree in trees for line in tree.splitlines() if line and not line.startswith(":")]
+    assert pages
+    assert [page for page in pages if not (docs / f"{page}.md").exists()] == []
+
+
 def test_the_figures_of_the_readme_are_those_of_the_benchmarks() -> None:
     figure = re.compile(r"\d[\d.,]*(?: s)? \([\d.,]+ to [\d.,]+\)")
     measured = figure.findall((ROOT / "docs" / "benchmarks.md").read_text("utf-8"))
