@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import ast
 import hashlib
 import json
 import subprocess
@@ -25,9 +26,8 @@ RESOLVED = "10.0.9.9"
 
 def request_of(stdin: str) -> dict[str, Any]:
     """Return the request of a script, whose command is ``[python, "-", "MODULE.FUNCTION"]``."""
-    # Not ast.literal_eval: in Python 3.11 it can fail if threads call it at the same time.
     literal = stdin.partition("\n")[0].removeprefix("REQUEST = ")
-    return dict(json.loads(literal[1:-1].encode().decode("unicode_escape")))
+    return dict(json.loads(ast.literal_eval(literal)))
 
 
 def returned(**result: object) -> SshResult:
