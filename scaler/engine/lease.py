@@ -108,6 +108,9 @@ class Lease:
             if held_lease and not holder_has_ended(held_lease):
                 raise self._refusal(held_lease)
             self._must_be_unchanged_since_planning(current.holders_version)
+            if held_lease and held_lease.ends_in(self._clock.now()) <= 0:
+                # An outage of the API may have ended that run.
+                self._kube.outages.note_outage(held_lease.seconds)
         staying = self._admit(current.notes.reservations)
         self._write(current.version, current.notes.model_copy(update={"reservations": staying}))
 
@@ -243,6 +246,10 @@ class Lease:
                 f" and has expired{renewal_failure}; aborting the run",
                 hint=f"{hint}, then run the same command again",
             )
+
+    def seconds_left(self) -> float:
+        """Return the time until the Lease or the reservation expires, unless it is renewed."""
+        return 0.0 if self._why_lost else self._duration_seconds - self._seconds_since_renewal()
 
     def release(self) -> None:
         """Release the Lease if this run still holds it; raises UnreachableError if the API does not answer."""

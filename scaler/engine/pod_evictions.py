@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 from scaler.engine import history
 from scaler.engine.last_endpoints import EndpointReader, with_lost_endpoints
 from scaler.gateways.kube import pods
+from scaler.gateways.kube.released_pods import with_denials
 from scaler.model.findings import Finding
-from scaler.plan.drain import fates, obstacles
+from scaler.plan.drain import fates, obstacles, surge
 from scaler.plan.drain.forecast import Forecast, forecast
 from scaler.plan.pods import Fate
 
@@ -64,6 +65,7 @@ def check_drain(
     workload = workload or read_workload(session, state, leaving)
     if dead:
         workload = replace(workload, budgets=(), ready={})
+    workload = with_denials(session.kube, workload, surge.candidates(workload, leaving, drain))
     result = forecast(workload, leaving, drain, joining=joining)
     if may_read_more and not result.fits:
         result = _forecast_with_other_nodes(session, state, workload, leaving, drain)

@@ -18,6 +18,7 @@ from scaler.model import roster
 from scaler.model.findings import Finding, later_of
 from scaler.plan.plan import StepSpec
 from scaler.steps.context import UntestedError
+from scaler.steps.drain import drained
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -114,9 +115,7 @@ class Engine:
             self._route_messages(step="", names=())
             try:
                 for spec in plan.steps:
-                    if self.interrupts.signal_count > 0:
-                        raise AbortedError(f"stopped before step {spec.step} of run {self._run}")
-                    may_continue = self._run_step(plan, spec)
+                    may_continue = self._keep_drained(plan, spec) and self._run_step(plan, spec)
                     if not may_continue:
                         break
             finally:
@@ -234,9 +233,24 @@ class Engine:
         waiting -= set(self._failed_hosts)
         return tuple(host.name for host in self._context.plan.hosts if host.name in waiting)
 
+    def _active_hosts(self, spec: StepSpec) -> list[str]:
+        """Return the hosts of a step that have not failed and were not stopped."""
+        return [name for name in spec.hosts if name not in self._failed_hosts and name not in self._stopped_hosts]
+
+    def _keep_drained(self, plan: AnyPlan, spec: StepSpec) -> bool:
+        """Drain the nodes of a step again while they change; return whether the run continues."""
+        while spec.has("needs-drain") and (changes := drained.changes(self._context, self._active_hosts(spec))):
+            for name, why in changes.items():
+                self._send("notice", message=f"{name} is drained again: {why}")
+            if not self._run_step(plan, StepSpec(step=drained.STEP, hosts=tuple(changes))):
+                return False
+        return True
+
     def _run_step(self, plan: AnyPlan, spec: StepSpec) -> bool:
         """Run one step on the hosts that have not failed; return whether the run continues."""
-        names = [name for name in spec.hosts if name not in self._failed_hosts and name not in self._stopped_hosts]
+        if self.interrupts.signal_count > 0:
+            raise AbortedError(f"stopped before step {spec.step} of run {self._run}")
+        names = self._active_hosts(spec)
         if not names:
             return True
         hosts = [plan.named(name) for name in names]

@@ -198,7 +198,7 @@ class Runner(Protocol):
         """Hold the cluster's Lease until the block ends.
 
         If the plan starts without an API, the Lease is taken only when a step calls ``context.take_lease``.
-        Once it is taken, ``context.fence`` checks that the run still holds it.
+        Once it is taken, ``context.fence`` checks that the run still holds it, and requests wait for the API meanwhile.
         """
         names = " ".join(host.name for host in plan.hosts)
         holder = lock.this_process(f"{plan.change} {names}", self.clock.now(), run)
@@ -227,6 +227,7 @@ class Runner(Protocol):
                 hold_lease(lease, seconds, lambda held: self.has_ended(held.holder), warn_if_not_released)
             )
             context.fence = lease.must_hold
+            stack.enter_context(context.kube.outages.waiting(lease.seconds_left))
             if isinstance(plan, PoolPlan):
                 pause = RunPause(plan, context, journal.recorded, lease, interrupts, self.has_ended)
                 context.pause = pause.hold

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import AliasPath, Field
 
 from scaler.model.pods import Owner, Pod, PodMeta
 from scaler.model.resources import Resources
-from scaler.model.selectors import Expression
+from scaler.model.selectors import Expression, Selector
 from scaler.model.state import ApiObject
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
 
 class Replicated(ApiObject):
@@ -25,6 +25,10 @@ class Replicated(ApiObject):
     max_surge: int | str = Field(
         default="25%", validation_alias=AliasPath("spec", "strategy", "rollingUpdate", "maxSurge")
     )
+    max_unavailable: int | str = Field(
+        default="25%", validation_alias=AliasPath("spec", "strategy", "rollingUpdate", "maxUnavailable")
+    )
+    replicas: int = Field(default=1, validation_alias=AliasPath("spec", "replicas"))
 
     @property
     def owner(self) -> Owner | None:
@@ -72,14 +76,41 @@ def _usage(pod: Pod) -> Resources:
     return usage
 
 
+class NetworkPolicy(ApiObject):
+    """A NetworkPolicy, with the pods that it protects, and its rules for their peers."""
+
+    metadata: PodMeta
+    pods: Selector = Field(default=Selector(), validation_alias=AliasPath("spec", "podSelector"))
+    ingress: tuple[dict[str, Any], ...] = Field(default=(), validation_alias=AliasPath("spec", "ingress"))
+    egress: tuple[dict[str, Any], ...] = Field(default=(), validation_alias=AliasPath("spec", "egress"))
+
+    def selectors_for(self, namespace: str) -> Iterator[Selector]:
+        """Yield its selectors that may apply to the pods of ``namespace``."""
+        is_own = namespace == self.metadata.namespace
+        if is_own:
+            yield self.pods
+        for rule in (*self.ingress, *self.egress):
+            for peer in rule.get("from") or rule.get("to") or ():
+                if "podSelector" in peer and (is_own or "namespaceSelector" in peer):
+                    yield Selector.model_validate(peer["podSelector"])
+
+    def selects_by(self, label: str) -> bool:
+        """Return whether one of its selectors depends on ``label``."""
+        selectors = self.selectors_for(self.metadata.namespace)
+        return any(label in {*each.labels, *(rule.key for rule in each.expressions)} for each in selectors)
+
+
 class SurgeLimits(NamedTuple):
     """What keeps the ReplicaSets of a cluster from starting a pod's replacement before its eviction.
 
     ``quotas`` are by namespace. In the ``hash_selecting`` namespaces, a Service selects the label that scaler removes.
-    With ``budgets_need_owners``, most budgets fail if one of their pods is released.
+    So do the ``policies``. With ``budgets_need_owners``, most budgets fail if one of their pods is released. ``denied``
+    has why the API refuses to release a pod, by NAMESPACE/NAME.
     """
 
     is_enabled: bool = True
     quotas: Mapping[str, Sequence[Quota]] = {}
     hash_selecting: frozenset[str] = frozenset()
+    policies: Sequence[NetworkPolicy] = ()
     budgets_need_owners: bool = False
+    denied: Mapping[str, str] = {}

@@ -27,7 +27,7 @@ def role_of(pod: Pod, *, has_external_service: bool) -> DaemonRole:
     named = pod.metadata.annotations.get(ROLE_ANNOTATION, "").strip().lower()
     if named in DaemonRole.__members__:
         return DaemonRole[named]
-    if _mounts(pod, "/cni"):
+    if _mounts(pod, "/cni") or _mounts(pod, "/run/ztunnel"):
         return DaemonRole.network
     if _mounts(pod, "/kubelet/plugins"):
         return DaemonRole.agent

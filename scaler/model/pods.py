@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime  # noqa: TC003 - pydantic reads it
+from datetime import datetime
 from typing import Any
 
 from pydantic import AliasChoices, AliasPath, Field
@@ -22,6 +22,8 @@ RELEASED_PODS = "scaler.dev/released-pods"
 # The label of the namespace for smoke tests, and of all objects that they create.
 VERIFICATION = {"app": "scaler-verify"}
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+_LAST_RUN = ("lastState", "terminated")
+_SHORT_RUN_SECONDS = 60
 
 
 def released_on(node: Node) -> tuple[str, ...]:
@@ -180,12 +182,31 @@ class PodSpec(ApiObject):
         return [rule for rule in self.spread if rule.otherwise == "DoNotSchedule"]
 
 
+class ContainerStatus(ApiObject):
+    """The status of a container, with the times of its present and its previous run."""
+
+    restarts: int = Field(default=0, alias="restartCount")
+    started: datetime | None = Field(default=None, validation_alias=AliasPath("state", "running", "startedAt"))
+    last_started: datetime | None = Field(default=None, validation_alias=AliasPath(*_LAST_RUN, "startedAt"))
+    last_ended: datetime | None = Field(default=None, validation_alias=AliasPath(*_LAST_RUN, "finishedAt"))
+
+    @property
+    def crashes_repeatedly(self) -> bool:
+        """Return whether it has restarted several times, and its previous run was short."""
+        seconds = (
+            (self.last_ended - self.last_started).total_seconds() if self.last_ended and self.last_started else None
+        )
+        return self.restarts > 1 and seconds is not None and seconds < _SHORT_RUN_SECONDS
+
+
 class PodStatus(ApiObject):
     """status of a Pod."""
 
     phase: str = ""
     qos: str = Field(default="", alias="qosClass")
     conditions: tuple[Condition, ...] = ()
+    containers: tuple[ContainerStatus, ...] = Field(default=(), alias="containerStatuses")
+    init_containers: tuple[ContainerStatus, ...] = Field(default=(), alias="initContainerStatuses")
 
 
 class Pod(ApiObject):
@@ -206,14 +227,35 @@ class Pod(ApiObject):
         return any(c.type == "Ready" and c.status == "True" for c in self.status.conditions)
 
     @property
+    def ready_since(self) -> datetime | None:
+        """Return when it last became Ready, or restarted a container."""
+        times = [each.changed for each in self.status.conditions if each.type == "Ready"]
+        times += [each.started for each in self.status.containers]
+        return max(filter(None, times), default=None)
+
+    @property
+    def restarts(self) -> int:
+        """Return the restarts of its containers; an init container may restart until its work is possible."""
+        return sum(each.restarts for each in self.status.containers)
+
+    @property
+    def crashes_repeatedly(self) -> bool:
+        """Return whether one of its containers does."""
+        return any(each.crashes_repeatedly for each in self.status.containers)
+
+    @property
+    def has_started(self) -> bool:
+        """Return whether one of its containers runs, or has run."""
+        statuses = (*self.status.init_containers, *self.status.containers)
+        return self.status.phase == "Running" or any(each.started or each.restarts for each in statuses)
+
+    @property
     def owner(self) -> Owner | None:
         """Return the controller that would create the pod again, None for a bare pod."""
-        for owner in self.metadata.owners:
-            if owner.controller:
-                return owner
-            if owner.kind == "ReplicaSet" and self.is_released:
+        for owner in self.metadata.owners if self.is_released else ():
+            if owner.kind == "ReplicaSet":
                 return owner.model_copy(update={"controller": True})
-        return None
+        return next((owner for owner in self.metadata.owners if owner.controller), None)
 
     @property
     def controller_key(self) -> tuple[str, str]:

@@ -12,6 +12,7 @@ from scaler.model.state import ApiObject
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+SERVICE_LABEL = "kubernetes.io/service-name"
 # The labels in which the pods of one workload differ.
 _OF_ONE_POD = {
     "controller-revision-hash",
@@ -50,6 +51,18 @@ class KubeService(ApiObject):
         """Return whether ``pod`` is one of its endpoints."""
         in_namespace = pod.metadata.namespace == self.metadata.namespace
         return in_namespace and bool(self.selector) and self.selector.items() <= pod.metadata.labels.items()
+
+
+class _Endpoint(ApiObject):
+    pod_uid: str = Field(default="", validation_alias=AliasPath("targetRef", "uid"))
+    is_ready: bool = Field(default=True, validation_alias=AliasPath("conditions", "ready"))
+
+
+class EndpointSlice(ApiObject):
+    """Some of the endpoints of a Service."""
+
+    service: str = Field(default="", validation_alias=AliasPath("metadata", "labels", SERVICE_LABEL))
+    endpoints: tuple[_Endpoint, ...] | None = None
 
 
 def is_serving(pod: Pod) -> bool:

@@ -26,6 +26,12 @@ def own_marks(node: Node) -> set[str]:
     return set(node.metadata.annotations.get(ANNOTATION, "").split())
 
 
+def lacks_own_mark(node: Node) -> bool:
+    """Return whether someone has removed a mark that scaler has set, as the Cluster Autoscaler does when it starts."""
+    is_present = {"taint": has_taint(node), "label": LABEL in node.metadata.labels}
+    return not all(is_present.get(mark, True) for mark in own_marks(node))
+
+
 def is_own_taint(node: Node, taint: Taint) -> bool:
     """Return whether scaler has set ``taint``, and not the Cluster Autoscaler or an operator."""
     return "taint" in own_marks(node) and (taint.key, taint.effect) == (TAINT_KEY, TAINT_EFFECT)

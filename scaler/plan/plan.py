@@ -37,6 +37,9 @@ from scaler.plan.standby import Sizing
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
+# The cause of the finding for a host that --skip-unhealthy leaves out.
+UNHEALTHY_SKIPPED = "unhealthy-host-skipped"
+
 
 class FromModel(Value):
     """How new workers of an adopted cluster are built; ``compared`` is the running node that equals the model.
@@ -211,6 +214,11 @@ class AnyPlan(AliasedValue):
         """Return what planning has found about all that the plan does."""
         return self.warnings
 
+    @property
+    def unhealthy_hosts(self) -> list[str]:
+        """Return the hosts that the plan leaves out because they are unhealthy."""
+        return [each.subject for each in self.warnings if each.cause == UNHEALTHY_SKIPPED]
+
     def with_warnings(self, *findings: Finding) -> Self:
         """Return the plan with ``findings`` after its own, each once."""
         return self.model_copy(update={"warnings": tuple(dict.fromkeys((*self.warnings, *findings)))})
@@ -357,6 +365,11 @@ class Plan(AnyPlan):
     # The hosts that need a change and do not get it, with the reason.
     skipped: dict[str, str] = Field(default={}, exclude=True)
     spared: Spared = Field(default=Spared(), exclude=True)
+
+    @property
+    def unhealthy_hosts(self) -> list[str]:
+        """Return the hosts that the plan leaves out because they are unhealthy, or may be."""
+        return [*super().unhealthy_hosts, *self.skipped]
 
     @property
     def not_changed(self) -> str:

@@ -24,6 +24,7 @@ _STARTING = {"", "ContainerCreating", "PodInitializing"}
 # Warnings that healthy pods get too, while they or their node start.
 _USUAL_WARNINGS = {"Unhealthy", "NetworkNotReady", "DNSConfigForming", "MissingClusterDNS"}
 _MAX_REASON = 500
+GENERATION_LABEL = "pod-template-generation"
 
 
 class SiteDaemonSet(ApiObject):
@@ -41,6 +42,15 @@ class SiteDaemonSet(ApiObject):
         """Return its pod template, with the DaemonSet's own name."""
         of_pod = {key: self.pod_metadata.get(key) or {} for key in ("labels", "annotations")}
         return Pod(metadata=self.metadata.model_copy(update=of_pod), spec=self.pod_spec)
+
+    @property
+    def generation(self) -> str:
+        """Return the number of its template, which its pods have in GENERATION_LABEL."""
+        return self.metadata.annotations.get("deprecated.daemonset.template.generation", "1")
+
+    def is_outdated(self, pod: Pod) -> bool:
+        """Return whether its ``pod`` was made from an earlier template."""
+        return pod.metadata.labels.get(GENERATION_LABEL, self.generation) != self.generation
 
     def selects(self, node: Node) -> bool:
         """Return whether it creates a pod for ``node``, once Kubernetes has removed its own taints."""

@@ -393,7 +393,7 @@ class FakeKube(Kube):
         if "minAvailable" in budget["spec"]:
             return int(budget["spec"]["minAvailable"])
         guarded = [pod["metadata"] for pod in self._all("Pod") if _guards(budget, pod)]
-        owners = {(x["kind"], meta["namespace"], x["name"]) for meta in guarded for x in meta["ownerReferences"]}
+        owners = {(x["kind"], meta["namespace"], x["name"]) for meta in guarded for x in meta["ownerReferences"][:1]}
         return int(sum(self.objects[key]["spec"]["replicas"] for key in owners) - budget["spec"]["maxUnavailable"])
 
     def _ended(self, pod: JsonObject) -> None:

@@ -9,9 +9,10 @@ from scaler.cloud.machines import has_label_of
 from scaler.cloud.pool_tags import NAME_LABELS
 from scaler.engine.last_endpoints import EndpointReader, with_lost_endpoints
 from scaler.engine.pod_evictions import read_workload
+from scaler.gateways.kube.released_pods import with_denials
 from scaler.model.pods import HOSTNAME
 from scaler.model.state import Condition, Meta, Node, NodeSpec, NodeStatus
-from scaler.plan.drain import obstacles
+from scaler.plan.drain import obstacles, surge
 from scaler.plan.drain.forecast import Forecast, forecast
 from scaler.plan.drain.obstacles import Cause
 
@@ -47,6 +48,7 @@ def check_drain(
 
     def predict(*, everywhere: bool) -> Forecast:
         workload = read_workload(session, state, None if everywhere else names)
+        workload = with_denials(session.kube, workload, surge.candidates(workload, names, drain))
         pods = {**workload.pods, **{node.name: [] for node in stand_ins}}
         workload = replace(workload, nodes=[*stand_ins, *workload.nodes], pods=pods)
         result = forecast(workload, names, drain)

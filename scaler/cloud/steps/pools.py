@@ -7,13 +7,14 @@ from typing import TYPE_CHECKING
 from scaler.cloud.machines import counted, nodes_of, subscriptions_to_cancel
 from scaler.cloud.servers import kept
 from scaler.cloud.steps import base, late_nodes, sending
-from scaler.cloud.steps.removal import TERMINATING, delete_nodes, keep_machines, raise_failures, uncordoned_nodes
+from scaler.cloud.steps.removal import TERMINATING, delete_nodes, keep_machines, raise_failures
 from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
 from scaler.errors import AmbiguousError, ConflictError, ScalerError, StepError
 from scaler.gateways import kube
 from scaler.model.findings import Finding
 from scaler.model.pools import Autoscaling, Operation
 from scaler.steps.context import FixedDescription, NoUndo
+from scaler.steps.drain.drain_nodes import keep_drained
 from scaler.steps.host_identity import is_same
 
 if TYPE_CHECKING:
@@ -97,6 +98,8 @@ class PoolDeleted:
         try:
             if late:
                 late_nodes.drain(context, list(late.values()))
+            if pool.state != "deleting":
+                raise_failures(keep_drained(context, [*late, *(host.name for host in hosts)]))
             _take_out_kept(context, pool, [each for each in instances if each.id in keep])
             operation = _request_deletion(context, pool, {*late, *(host.name for host in hosts)})
         except ScalerError:
@@ -147,13 +150,9 @@ def _take_out_kept(context: CloudContext, pool: Pool, leaving: Sequence[Instance
 
 
 def _undrained_nodes(context: CloudContext, pool: Pool, instances: Sequence[Instance]) -> dict[str, Node]:
-    """Return the pool's Nodes that joined after planning, by name; a replacement has no new nodes for their pods.
-
-    Raises StepError if a drained node was uncordoned.
-    """
+    """Return the pool's Nodes that joined after planning, by name; a replacement has no new nodes for their pods."""
     alive = (each for each in instances if each.state != "leaving")
     found = nodes_of(alive, kube.nodes(context.kube)).values()
-    raise_failures(uncordoned_nodes(context, [node.name for node in found]))
     joined = {node.name: node for node in found if not is_same(context.plan, node)}
     if joined and context.plan.wants.replacement and not context.plan.rolls_back:
         raise ConflictError(f"pool {pool.name} has new nodes, which are not drained: {', '.join(joined)}")

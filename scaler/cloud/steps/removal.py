@@ -12,6 +12,7 @@ from scaler.gateways.kube import nodes, pods, resources
 from scaler.model.findings import Finding
 from scaler.model.pools import Operation
 from scaler.model.run_state import RunState
+from scaler.steps.drain.drain_nodes import keep_drained
 from scaler.steps.host_identity import is_same
 
 if TYPE_CHECKING:
@@ -59,8 +60,8 @@ def _kept(instance: Instance, *, is_requested: bool) -> Finding:
 
 
 def _remove(context: CloudContext, pool: Pool, instances: Sequence[Instance], machines: Mapping[str, str]) -> Failures:
-    """Remove ``instances`` by one request, except those whose Nodes were uncordoned; then lower the pool's size."""
-    failures = uncordoned_nodes(context, [machines[each.id] for each in instances])
+    """Remove ``instances`` by one request, except those whose drain no longer holds; then lower the pool's size."""
+    failures = keep_drained(context, [machines[each.id] for each in instances])
     leaving = [each for each in instances if machines[each.id] not in failures]
     # Not every cloud reports which machines are leaving.
     requested = _requested_earlier(context)
@@ -121,7 +122,7 @@ def _request_removal(
             context,
             pool,
             lambda now: context.cloud.remove_instances(now, instances),
-            after_wait=lambda: raise_failures(uncordoned_nodes(context, node_names)),
+            after_wait=lambda: raise_failures(keep_drained(context, node_names)),
         )
     except AmbiguousError as e:
         # Never repeat the request: a machine that is still there may belong to another Node by then.
@@ -172,14 +173,6 @@ def delete_nodes(context: CloudContext, names: Sequence[str]) -> None:
     for name in set(names) - of_new_machines:
         # A prepaid machine keeps running.
         pods.delete_orphans(context.kube, name, may_still_run=True)
-
-
-def uncordoned_nodes(context: CloudContext, names: Collection[str]) -> Failures:
-    """Return those of the plan's drained nodes among ``names`` that somebody has uncordoned since."""
-    drained = set(names).intersection(context.plan.hosts_of("drains"))
-    found = nodes(context.kube, sorted(drained)) if drained else []
-    uncordoned = [node.name for node in found if is_same(context.plan, node) and not node.spec.unschedulable]
-    return dict.fromkeys(uncordoned, "it was uncordoned after its drain, and may have pods again")
 
 
 def raise_failures(failures: Failures) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import json
 import re
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from http import HTTPStatus
 from itertools import count, islice
@@ -18,8 +18,9 @@ from scaler.gateways.clock import SystemClock, retry, wait_while
 from scaler.gateways.kube import errors, resources, streams
 from scaler.gateways.kube.connection import ApiConnection
 from scaler.gateways.kube.errors import KubeError, NotFoundError, UnknownResourceError
+from scaler.gateways.kube.outages import ApiOutages
 from scaler.gateways.kube.resources import CSRS, NODES, PODS, Resource
-from scaler.gateways.parallel import Threads
+from scaler.gateways.parallel import Threads, catch_error
 from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.model.state import STARTUP_TAINT, ApiObject, ListPage
 
@@ -37,6 +38,7 @@ PAGE_SIZE = 500
 AT_ONCE = 8
 # An API server asks for pauses of up to 32 s.
 _THROTTLED_SECONDS, _LONGEST_PAUSE_SECONDS = 120.0, 32
+_PROBE_SECONDS = 5.0
 _JSON = "application/json"
 _METADATA = f"{_JSON};as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,{_JSON}"
 _TABLE = f"{_JSON};as=Table;g=meta.k8s.io;v=v1"
@@ -47,15 +49,18 @@ _FROM_KUBELET = re.compile(r"/(pods/[^/]+/(log|exec|portforward)|nodes/[^/]+/pro
 class Kube:
     """A client for one API server, or for the load balancer before them; threads may share it.
 
-    A request that gets no response is repeated, so that a failover of the load balancer does not cause a rollback. So a
-    write may be carried out twice: one that must not hit a newer object needs a precondition. A method for several
-    objects tries all of them, and then raises the first refusal.
+    A request that gets no response is repeated, so that a failover of the load balancer does not cause a rollback.
+    While a run holds the Lease, the request also waits until the API is back. So a write may be carried out twice: one
+    that must not hit a newer object needs a precondition. A method for several objects tries all of them, and then
+    raises the first refusal.
     """
 
     def __init__(self, connection: ApiConnection, clock: Clock, *, server: str = "", attempts: int = 4) -> None:
         self.connection, self.server, self._clock = connection, server, clock
         self._timeout, self._attempts, self._shares = 20.0, attempts, False
         self._throttled_seconds = _THROTTLED_SECONDS
+        self.outages = ApiOutages(clock)
+        self._waits_for_api = True
         # Whether a cloud provider runs the control plane; the hints of errors depend on that.
         self.managed = False
         # By the UID of a pod, until when its eviction is throttled.
@@ -76,16 +81,18 @@ class Kube:
         client.managed = managed
         return client
 
-    def at(self, server: str) -> Self:
-        """Return a client for the API server at HOST:PORT, without a load balancer."""
+    def at(self, server: str, *, is_only: bool = False) -> Self:
+        """Return a client for the API server at HOST:PORT; unless that ``is_only``, its outage is none of the API."""
         client = copy.copy(self)
-        client.server = server
+        client.server, client._waits_for_api = server, False  # noqa: SLF001
+        client.outages = self.outages if is_only else ApiOutages(self._clock)
         return client
 
     def within(self, seconds: float) -> Self:
         """Return a client that tries each request once, with this timeout, which also limits waits for Retry-After."""
         client = copy.copy(self)
         client._timeout, client._throttled_seconds, client._attempts = seconds, seconds, 1  # noqa: SLF001
+        client._waits_for_api = False  # noqa: SLF001
         return client
 
     def sharing(self) -> Self:
@@ -257,11 +264,13 @@ class Kube:
         namespace: str = "",
         strategic: bool = False,
         subresource: str = "",
+        dry_run: bool = False,
     ) -> JsonObject:
         """Merge ``changes`` into an object: None removes a key, and only a ``strategic`` patch merges lists."""
         media = f"application/{'strategic-' if strategic else ''}merge-patch+json"
         path = self._path(resource, namespace, name, subresource)
-        return self._json("PATCH", path, f"patch {resource} {name}", changes, media=media)
+        query = {"dryRun": "All" if dry_run else ""}
+        return self._json("PATCH", path, f"patch {resource} {name}", changes, media=media, query=query)
 
     def label(self, nodes: Iterable[str], labels: Mapping[str, str | None]) -> None:
         """Set labels of Nodes; None removes one."""
@@ -533,12 +542,24 @@ class Kube:
                 e.repeated = repeated
                 raise
 
-        def repeats(error: ScalerError) -> bool:
-            if isinstance(error, errors.TunnelError):
-                return not error.is_final
-            return isinstance(error, UnreachableError)
+        failures = count(1)
 
-        return retry(self._clock, attempt, when=repeats, attempts=self._attempts)
+        def repeats(error: ScalerError) -> bool:
+            if not isinstance(error, UnreachableError) or (isinstance(error, errors.TunnelError) and error.is_final):
+                return False
+            return self._outlasts_outage() or next(failures) < self._attempts
+
+        return retry(self._clock, attempt, when=repeats)
+
+    def _outlasts_outage(self) -> bool:
+        """Wait while the API is down and the run's Lease holds; return whether it was down, and is back."""
+        seconds = self.outages.seconds_to_wait() if self._waits_for_api else 0
+
+        def is_down() -> bool:
+            error = catch_error(self.within(_PROBE_SECONDS).must_be_ready)
+            return isinstance(error, UnreachableError | errors.NotReadyError)
+
+        return seconds > 0 and is_down() and not wait_while(self._clock, is_down, timeout=Exact(seconds), every=1.0)
 
     @contextmanager
     def _open(  # noqa: PLR0913 - all but four are named
@@ -561,9 +582,13 @@ class Kube:
         params = {key: value for key, value in (query or {}).items() if value not in (None, "")}
         content = None if body is None else json.dumps(body)
         request = httpx.Request(method, path, params=params, headers=headers, content=content)
-        with self.connection.open(self.server, request, scaled(self._timeout), reuse=reuse) as response:
+        from_kubelet = bool(_FROM_KUBELET.search(path))
+        with (
+            nullcontext() if from_kubelet else self.outages.observing(),
+            self.connection.open(self.server, request, scaled(self._timeout), reuse=reuse) as response,
+        ):
             if not (response.status_code == HTTPStatus.SWITCHING_PROTOCOLS if upgrade else response.is_success):
-                text, from_kubelet = response.read().decode(errors="replace"), bool(_FROM_KUBELET.search(path))
+                text = response.read().decode(errors="replace")
                 error = errors.from_response(
                     action, response.status_code, text, from_kubelet=from_kubelet, managed=self.managed
                 )

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.gateways.kube import resources
 from scaler.gateways.kube.services import read_services
 from scaler.gateways.parallel import Threads
-from scaler.model.controllers import Quota, Replicated, SurgeLimits
+from scaler.model.controllers import NetworkPolicy, Quota, Replicated, SurgeLimits
 from scaler.model.pods import TEMPLATE_HASH
 from scaler.model.versions import minor
 
@@ -71,5 +71,8 @@ def surge_limits(kube: Kube, controllers: Iterable[Replicated], *, is_enabled: b
     return SurgeLimits(
         quotas=quotas,
         hash_selecting=frozenset(hash_selecting),
+        policies=[
+            each for each in kube.scan(resources.NETWORK_POLICIES, NetworkPolicy) if each.selects_by(TEMPLATE_HASH)
+        ],
         budgets_need_owners=minor(kube.version()) < _UNMANAGED_PODS_SINCE,
     )

@@ -171,13 +171,26 @@ def is_port_closed(error: ScalerError | None) -> bool:
     return error is not None and "connect: connection refused" in error.message
 
 
+def is_kubelet_down(error: ScalerError | None) -> bool:
+    """Return whether a request to a kubelet failed because it got no response, and not for lack of a right."""
+    is_answer = isinstance(error, ForbiddenError | UnauthorizedError) or lacks_serving_certificate(error)
+    return error is not None and not is_answer
+
+
+def is_denial(error: ScalerError | None) -> bool:
+    """Return whether authorization or admission has denied a request; a webhook may choose any status code."""
+    return isinstance(error, ForbiddenError | InvalidError) or (
+        isinstance(error, KubeError) and _DENIED in error.detail
+    )
+
+
 def dry_run_denial(request: Callable[[], object]) -> str:
     """Send a ``request`` that is a dry run; return why authorization or admission denies it, or an empty string."""
     try:
         request()
     except KubeError as e:
         # Other errors say nothing about the real request: a webhook need not support dry runs, for example.
-        if isinstance(e, ForbiddenError | InvalidError | WebhookError) or _DENIED in e.detail:
+        if is_denial(e) or isinstance(e, WebhookError):
             return e.detail
     return ""
 

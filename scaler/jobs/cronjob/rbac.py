@@ -178,6 +178,8 @@ def _drain() -> Iterator[Grant]:
     # A surge removes a label of the pod.
     yield Grant("watch patch delete", "pods")
     yield Grant("list", "events persistentvolumes resourcequotas")
+    yield Grant("list", "endpointslices", "discovery.k8s.io")
+    yield Grant("list", "networkpolicies", "networking.k8s.io")
     yield Grant("get", "replicationcontrollers")
     yield Grant("get list", "replicasets deployments statefulsets daemonsets", "apps")
     yield Grant("get list", "jobs", "batch")

@@ -18,7 +18,7 @@ from scaler.model.journal_facts import RebootIntent, facts_of_type
 from scaler.model.summaries import by_host
 from scaler.plan import quorum
 from scaler.plan.endpoint import find_single_point
-from scaler.plan.plan import Plan
+from scaler.plan.plan import UNHEALTHY_SKIPPED, Plan
 from scaler.steps.load_balancers.vip import shares_vip
 
 if TYPE_CHECKING:
@@ -113,7 +113,7 @@ def skipped_on_request(name: str, why: str, how: RebootRequest) -> Finding:
     """Return how to reboot a host that --skip-unhealthy leaves out."""
     same_command = " with the same --run" if how.reboots.command else ""
     fix = f"repair that, then run{same_command}: scaler reboot {name}"
-    return Finding.action("unhealthy-host-skipped", f"not rebooted: {why}", fix=fix, subject=name)
+    return Finding.action(UNHEALTHY_SKIPPED, f"not rebooted: {why}", fix=fix, subject=name)
 
 
 def _lines(reasons: Mapping[str, str]) -> str:

@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.engine.last_endpoints import EndpointReader, with_lost_endpoints
 from scaler.engine.pod_evictions import read_workload
 from scaler.gateways.kube import pods
+from scaler.gateways.kube.released_pods import with_denials
 from scaler.model.findings import Finding
 from scaler.model.node_agents import DaemonRole
 from scaler.model.state import Condition
 from scaler.model.summaries import host_list
 from scaler.plan.drain import batches as drain_batches
-from scaler.plan.drain import scheduling
+from scaler.plan.drain import scheduling, surge
 from scaler.plan.drain.annotations import loses_empty_dirs
 from scaler.plan.drain.forecast import Forecast, forecast
 from scaler.plan.drain.node_data import empty_dir_losses
@@ -152,6 +153,7 @@ def _forecasts(
 ) -> Iterator[tuple[Sequence[str], Forecast]]:
     """Yield the batches, split where a workload needs that, each with its forecast; ``own`` has the drained nodes."""
     names = [name for batch in batches for name in batch if name in own.pods]
+    own = with_denials(session.kube, own, surge.candidates(own, names, drain))
     endpoints = EndpointReader(session.kube)
     # The pods that cannot return to their node, by the node that they move to.
     moved: dict[str, list[Pod]] = {}

@@ -45,7 +45,7 @@ from scaler.plan import standby_nodes
 from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.catalog.untouched import spare
 from scaler.plan.drain import obstacles
-from scaler.plan.plan import Plan
+from scaler.plan.plan import UNHEALTHY_SKIPPED, Plan
 from scaler.plan.recipes.remove_node import pod_start_steps
 
 if TYPE_CHECKING:
@@ -142,7 +142,7 @@ class _Planner:
         fix = f"repair that, then run: scaler upgrade --to {upgrade.versions['kubernetes']}"
         for name, reasons in self.refused.items():
             for why in reasons:
-                yield Finding.action("unhealthy-host-skipped", f"not upgraded: {why}", fix=fix, subject=name)
+                yield Finding.action(UNHEALTHY_SKIPPED, f"not upgraded: {why}", fix=fix, subject=name)
 
     def _choose_versions(self) -> Upgrade:
         settings = self.cluster.settings

@@ -81,6 +81,7 @@ Tag = Literal[
     # How the step runs.
     "acts-elsewhere",  # It changes other hosts, a pool, the cluster or this machine: its line omits its own hosts.
     "depends-on-pods",  # Whether a plan has the step depends on where pods run, so it does not count in the digest.
+    "needs-drain",  # It stops a node or its pods, so the engine first checks that the node's drain still holds.
     "needs-only-api",  # A failure is no fault of the host.
     "runs-hooks",
     "skips-lost-hosts",
@@ -184,7 +185,7 @@ STEPS = {
         "steps.etcd.snapshot:SNAPSHOT_ETCD", "Prepare", "snapshot", {"guards-etcd", "acts-elsewhere"}
     ),
     "master_staged": StepEntry(
-        "steps.control_plane.stage_master:STAGE_MASTER", "Prepare", "install files", {"installs-member"}
+        "steps.control_plane.stage_master:STAGE_MASTER", "Prepare", "install files", {"needs-drain", "installs-member"}
     ),
     "balancers_rehearsed": StepEntry(
         "steps.load_balancers.update:VALIDATE_LOAD_BALANCERS",
@@ -193,7 +194,7 @@ STEPS = {
         {"validates-backends", "acts-elsewhere"},
     ),
     "local_balancer_stopped": StepEntry(
-        "steps.rejoin.local_balancer:STOP_LOCAL_BALANCER", "Prepare", "stop the local load balancer"
+        "steps.rejoin.local_balancer:STOP_LOCAL_BALANCER", "Prepare", "stop the local load balancer", {"needs-drain"}
     ),
     "apiserver_rehearsed": StepEntry(
         "steps.control_plane.validate_apiserver:VALIDATE_APISERVER", "Prepare", "test-start the API server"
@@ -397,25 +398,27 @@ STEPS = {
         "steps.service.end_daemons:END_DAEMON_PODS",
         "Drain",
         "end DaemonSet pods",
-        {"stops-service", "skips-lost-hosts"},
+        {"needs-drain", "stops-service", "skips-lost-hosts"},
     ),
     "volumes_released": StepEntry("steps.power.volumes:RELEASE_VOLUMES", "Drain", "release volumes"),
-    "kubelet_stopped": StepEntry("steps.workers.stop_kubelets:STOP_KUBELETS", "Stop", "kubelet", {"skips-lost-hosts"}),
+    "kubelet_stopped": StepEntry(
+        "steps.workers.stop_kubelets:STOP_KUBELETS", "Stop", "kubelet", {"needs-drain", "skips-lost-hosts"}
+    ),
     "control_plane_stopped": StepEntry(
-        "steps.control_plane.stop_control_plane:STOP_CONTROL_PLANE", "Stop", "control plane"
+        "steps.control_plane.stop_control_plane:STOP_CONTROL_PLANE", "Stop", "control plane", {"needs-drain"}
     ),
     "leader_moved": StepEntry(
         "steps.etcd.leader:MOVE_ETCD_LEADER", "Leave etcd", "hand over if it leads", {"pauses-api-servers"}
     ),
     "member_removed": StepEntry(
-        "steps.etcd.remove_member:REMOVE_MEMBER", "Leave etcd", "remove the member", {"ends-membership"}
+        "steps.etcd.remove_member:REMOVE_MEMBER", "Leave etcd", "remove the member", {"needs-drain", "ends-membership"}
     ),
     "member_stopped": StepEntry("steps.etcd.remove_member:STOP_MEMBER", "Leave etcd", "stop etcd"),
     "nodes_deleted": StepEntry(
         "steps.workers.delete_nodes:DELETE_NODES",
         "Remove",
         "delete the Node",
-        {"ends-membership"},
+        {"needs-drain", "ends-membership"},
         rights={"deny-removed-nodes"},
     ),
     "worker_backends_deleted": StepEntry(
@@ -470,8 +473,10 @@ STEPS = {
         {"disables-backend", "moves-vip"},
         rights={"read-api-endpoints", "withdraw-api-endpoint", "probe-api-servers"},
     ),
-    "command_run": StepEntry("maintenance.reboot.steps.hosts:RUN_COMMAND", "Reboot", "run the command"),
-    "reboot_requested": StepEntry("maintenance.reboot.steps.hosts:REQUEST_REBOOT", "Reboot", "reboot"),
+    "command_run": StepEntry(
+        "maintenance.reboot.steps.hosts:RUN_COMMAND", "Reboot", "run the command", {"needs-drain"}
+    ),
+    "reboot_requested": StepEntry("maintenance.reboot.steps.hosts:REQUEST_REBOOT", "Reboot", "reboot", {"needs-drain"}),
     "hosts_booted": StepEntry(
         "maintenance.reboot.steps.hosts:WAIT_FOR_BOOT", "Reboot", "wait for a new boot ID", {"reboots"}
     ),
@@ -526,7 +531,10 @@ STEPS = {
         "maintenance.upgrade.steps.control_plane:RECOVER_UPGRADE", "Recover", "bring the API back"
     ),
     "node_upgraded": StepEntry(
-        "maintenance.upgrade.steps.nodes:UPGRADE_NODE", "Upgrade nodes", "upgrade the node", {"upgrades-node"}
+        "maintenance.upgrade.steps.nodes:UPGRADE_NODE",
+        "Upgrade nodes",
+        "upgrade the node",
+        {"needs-drain", "upgrades-node"},
     ),
     "upgrade_finished": StepEntry("maintenance.upgrade.steps.files:FINISH_UPGRADE", "Upgrade nodes", ""),
     "unhealthy_configured": StepEntry(
@@ -572,7 +580,10 @@ STEPS = {
         {"configures-unhealthy"},
     ),
     "node_configured": StepEntry(
-        "maintenance.settings.steps.nodes:CONFIGURE_NODES", "Configure nodes", "configure the node", {"configures-node"}
+        "maintenance.settings.steps.nodes:CONFIGURE_NODES",
+        "Configure nodes",
+        "configure the node",
+        {"needs-drain", "configures-node"},
     ),
     "marks_updated": StepEntry(
         "maintenance.settings.steps.nodes:UPDATE_MARKS", "Configure nodes", "set labels and taints", {"sets-marks"}

@@ -75,6 +75,8 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
     budget_obstacles, budget_warnings = _check_budgets(workload, evicted, leaving, cramped, drain)
     found += [*budget_obstacles, *(outage_obstacles(leaving) if drain.no_outage else ())]
     warnings += [*budget_warnings, *outages.as_warnings(leaving), *_tight_fit_warnings(leaving)]
+    if not drain.no_outage:
+        warnings += outages.possible_outages(workload, (pods[pod.key] for pod in leaving if pod.surges))
     return Forecast(leaving, tuple(found), tuple(warnings))
 
 

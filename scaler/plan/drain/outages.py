@@ -65,6 +65,17 @@ def _replaced_in_time(replicas: Sequence[Leaving]) -> Sequence[Leaving]:
     return replicas
 
 
+def possible_outages(workload: Workload, surging: Iterable[Pod]) -> Iterator[Finding]:
+    """Yield each of the ``surging`` pods that is evicted even if its replacement does not become Ready."""
+    for pod in surging:
+        if surge.accepts_outage(workload, pod):
+            message = (
+                f"{workload.title_of(pod)} will have no Ready pod if a second one is not Ready within the timeout: "
+                "its maxUnavailable allows that"
+            )
+            yield Finding.impact("possible-outage", message, subject=pod.spec.node)
+
+
 def as_warnings(leaving: Iterable[Leaving]) -> list[Finding]:
     """Return a warning for each workload that will have no Ready pod."""
     nodes: dict[str, dict[str, None]] = {}

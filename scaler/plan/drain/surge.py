@@ -12,9 +12,10 @@ from scaler.model.pods import TEMPLATE_HASH
 from scaler.plan.drain import scheduling
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from scaler.model.controllers import Replicated
+    from scaler.model.drain import Drain
     from scaler.model.pods import Pod
     from scaler.model.workload import Workload
 
@@ -43,6 +44,23 @@ def why_no_surge(workload: Workload, pod: Pod) -> str:
     return next(chain(_workload_forbids(workload, deployment, pod), _cluster_forbids(workload, pod)), "")
 
 
+def candidates(workload: Workload, names: Iterable[str], drain: Drain) -> Iterator[Pod]:
+    """Yield the pods whose replacements may have to start first, if the nodes ``names`` are drained."""
+    for pod in (pod for name in names for pod in workload.pods[name] if pod.owner and pod.working):
+        is_last = pod.owner is not None and workload.ready.get(pod.owner.uid) == 1
+        if (is_last or (drain.surge_for_budgets and workload.budgets_of(pod))) and not why_no_surge(workload, pod):
+            yield pod
+
+
+def accepts_outage(workload: Workload, pod: Pod) -> bool:
+    """Return whether a rollout of the Deployment of ``pod`` may stop all its pods before a new one is Ready."""
+    deployment = workload.deployment_of(pod)
+    if deployment is None:
+        return False
+    allowed = deployment.max_unavailable
+    return allowed >= deployment.replicas if isinstance(allowed, int) else allowed == "100%"
+
+
 def _workload_forbids(workload: Workload, deployment: Replicated, pod: Pod) -> Iterator[str]:
     if deployment.strategy == "Recreate":
         yield "its strategy is Recreate"
@@ -66,8 +84,20 @@ def _cluster_forbids(workload: Workload, pod: Pod) -> Iterator[str]:
     for quota in limits.quotas.get(namespace, ()):
         if not quota.admits(pod):
             yield f"ResourceQuota {quota.metadata.name} allows no second pod"
+    if pod.key in limits.denied:
+        yield f"the API refuses to release its pod from its ReplicaSet: {limits.denied[pod.key]}"
+    yield from _needs_label(workload, pod)
+
+
+def _needs_label(workload: Workload, pod: Pod) -> Iterator[str]:
+    """Yield the objects for which the released ``pod`` would not be the same."""
+    limits, namespace = workload.surge_limits, pod.metadata.namespace
     if namespace in limits.hash_selecting:
         yield f"a Service in its namespace selects the label {TEMPLATE_HASH}"
+    for policy in limits.policies:
+        labels = pod.metadata.labels, _without_hash(pod).metadata.labels
+        if any(len(set(map(selector.selects, labels))) > 1 for selector in policy.selectors_for(namespace)):
+            yield f"NetworkPolicy {policy.metadata.namespace}/{policy.metadata.name} selects the label {TEMPLATE_HASH}"
     for budget in workload.budgets_of(pod):
         if not budget.guards(_without_hash(pod)):
             yield f"PodDisruptionBudget {budget.key} selects the label {TEMPLATE_HASH}"

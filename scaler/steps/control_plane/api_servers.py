@@ -27,7 +27,7 @@ def client_for(context: StepContext, host: Host) -> Kube:
     """Return a client for ``host``'s own API server."""
     # With master=True, the endpoint is the host's own address, not the load balancer's.
     own_endpoint = context.cluster.settings.endpoint_for(host, master=True)
-    return context.kube.at(own_endpoint)
+    return context.kube.at(own_endpoint, is_only=[master.name for master in context.masters] == [host.name])
 
 
 def why_not_ready(context: StepContext, host: Host) -> str:

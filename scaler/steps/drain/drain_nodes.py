@@ -2,47 +2,47 @@
 
 The API enforces PodDisruptionBudgets: an eviction that it refuses is requested again until the timeout. The
 replicas of a workload go in turn, so that it keeps a Ready pod: see replicas.py, and order.py for StatefulSets.
-A pod that comes back to the cordoned node is not evicted again, and ends with the node. The pods of a
+A pod that comes back despite the cordon is not evicted again, and ends with the node. The pods of a
 permanently lost node are deleted at once, since it has no kubelet to terminate them. Those of a cloud's node that
 does not report are evicted, and end with its machine. No pod is evicted while a workload is short after an earlier
-drain of the same change.
+drain of the same change. Each round reads the node, its pods and their replacements again.
 """
 
 from __future__ import annotations
 
 import math
-from functools import partial
 from typing import TYPE_CHECKING, cast
 
 from scaler.errors import ScalerError, StepError, UnreachableError
-from scaler.gateways.clock import retry, wait_while
+from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import KubeError, NotFoundError, nodes, pods, resources
 from scaler.gateways.parallel import run_each
-from scaler.gateways.timeouts import Exact
 from scaler.model.drain import Drain
 from scaler.model.workload import Workload
 from scaler.plan import pods as plan_pods
-from scaler.plan.drain import node_data, obstacles
+from scaler.plan.drain import node_data, obstacles, scheduling
 from scaler.plan.drain.annotations import node_obstacles, pod_obstacles
 from scaler.plan.drain.fates import classify_pods, operated_kinds
 from scaler.plan.drain.node_data import NodeData
 from scaler.plan.plan import Plan
 from scaler.steps.context import NoUndo
-from scaler.steps.drain import replacements
+from scaler.steps.drain import drained, replacements
 from scaler.steps.drain.evicted import EVICTED
 from scaler.steps.drain.order import Turns
 from scaler.steps.drain.replicas import Replicas, SharedTurns
-from scaler.steps.drain.waiting_nodes import WAITING_NODES
+from scaler.steps.drain.stable_pods import STABLE_PODS
+from scaler.steps.drain.waiting_nodes import WAITING_NODES, taint_silent_nodes
 from scaler.steps.host_identity import is_same, not_planned
 from scaler.steps.service import traffic
 from scaler.steps.service.exposure import EXPOSURE
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
     from scaler.model.findings import Finding
     from scaler.model.inventory import Subject
     from scaler.model.pods import Pod
+    from scaler.model.state import Node
     from scaler.model.workload import BatchJob, PersistentVolume
     from scaler.plan.plan import AnyPlan
     from scaler.plan.pods import Leaving
@@ -53,6 +53,7 @@ if TYPE_CHECKING:
 
 EVERY = 1.0
 _AT_ONCE = 8
+_MAX_DRAINS = 5
 # A pod that waits for others is evicted while the timeout still has its grace period and this much more.
 _RESERVE_SECONDS = 60.0
 
@@ -88,24 +89,38 @@ class DrainNodes(NoUndo):
             if protections := node_obstacles(by_name[name], drain):
                 failures.setdefault(name, _refusal(protections))
         names = [name for name in names if name not in failures]
-        with_retries = partial(
-            retry,
-            context.clock,
-            when=lambda e: isinstance(e, UnreachableError),
-            seconds=Exact(drain.timeout),
-            pause=lambda _: EVERY,
-        )
-        with_retries(lambda: context[EVICTED].record(names))
+        if names and context[drained.DRAINED].keys() >= set(names):
+            context.step_result = "Drain nodes again"
+            return failures | _drain_again(context, names)
+        context[EVICTED].record(names)
+        taint_silent_nodes(context)
         if drain.nodes_return:
-            drained = [by_name[name] for name in names]
-            with_retries(lambda: context[WAITING_NODES].begin_drain(drained, moves_pods=context[EVICTED].moves(names)))
+            begun = [by_name[name] for name in names]
+            context[WAITING_NODES].begin_drain(begun, moves_pods=context[EVICTED].moves(names))
         for group in context[EVICTED].groups(names):
-            with_retries(context[EVICTED].refresh)
+            context[EVICTED].refresh()
             failures |= drain_in_parallel(context, group)
             for name in group:
                 context[EVICTED].end_drain(name, failed=name in failures)
         traffic.stop_after_drain(context, [name for name in names if name not in failures])
         return failures
+
+
+def keep_drained(context: RunContext, names: Collection[str]) -> Failures:
+    """Drain the nodes again while they change, for a step that may wait before it stops them."""
+    failures: Failures = {}
+    while changes := drained.changes(context, set(names) - failures.keys()):
+        for name, why in changes.items():
+            context.announce(f"{name} is drained again: {why}")
+        failures |= _drain_again(context, list(changes))
+    return failures
+
+
+def _drain_again(context: RunContext, names: Sequence[str]) -> Failures:
+    """Drain the nodes that have changed since their drain."""
+    failures = drain_in_parallel(context, names)
+    context[EVICTED].has_failed |= bool(failures)
+    return failures
 
 
 def drain_in_parallel(context: RunContext, names: Sequence[str], *, replaced: bool = True) -> Failures:
@@ -170,13 +185,18 @@ class _Drain:
         self._name = name
         self._broken = _kubelet_stand_in(context, name)
         self._drain = context.plan.drain or Drain()
+        self._earlier = context[drained.DRAINED].get(name, drained.DrainResult())
+        self._stable = context[STABLE_PODS]
+        self._node_uid = self._earlier.node_uid
+        self._was_uncordoned = False
+        self._awaits_proxies = False
         self._blocked: dict[str, KubeError] = {}
         self._pods: dict[str, Pod] = {}
         self._remaining: list[Leaving] = []
         self._attached: list[str] = []
         self._api_error = ""
         # Before its first eviction, the drain waits until no pod of an earlier drain is down.
-        self._awaits_earlier_drains = replaced
+        self._awaits_earlier_drains = replaced and not self._earlier.drains
         self._earlier_pods_down = ""
         # StatefulSet pods that wait for a pod of another node, and for which one.
         self._waiting: dict[str, str] = {}
@@ -187,8 +207,8 @@ class _Drain:
         # An operator may delete its budget as soon as the node is cordoned.
         operated = (pod for pod in context.plan.pods if pod.fate is plan_pods.Fate.operated)
         self._operated = {(pod.namespace, pod.owner.partition("/")[0]) for pod in operated}
-        # The controllers whose new pods are awaited; None until they are read, before the first eviction.
-        self._controllers: list[Controller] | None = None if replaced else []
+        # The controllers whose new pods are awaited, by UID; each is counted before its first eviction.
+        self._moved = {each.owner.uid: each for each in self._earlier.moved}
         self._incomplete: list[Controller] = []
         self._not_ready: set[str] = set()
         self._jobs: list[BatchJob] = []
@@ -196,7 +216,7 @@ class _Drain:
         self._data = NodeData()
         # The UIDs of all pods that were seen here, and of those that replace an evicted one.
         self._seen: set[str] = set()
-        self._returned: set[str] = set()
+        self._returned = set(self._earlier.left)
         self._abandoned: set[str] = set()
         # The controllers of the evicted pods, by namespace and KIND/NAME.
         self._evicted: set[tuple[str, str]] = set()
@@ -207,6 +227,9 @@ class _Drain:
 
     def run(self) -> str:
         """Repeat until the node is drained; return the reason if it is not drained before the timeout."""
+        if self._earlier.drains == _MAX_DRAINS:
+            why = drained.changes(self._context, [self._name]).get(self._name, "")
+            return why and f"it has changed again after {_MAX_DRAINS} drains: {why}; stop what causes that"
         try:
             # The drain has a timeout of its own, which can be paused.
             wait_while(self._context.clock, self._must_continue, timeout=math.inf, every=EVERY)
@@ -215,25 +238,35 @@ class _Drain:
                 self._replicas.end(self._moving())
             if self._broken and (self._failure or self._drain.nodes_return):
                 self._broken.undo()
+        if not self._failure:
+            self._context[drained.DRAINED][self._name] = self._result()
         return self._failure
+
+    def _result(self) -> drained.DrainResult:
+        # A Job's pods come and go.
+        moved = tuple(each for each in self._moved.values() if each.owner.kind != "Job")
+        return drained.DrainResult(self._node_uid, moved, frozenset(self._returned), self._earlier.drains + 1)
 
     def _must_continue(self) -> bool:
         """Run one round of evictions; return whether another one is needed and the timeout allows it."""
         self._api_error = ""
+        self._awaits_proxies = False
         self._waiting = {}
         try:
             if self._run_round():
                 self._failure = ""
                 return False
         except UnreachableError as e:
-            # The API may be unreachable for a moment, such as when the VIP moves: do not undo a partial drain for that.
+            # The client does not repeat an eviction: the next round reads again whether that is safe.
             self._api_error = e.message
         now = self._context.clock.monotonic()
-        # While all pods that are left here wait for pods of other nodes, the timeout is paused.
-        if not self._paused:
+        # While all pods that are left here wait for pods of other nodes, or for kube-proxy, the timeout is paused.
+        if not (self._paused or self._awaits_proxies):
             self._seconds_left -= now - self._counted_at
         self._counted_at = now
         self._paused = self._only_waits()
+        if self._seconds_left <= 0 and not self._blocked and self._replicas and self._replicas.give_up_surges():
+            self._seconds_left = float(self._drain.timeout)
         if self._seconds_left <= 0:
             self._failure = f"not drained after {self._drain.timeout} s: {'; '.join(self._why())}"
         return self._seconds_left > 0
@@ -256,19 +289,34 @@ class _Drain:
         turn = self._turns.next_turn(self._name, self._remaining, terminating, self._is_back)
         if self._is_held():
             return False
-        if self._controllers is None:
-            self._controllers = replacements.controllers(self._kube, self._replaced())
+        uncounted = [pod for pod in self._replaced() if pod.owner and pod.owner.uid not in self._moved]
+        self._moved |= {
+            each.owner.uid: each for each in replacements.controllers(self._kube, uncounted, self._stable.counts)
+        }
         self._waiting = turn.waiting
         unordered = [pod for pod in self._remaining if pod.fate is not plan_pods.Fate.ordered]
         postponed = self._held_replicas() | (self._postponed() if terminating else set())
+        if self._must_await_proxies():
+            return False
         self._evict([pod for pod in (*unordered, *turn.pods) if pod not in terminating and pod.uid not in postponed])
         awaited = self._turns.awaited(self._name)
         if self._remaining or awaited:
             self._context.say(f"{self._name}: {len(self._remaining)} pods to go")
         if self._remaining or awaited or self._attached:
             return False
-        self._check_replacements(self._controllers)
+        self._incomplete = drained.short_workloads(self._context, [*self._moved.values()])
+        if self._incomplete:
+            owners = ", ".join(f"{controller.namespace}/{controller.owner.name}" for controller in self._incomplete)
+            self._context.say(f"{self._name}: waiting until the pods of {owners} are Ready on other nodes")
         return not self._incomplete
+
+    def _must_await_proxies(self) -> bool:
+        """Return whether kube-proxy may still miss that a pod ends, because the API was down."""
+        seconds = self._kube.outages.catch_up_seconds() if self._pods else 0
+        if seconds:
+            self._context.say(f"{self._name}: the API was down; waiting {seconds:.0f} s for kube-proxy to catch up")
+        self._awaits_proxies = bool(seconds)
+        return self._awaits_proxies
 
     def _moving(self) -> list[Pod]:
         """Return the pods that their controllers create again on other nodes, except StatefulSet pods (see Turns)."""
@@ -291,27 +339,30 @@ class _Drain:
     def _read_node(self) -> None:
         """Read the node's pods and volumes, and record which of them still have to leave it."""
         node_pods = pods.on_node(self._kube, self._name)
+        # After the pods, so that none of them can have come through an uncordon that is not seen.
+        existing = nodes(self._kube, [self._name])
+        for node in existing:
+            self._node_uid = self._node_uid or node.metadata.uid
+            if node.metadata.uid != self._node_uid:
+                raise StepError(not_planned(node))
+            self._restore_marks(node)
         classified = self._classify(node_pods)
         self._pods = {pod.metadata.uid: pod for pod in node_pods}
-        self._not_ready |= {uid for uid, pod in self._pods.items() if not pod.ready and pod.metadata.deleted is None}
-        if self._broken is None:
+        self._not_ready |= {
+            uid for uid, pod in self._pods.items() if not (self._stable.counts(pod) or pod.metadata.deleted)
+        }
+        if self._broken is None and any(node.silent for node in existing):
             self._give_up_on_silent_kubelet(node_pods)
         self._remaining = [pod for pod in classified if not pod.stays and pod.uid not in self._returned]
         self._attached = self._still_attached(node_pods)
 
-    def _check_replacements(self, controllers: Sequence[Controller]) -> None:
-        """Record and report the ``controllers`` that still lack Ready pods; only they are checked again."""
-        self._incomplete = replacements.incomplete(
-            self._kube,
-            controllers,
-            self._context.warn,
-            allow_pending=self._drain.allow_pending,
-            may_stay_pending=self._may_stay_pending,
-        )
-        self._controllers = self._incomplete
-        if self._incomplete:
-            owners = ", ".join(f"{controller.namespace}/{controller.owner.name}" for controller in self._incomplete)
-            self._context.say(f"{self._name}: waiting until the pods of {owners} are Ready on other nodes")
+    def _restore_marks(self, node: Node) -> None:
+        """Cordon and signal the node again, if someone has removed those marks."""
+        if lost := drained.lost_marks(node):
+            self._context.say(f"{self._name}: {lost}; restoring that")
+            self._was_uncordoned |= not node.spec.unschedulable
+            self._kube.cordon([self._name])
+            traffic.signal_again(self._context, node)
 
     def _is_held(self) -> bool:
         """Return whether pods of earlier drains are down; raises StepError if this run has waited for them already."""
@@ -333,9 +384,11 @@ class _Drain:
     def _give_up_on_silent_kubelet(self, node_pods: list[Pod]) -> None:
         """Let the evicted pods of a cloud's node end with its machine, if no kubelet terminates them."""
         terminating = {pod.metadata.uid for pod in node_pods if pod.metadata.deleted is not None} - self._abandoned
-        if terminating and any(node.silent for node in nodes(self._kube, [self._name])):
+        if terminating:
             self._context.say(f"{self._name} does not report: its evicted pods end when its machine is terminated")
             self._abandoned |= terminating
+            # A StatefulSet replaces no pod that has not ended.
+            self._moved = {uid: each for uid, each in self._moved.items() if each.owner.kind != "StatefulSet"}
             self._returned |= terminating
 
     def _classify(self, node_pods: list[Pod]) -> tuple[Leaving, ...]:
@@ -349,8 +402,7 @@ class _Drain:
         classified = classify_pods(node_pods, self._data.by_pod, self._jobs, self._operated)
         self._seen |= new_uids
         new_pods = [pod for pod in classified if pod.uid in new_uids]
-        # The replacement of an evicted pod can come back to the cordoned node; it is not evicted again.
-        self._returned |= {pod.uid for pod in new_pods if pod.controller_key in self._evicted}
+        self._returned |= self._back_despite_cordon([pod for pod in node_pods if pod.metadata.uid in new_uids])
         # There may be pods that are newer than the plan, and the operator chose the options for those in the plan.
         unchecked = [pod for pod in new_pods if pod.uid not in self._returned]
         by_key = {pod.key: pod for pod in node_pods}
@@ -358,6 +410,15 @@ class _Drain:
         if refused:
             raise StepError(_refusal(refused))
         return classified
+
+    def _back_despite_cordon(self, new: Sequence[Pod]) -> set[str]:
+        """Return the UIDs of the replacements of evicted pods that the cordon does not keep off the node."""
+        back = [pod for pod in new if pod.owner and pod.controller_key in self._evicted]
+        if not (back and self._was_uncordoned):
+            return {pod.metadata.uid for pod in back}
+        pinned = pods.pinned_controllers(self._kube, back)
+        staying = (pod for pod in back if scheduling.tolerates_cordon(pod) or (pod.owner and pod.owner.uid in pinned))
+        return {pod.metadata.uid for pod in staying}
 
     def _volumes_of(self, claims: set[str]) -> list[PersistentVolume]:
         """Return the volumes of ``claims``; the list of all volumes is read only if it is needed."""
@@ -382,8 +443,16 @@ class _Drain:
         return node_data.find(workload, leaving & workload.by_name.keys(), self._drain)
 
     def _replaced(self) -> list[Pod]:
-        """Return the moving pods whose replacements the drain waits for."""
-        return [pod for pod in self._moving() if pod.controller_key not in self._never_replaced and not pod.placeholder]
+        """Return the pods whose replacements the drain waits for."""
+        if self._replicas is None:
+            return []
+        replaced = self._moving()
+        for pod in self._remaining:
+            # A StatefulSet creates no pod while another one is Pending, or has not ended.
+            may_stop = self._drain.allow_pending or self._abandoned or pod.controller_key in self._may_stay_pending
+            if pod.fate is plan_pods.Fate.ordered and not may_stop:
+                replaced.append(self._pods[pod.uid])
+        return [pod for pod in replaced if pod.controller_key not in self._never_replaced and not pod.placeholder]
 
     def _evict(self, turn: list[Leaving]) -> None:
         """Request the eviction of the pods in ``turn``, in parallel, and record which requests the API refuses."""
@@ -429,7 +498,7 @@ class _Drain:
         if new.metadata.uid == old.uid or not new.spec.node:
             return new.unschedulable and may_stay_pending
         # A pod that was not Ready before the drain does not have to be Ready now.
-        return new.ready or old.uid in self._not_ready
+        return old.uid in self._not_ready or any(pod.ready for pod in self._stable.without_unstable([new]))
 
     def _still_attached(self, node_pods: list[Pod]) -> list[str]:
         """Return the volumes that are attached to the node for pods that leave it."""
@@ -462,7 +531,10 @@ class _Drain:
         reasons += [f"{key} waits for {ahead}" for key, ahead in self._waiting.items()]
         if self._attached and not self._remaining:
             reasons.append(f"volumes are still attached: {', '.join(self._attached)}")
-        reasons += [replacements.describe_missing(self._kube, controller) for controller in self._incomplete]
+        reasons += [
+            replacements.describe_missing(self._kube, controller, self._stable.why_unstable)
+            for controller in self._incomplete
+        ]
         if not reasons:
             remaining = ", ".join(pod.key for pod in self._remaining)
             reasons.append(f"pods are left: {remaining}")

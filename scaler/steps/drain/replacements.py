@@ -79,14 +79,16 @@ def read_replicas(kube: Kube, manifests: Mapping[Controller, JsonObject | None])
     }
 
 
-def controllers(kube: Kube, leaving: Iterable[Pod], *, lost: bool = False) -> list[Controller]:
+def controllers(
+    kube: Kube, leaving: Iterable[Pod], works: Callable[[Pod], bool] = lambda pod: pod.working, *, lost: bool = False
+) -> list[Controller]:
     """Return the controllers that replace the ``leaving`` pods; call this before the pods are evicted.
 
-    The drain does not wait for replacements of pods that are not Ready. The pods of a ``lost`` node count as Ready.
+    The drain does not wait for replacements of pods that do not work. The pods of a ``lost`` node count as Ready.
     """
     evicted: dict[tuple[str, Owner], list[Pod]] = {}
     for pod in leaving:
-        if pod.owner and (pod.working or lost):
+        if pod.owner and (works(pod) or lost):
             evicted.setdefault((pod.metadata.namespace, pod.owner), []).append(pod)
     uncounted = {}
     for (namespace, owner), evicted_pods in evicted.items():
@@ -100,7 +102,7 @@ def controllers(kube: Kube, leaving: Iterable[Pod], *, lost: bool = False) -> li
         if workload in ready_daemons:
             working = max(ready_daemons[workload], 1)
         else:
-            working = sum(pod.working for pod in owned_pods[workload])
+            working = sum(map(works, owned_pods[workload]))
         on_lost_node = sum(not pod.working for pod in evicted_pods)
         result.append(workload._replace(working=working + on_lost_node))
     return result
@@ -115,12 +117,13 @@ def incomplete(
     may_stay_pending: Collection[tuple[str, str]] = (),
     removed: str = "",
     drained: str = "",
+    counted: Callable[[Sequence[Pod]], Sequence[Pod]] = list,
 ) -> list[Controller]:
     """Return the controllers that have fewer working pods than before, and fewer than they want now.
 
     With ``allow_pending``, or for the controllers that ``may_stay_pending``, a pod for which the scheduler finds no
     node counts as working. A pod on the node that is ``removed`` does not. ``drained`` names the node that had the
-    pods, if that is known.
+    pods, if that is known. ``counted`` leaves out the pods that are not to be relied on.
     """
 
     def count_working(workload: Controller, candidates: Iterable[Pod]) -> int:
@@ -138,8 +141,10 @@ def incomplete(
         elif own_pods and ready >= workload.working:
             counts[workload] = ready
     # A DaemonSet's pods are listed only if the node has none, or if the status reports too few, perhaps wrongly.
-    for workload, owned_pods in _read_pods(kube, manifests, without=counts).items():
-        counts[workload] = count_working(workload, owned_pods)
+    listed = _read_pods(kube, manifests, without=counts)
+    reliable = {pod.metadata.uid for pod in counted([pod for owned_pods in listed.values() for pod in owned_pods])}
+    for workload, owned_pods in listed.items():
+        counts[workload] = count_working(workload, (pod for pod in owned_pods if pod.metadata.uid in reliable))
     result = []
     for workload in expected:
         working_now = counts[workload]
@@ -168,17 +173,21 @@ def _works(pod: Pod, removed: str) -> bool:
     return pod.working
 
 
-def describe_missing(kube: Kube, controller: Controller) -> str:
+def describe_missing(kube: Kube, controller: Controller, why_unstable: Callable[[Pod], str]) -> str:
     """Return the names of the pods that did not start, with the newest Warning event about them or their controller."""
     namespace = controller.namespace
     owner = controller.owner
-    waiting: list[Pod] = []
+    existing: list[Pod] = []
     with suppress(ScalerError):
-        waiting = [pod for pod in not_working(kube, controller) if not pod.metadata.deleted]
-    if waiting:
+        existing = _read_pods(kube, _read_manifests(kube, [controller]))[controller]
+    existing = [pod for pod in existing if not (pod.metadata.deleted or pod.finished or pod.is_released)]
+    if waiting := [pod for pod in existing if not pod.working]:
         names = ", ".join(pod.key for pod in waiting)
         remedy = "; to accept a Pending pod, use --allow-pending" if waiting[0].unschedulable else ""
         return f"{names}: not Ready on another node{_warning(kube, namespace, waiting[0].metadata.name)}{remedy}"
+    for pod in existing:
+        if pod.metadata.name not in controller.evicted and (why := why_unstable(pod)):
+            return f"{pod.key}: {why}{_warning(kube, namespace, pod.metadata.name)}"
     names = ", ".join(f"{namespace}/{name}" for name in controller.evicted)
     return f"{names}: {owner.kind} {owner.name} started no other pod{_warning(kube, namespace, owner.name)}"
 

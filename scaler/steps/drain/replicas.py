@@ -9,10 +9,12 @@ import math
 import threading
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.model.findings import Finding
 from scaler.plan import pods as plan_pods
 from scaler.plan.drain import outages
 from scaler.steps.drain import replacements
 from scaler.steps.drain.replacements import Controller
+from scaler.steps.drain.stable_pods import STABLE_PODS
 from scaler.steps.drain.surges import Surges
 from scaler.steps.service.exposure import EXPOSURE
 
@@ -67,6 +69,14 @@ class Replicas:
         self._name = name
         self._shared = shared
         self._surges = Surges(context, name)
+        self._stable = context[STABLE_PODS]
+        # The UIDs of the pods that were on the node when the drain began; None before its first round.
+        self._first: set[str] | None = None
+        # The pods of this round, without those that are Ready but not stable.
+        self._reliable: set[str] = set()
+        self._states: dict[Controller, ReplicaStates] = {}
+        # The UIDs of the released pods that are evicted although their replacements are not Ready.
+        self._overdue: set[str] = set()
         self._never_replaced = plan_pods.never_replaced(context.plan.pods)
         self._may_stay_pending = plan_pods.may_stay_pending(context.plan.pods)
         self._manifests: dict[Controller, JsonObject | None] = {}
@@ -84,8 +94,12 @@ class Replicas:
     def held(self, remaining: Sequence[Pod]) -> set[str]:
         """Return the UIDs of the pods that may not be evicted now; ``remaining`` have controllers that replace them."""
         here = self._by_controller(remaining)
-        states = replacements.read_replicas(self._context.kube, self._manifests_of(here))
-        self._note_progress(states.values())
+        self._states = states = replacements.read_replicas(self._context.kube, self._manifests_of(here))
+        if self._first is None:
+            self._first = {pod.metadata.uid for pod in remaining}
+        stable = self._stable.without_unstable([pod for each in states.values() for pod in each.pods])
+        self._reliable = self._first | {pod.metadata.uid for pod in stable}
+        self._note_progress(stable)
         self._surges.begin_round(remaining)
         self._waiting = {}
         held: set[str] = set()
@@ -99,6 +113,23 @@ class Replicas:
         self._surges.end_round()
         return held
 
+    def give_up_surges(self) -> bool:
+        """At the timeout, let the released pods go if only they are held: they may block their replacements."""
+        for controller, waiting in self._waiting.items():
+            new = self._states[controller._replace(evicted=())].pods
+            if not (any(pod.has_started for pod in new) and all(map(self._surges.may_go_first, waiting))):
+                return False
+        overdue = [
+            pod for waiting in self._waiting.values() for pod in waiting if pod.metadata.uid not in self._overdue
+        ]
+        for pod in overdue:
+            self._overdue.add(pod.metadata.uid)
+            message = (
+                f"{pod.key} is evicted before its replacement is Ready, which its Deployment's maxUnavailable allows"
+            )
+            self._context.warn(Finding.note("surge-given-up", message, subject=self._name))
+        return bool(overdue)
+
     def end(self, remaining: Sequence[Pod]) -> None:
         """End the drain: the ``remaining`` pods stay, and belong to their controllers."""
         with self._shared.lock:
@@ -110,7 +141,7 @@ class Replicas:
         yield from self._surges.why_held()
         for controller, pods in self._waiting.items():
             names = ", ".join(pod.key for pod in pods)
-            missing = replacements.describe_missing(self._context.kube, controller)
+            missing = replacements.describe_missing(self._context.kube, controller, self._stable.why_unstable)
             yield f"{names} kept until a replacement is Ready: {missing}"
         if any(pod.is_released for pods in self._waiting.values() for pod in pods):
             yield self._surges.advice
@@ -118,7 +149,8 @@ class Replicas:
     def _by_controller(self, remaining: Sequence[Pod]) -> dict[Controller, list[Pod]]:
         here: dict[Controller, list[Pod]] = {}
         for pod in remaining:
-            if pod.owner and (outages.serves(pod) or (pod.is_released and not pod.metadata.deleted)):
+            is_serving = outages.serves(pod) and self._stable.counts(pod)
+            if pod.owner and (is_serving or (pod.is_released and not pod.metadata.deleted)):
                 controller = Controller(pod.metadata.namespace, pod.owner, 0, ())
                 if controller.key not in self._never_replaced:
                     here.setdefault(controller, []).append(pod)
@@ -133,8 +165,8 @@ class Replicas:
         self._manifests |= replacements.read_controllers(self._context.kube, unread)
         return {controller: self._manifests[controller] for controller in controllers}
 
-    def _note_progress(self, states: Iterable[ReplicaStates]) -> None:
-        ready = {pod.metadata.uid for each in states for pod in each.pods if pod.working}
+    def _note_progress(self, stable: Iterable[Pod]) -> None:
+        ready = {pod.metadata.uid for pod in stable if pod.working}
         self.has_progressed = bool(self._waiting and ready - self._seen_ready)
         self._seen_ready |= ready
 
@@ -153,7 +185,8 @@ class Replicas:
         is_settled = self._is_settled(controller, here, count)
         if released := [pod for pod in here if pod.is_released]:
             is_replaced = not count.missing and states.are_available(len(count.ready)) and is_settled
-            due = released if is_replaced and (count.ready or self._accepts_outage(states)) else []
+            overdue = [pod for pod in released if pod.metadata.uid in self._overdue]
+            due = released if is_replaced and (count.ready or self._accepts_outage(states)) else overdue
         elif len(here) > 1 and self._surges.go_together(here):
             due = here
         elif count.missing >= max(count.needs // _TURNS, 1) or not is_settled:
@@ -173,9 +206,12 @@ class Replicas:
         return due
 
     def _count(self, controller: Controller, states: ReplicaStates) -> _Count:
-        ready = [pod for pod in states.pods if pod.working and pod.metadata.uid not in self._shared.evicting]
+        working = [
+            pod for pod in states.pods if self._stable.counts(pod) and pod.metadata.uid not in self._shared.evicting
+        ]
+        ready = [pod for pod in working if pod.metadata.uid in self._reliable]
         unschedulable = frozenset(pod.metadata.uid for pod in states.pods if pod.unschedulable)
-        before = self._shared.before.setdefault(controller.owner.uid, _Before(max(len(ready), 1), unschedulable))
+        before = self._shared.before.setdefault(controller.owner.uid, _Before(max(len(working), 1), unschedulable))
         needs = plan_pods.wanted_replicas(states.manifest, before.ready)
         drain = self._context.plan.drain
         may_stay_pending = controller.key in self._may_stay_pending or bool(drain and drain.allow_pending)

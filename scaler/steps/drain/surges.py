@@ -7,7 +7,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
-from scaler.gateways.kube import ForbiddenError, InvalidError, pods, released_pods
+from scaler.gateways.kube import pods, released_pods
+from scaler.gateways.kube.errors import KubeError, WebhookError, is_denial
 from scaler.gateways.parallel import run_each
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
@@ -62,7 +63,7 @@ class Surges:
     def start(self, pod: Pod) -> bool:
         """Start the replacement of the last Ready pod of a workload, now or later; false if it has to be evicted first.
 
-        Raises StepError if --no-outage forbids that.
+        Raises StepError if neither the plan nor an option has accepted that.
         """
         if pod.controller_key in self._planned_outages:
             return False
@@ -70,6 +71,10 @@ class Surges:
             outage = f"{self._workload.title_of(pod)} has no Ready pod once {pod.key} is evicted: {why}"
             if self._drain.no_outage:
                 raise StepError(f"--no-outage forbids this: {outage}")
+            if not self._drain.allow_pending:
+                raise StepError(
+                    f"the plan has not named this outage: {outage}; to accept it, run the same command again"
+                )
             self._context.warn(Finding.note("unplanned-outage", outage, subject=self._name))
             return False
         # A second pod would get past a budget, even one with maxUnavailable: 0.
@@ -87,6 +92,10 @@ class Surges:
         self._start_within_quotas(pod)
         return True
 
+    def may_go_first(self, pod: Pod) -> bool:
+        """Return whether ``pod`` is released, and may be evicted if its replacement does not become Ready."""
+        return pod.is_released and not self._drain.no_outage and surge.accepts_outage(self._workload, pod)
+
     def end_round(self) -> None:
         """Release the pods whose surge starts."""
         kube = self._context.kube
@@ -96,11 +105,10 @@ class Surges:
             self._recorded |= released
             released_pods.record(kube, self._name, released)
             self._recorded = released
-        results = run_each(
-            self._starting, lambda key: released_pods.release(kube, self._starting[key]), at_once=_AT_ONCE
-        )
-        for key, error in results.items():
-            if isinstance(error, ForbiddenError | InvalidError):
+        for key, error in run_each(self._starting, self._release, at_once=_AT_ONCE).items():
+            if isinstance(error, WebhookError):
+                self._held.append(f"{key} cannot be released from its ReplicaSet: {error.detail}")
+            elif isinstance(error, KubeError) and is_denial(error):
                 self._denied[key] = error.detail
             elif error:
                 raise error
@@ -123,10 +131,16 @@ class Surges:
         """Yield why surges did not start in the last round."""
         yield from self._held
 
+    def _release(self, key: str) -> None:
+        released_pods.release(self._context.kube, self._workload, self._starting[key])
+
     def _released(self) -> set[str]:
         return {pod.key for pod in self._remaining if pod.is_released and not pod.metadata.deleted}
 
     def _why_not(self, pod: Pod) -> str:
+        if pod.owner and pod.owner.uid not in self._workload.controllers:
+            # The pod has come since.
+            del self._workload
         return self._denied.get(pod.key) or surge.why_no_surge(self._workload, pod)
 
     def _exhausted_budgets(self, pod: Pod) -> list[Budget]:

@@ -1,11 +1,13 @@
-"""Keep evicted pods off the nodes that a rolling change drains later, so that they move once where there is room."""
+"""Keep evicted pods off the nodes that a rolling change drains later, and off those that are known not to answer."""
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
-from scaler.gateways.kube import each_node
+from scaler.gateways.kube import each_node, nodes
+from scaler.gateways.kube.errors import is_kubelet_down
 from scaler.gateways.parallel import run_each
 from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
     from scaler.steps.context import RunContext
 
 _AT_ONCE = 8
-_TAINT = {"key": WAITING_TAINT, "effect": "PreferNoSchedule"}
+_PROBE_SECONDS = 5.0
 
 
 class WaitingNodes:
@@ -39,7 +41,25 @@ class WaitingNodes:
         if moves_pods and not self._are_tainted:
             self._are_tainted = True
             # Without the taint, pods only move more often.
-            run_each(self._names, lambda name: update_node(self._context.kube, name, _tainted), at_once=_AT_ONCE)
+            run_each(self._names, lambda name: self.taint(name, "PreferNoSchedule"), at_once=_AT_ONCE)
+
+    def taint(self, name: str, effect: str) -> None:
+        """Taint a Node until its drain begins, or the run ends."""
+        update_node(self._context.kube, name, partial(_tainted, effect))
+
+
+def _silent_nodes(context: RunContext) -> frozenset[str]:
+    """Return the plan's unhealthy hosts whose Nodes are still Ready, although their kubelets do not answer."""
+    skipped = context.plan.unhealthy_hosts
+    ready = [node.name for node in nodes(context.kube, skipped) if node.ready] if skipped else []
+    errors = run_each(ready, context.kube.within(_PROBE_SECONDS).probe_kubelet)
+    return frozenset(name for name, error in errors.items() if is_kubelet_down(error))
+
+
+def taint_silent_nodes(context: RunContext) -> None:
+    """Keep the scheduler from the silent nodes until the run ends: it would use them until they count as NotReady."""
+    for name in context[SILENT_NODES]:
+        context[WAITING_NODES].taint(name, "NoSchedule")
 
 
 def untaint(kube: Kube, nodes: Iterable[Node]) -> None:
@@ -54,8 +74,9 @@ def _has_taint(node: Node) -> bool:
     return any(taint.key == WAITING_TAINT for taint in node.spec.taints)
 
 
-def _tainted(node: Node, taints: list[JsonObject]) -> JsonObject:
-    return {} if _has_taint(node) else {"metadata": {}, "spec": {"taints": [*taints, _TAINT]}}
+def _tainted(effect: str, _node: Node, taints: list[JsonObject]) -> JsonObject:
+    taint = {"key": WAITING_TAINT, "effect": effect}
+    return {} if taint in taints else {"metadata": {}, "spec": {"taints": [*taints, taint]}}
 
 
 def _untainted(node: Node, taints: list[JsonObject]) -> JsonObject:
@@ -73,4 +94,5 @@ def _untaint_all(context: RunContext) -> None:
         context.warn(Finding.action("waiting-taint-left", message, fix=fix))
 
 
+SILENT_NODES = RunState(_silent_nodes)
 WAITING_NODES = RunState(WaitingNodes, finish=_untaint_all)

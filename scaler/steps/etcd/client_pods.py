@@ -5,12 +5,11 @@ scaler deletes the pods itself: a DaemonSet's own rollout stalls at a node that 
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.drivers.cni import daemonset
 from scaler.errors import StepError, UnreachableError
-from scaler.gateways.clock import retry, wait_while
+from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes, resources
 from scaler.gateways.timeouts import limit_text
 from scaler.model.findings import Finding
@@ -122,8 +121,7 @@ class ClientPods:
         context.fence()
         for pod in pods:
             context.say(f"{pod.node}: restarting pod {pod.name}")
-            delete = partial(self._kube.delete, resources.PODS, [pod.name], namespace=namespace)
-            retry(context.clock, delete, when=lambda e: isinstance(e, UnreachableError), seconds=OTHERS_SECONDS)
+            self._kube.delete(resources.PODS, [pod.name], namespace=namespace)
             context.changed_hosts.add(pod.node)
 
         def must_wait() -> bool:

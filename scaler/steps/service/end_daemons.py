@@ -139,6 +139,9 @@ def _outlasts_reboot(context: RunContext, node: Node, daemonset: SiteDaemonSet, 
     # The node needs its network to become Ready. A taint that came after the pod would keep a new one away.
     if context[EXPOSURE].role_of(pod) is DaemonRole.network or not daemonset.selects(node):
         return True
+    # A new pod would get the update that the DaemonSet has not given this node yet.
+    if daemonset.is_outdated(pod):
+        return True
     # The plan has refused this for a pod with remote clients, unless the pod is newer than the plan.
     return loses_empty_dirs(pod) and not drain.may_lose_empty_dirs
 

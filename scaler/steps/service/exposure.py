@@ -31,6 +31,10 @@ class Exposure:
         """Return what the pod of a DaemonSet is to its node."""
         return node_agents.role_of(pod, has_external_service=self._has_external_service(pod))
 
+    def services_of(self, pod: Pod) -> set[str]:
+        """Return the names of the Services that select ``pod``."""
+        return {service.metadata.name for service in self._services if service.selects(pod)}
+
     def is_entry_point(self, pod: Pod) -> bool:
         """Return whether clients outside the cluster may reach ``pod``, like an ingress controller."""
         return self._listens_on_host(pod) or self._has_external_service(pod)

@@ -15,6 +15,7 @@ from scaler.gateways.kube import AlreadyExistsError, pods, resources
 from scaler.gateways.kube.pods import PLACEHOLDER_LABEL, placeholder_id
 from scaler.model.pods import Pod
 from scaler.model.services import as_selector
+from scaler.verify.daemonsets import GENERATION_LABEL
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -73,15 +74,14 @@ def _build(daemonset: SiteDaemonSet, name: str) -> JsonObject:
     """Return the placeholder for the node ``name``: the DaemonSet's own template, which admission accepts."""
     owner = daemonset.metadata
     template = daemonset.template
-    # Without the generation, a rolling update would replace the pod as outdated.
-    generation = owner.annotations.get("deprecated.daemonset.template.generation", "1")
     metadata = {
         # Of two unscheduled pods from the same second, the controller keeps the one whose name comes first.
         "name": f"{owner.name[:200]}-0-placeholder-{placeholder_id(name)}",
         "namespace": owner.namespace,
         "labels": {
             **template.metadata.labels,
-            "pod-template-generation": generation,
+            # Without it, a rolling update would replace the pod as outdated.
+            GENERATION_LABEL: daemonset.generation,
             PLACEHOLDER_LABEL: placeholder_id(name),
         },
         "annotations": {

@@ -111,6 +111,13 @@ def _signal(context: RunContext, names: Sequence[str]) -> None:
     backends.wait_for_connections(context)
 
 
+def signal_again(context: RunContext, node: Node) -> None:
+    """Restore the marks that someone has removed from ``node``: load balancers may have begun to use it again."""
+    if traffic_signal.lacks_own_mark(node):
+        signals.add(context.kube, node.name, context.clock.now())
+        _wait(context, [node.name], context.traffic_wait_seconds, "until load balancers have stopped using")
+
+
 def _keep_serving(context: RunContext, node: Node, why: str) -> None:
     """Leave ``node`` without a signal; its annotation still shows that a run has to put it back."""
     if node.name not in context[_STILL_NEEDED]:

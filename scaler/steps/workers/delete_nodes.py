@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
-from scaler.errors import StepError, UnreachableError
+from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import csrs, nodes, pods, resources
 from scaler.gateways.timeouts import limit_text
@@ -52,14 +52,9 @@ class DeleteNodes:
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Delete exactly the Nodes in the plan; a Node that does not exist any more is not an error."""
         failures: Failures = {}
-
-        def remaining() -> Failures:
-            try:
-                return _delete_nodes(context, hosts, failures)
-            except UnreachableError as e:
-                return {host.name: e.message for host in hosts}
-
-        left = wait_while(context.clock, remaining, timeout=API_SECONDS, every=0.2)
+        left = wait_while(
+            context.clock, lambda: _delete_nodes(context, hosts, failures), timeout=API_SECONDS, every=0.2
+        )
         return {
             name: f"its node could not be deleted in {limit_text(API_SECONDS)}: {why}" for name, why in left.items()
         } | failures

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
 from scaler.drivers.cni import CniClients, Lacking
-from scaler.errors import ScalerError, UnreachableError
-from scaler.gateways.clock import retry, wait_while
+from scaler.errors import ScalerError
+from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.findings import Finding
 from scaler.steps.base import NoUndo, hosts_except
@@ -58,9 +57,7 @@ class JoinNetwork:
         """Create missing objects, then wait until the CNI is ready on every node."""
         driver = cni.driver_for(context.cluster.settings.cni)
         clients = _clients(context)
-        # The API may be unreachable for a moment, for example because the VIP moves.
-        join = partial(driver.join, clients, hosts)
-        failures = retry(context.clock, join, when=lambda e: isinstance(e, UnreachableError), seconds=OTHERS_SECONDS)
+        failures = driver.join(clients, hosts)
         problems = _wait_for_network(context, clients, hosts_except(hosts, failures))
         for name, problem in problems.items():
             if problem.fatal:
@@ -84,10 +81,7 @@ def _wait_for_network(context: StepContext, clients: CniClients, hosts: Sequence
     def must_wait() -> bool:
         """Read the problems again; one that is not fatal is awaited only for OTHERS_SECONDS."""
         nonlocal problems
-        try:
-            problems = driver.lacking(clients, hosts)
-        except UnreachableError as e:
-            problems = {host.name: Lacking(e.message) for host in hosts}
+        problems = driver.lacking(clients, hosts)
         if any(problem.fatal for problem in problems.values()):
             return True
         waited = context.clock.monotonic() - started

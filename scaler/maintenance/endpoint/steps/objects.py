@@ -9,9 +9,9 @@ import json
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.errors import StepError, UnreachableError
-from scaler.gateways.clock import retry, wait_while
-from scaler.gateways.kube import ObjectChangedError, resources
+from scaler.errors import StepError
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import resources
 from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.endpoint.steps import references
 from scaler.maintenance.endpoint.steps.edits import change_in
@@ -19,7 +19,7 @@ from scaler.model.etcd_list import ALL_PODS, RESTART_ANNOTATION
 from scaler.model.findings import Finding
 from scaler.model.network import network_driver
 from scaler.steps.base import FixedDescription, NoUndo
-from scaler.steps.etcd.client_pods import OTHERS_SECONDS, READY_SECONDS, ClientPods, PodRestart
+from scaler.steps.etcd.client_pods import READY_SECONDS, ClientPods, PodRestart
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Sequence
@@ -212,8 +212,7 @@ def _update(context: StepContext, target: _Object, edit: Callable[[JsonObject], 
         present = context.kube.find(_KINDS[target.kind], target.name, namespace=target.namespace) or {}
         return context.kube.replace(wanted) if present and (wanted := edit(present)) != present else present
 
-    passing = (ObjectChangedError, UnreachableError)
-    return retry(context.clock, attempt, when=lambda e: isinstance(e, passing), seconds=OTHERS_SECONDS)
+    return context.kube.retry_on_conflict(attempt)
 
 
 def _hold_rollout(workload: JsonObject) -> JsonObject:

@@ -1,0 +1,83 @@
+"""Read again whether a drained node may stop: it is still cordoned and empty, and the moved workloads still run.
+
+The engine does that before each step with the tag "needs-drain", and a cloud's steps before each request that
+terminates a machine. A node that has changed is drained again.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.errors import ScalerError
+from scaler.gateways.kube import nodes, pods
+from scaler.gateways.parallel import run_each
+from scaler.model import traffic_signal
+from scaler.model.drain import Drain
+from scaler.model.run_state import RunState
+from scaler.plan.pods import may_stay_pending
+from scaler.steps.drain import replacements
+from scaler.steps.drain.stable_pods import STABLE_PODS
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from scaler.model.state import Node
+    from scaler.steps.context import RunContext
+    from scaler.steps.drain.replacements import Controller
+
+STEP = "nodes_drained"
+_AT_ONCE = 8
+
+
+class DrainResult(NamedTuple):
+    """The ``moved`` workloads of a node after its ``drains``, and the UIDs of the pods ``left`` to end with it."""
+
+    node_uid: str = ""
+    moved: tuple[Controller, ...] = ()
+    left: frozenset[str] = frozenset()
+    drains: int = 0
+
+
+# By node, for those that this run has drained.
+DRAINED = RunState[dict[str, DrainResult]](lambda _: {})
+
+
+def changes(context: RunContext, names: Iterable[str]) -> dict[str, str]:
+    """Return why each of the nodes ``names`` that this run has drained needs another drain."""
+    drained = [name for name in names if name in context[DRAINED]]
+    reasons = run_each(drained, lambda name: _change(context, name), at_once=_AT_ONCE)
+    return {name: why.message if isinstance(why, ScalerError) else why for name, why in reasons.items() if why}
+
+
+def lost_marks(node: Node) -> str:
+    """Return which of the marks of its drain someone has removed from ``node``; empty if none."""
+    if not node.spec.unschedulable:
+        return "it was uncordoned"
+    return "its traffic signal was removed" if traffic_signal.lacks_own_mark(node) else ""
+
+
+def short_workloads(context: RunContext, moved: Sequence[Controller]) -> list[Controller]:
+    """Return those of the ``moved`` workloads that have fewer stable pods than before the drain."""
+    return replacements.incomplete(
+        context.kube,
+        moved,
+        context.warn,
+        allow_pending=(context.plan.drain or Drain()).allow_pending,
+        may_stay_pending=may_stay_pending(context.plan.pods),
+        counted=context[STABLE_PODS].without_unstable,
+    )
+
+
+def _change(context: RunContext, name: str) -> str:
+    result = context[DRAINED][name]
+    if short := short_workloads(context, result.moved):
+        return f"pods of {', '.join(f'{each.namespace}/{each.owner.name}' for each in short)} are not Ready"
+    node_pods = pods.on_node(context.kube, name)
+    for node in (each for each in nodes(context.kube, [name]) if each.metadata.uid == result.node_uid):
+        if lost := lost_marks(node):
+            return lost
+        if new := [pod.key for pod in node_pods if pod.is_evicted_by_drain and pod.metadata.uid not in result.left]:
+            return f"it has new pods: {', '.join(new)}"
+        if node_pods and context.kube.outages.catch_up_seconds():
+            return "the API was down"
+    return ""
