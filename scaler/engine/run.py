@@ -242,7 +242,8 @@ class Engine:
         while spec.has("needs-drain") and (changes := drained.changes(self._context, self._active_hosts(spec))):
             for name, why in changes.items():
                 self._send("notice", message=f"{name} is drained again: {why}")
-            if not self._run_step(plan, StepSpec(step=drained.STEP, hosts=tuple(changes))):
+            drain = next(each for each in self._begun_steps if each.has("drains"))
+            if not self._run_step(plan, StepSpec(step=drain.step, hosts=tuple(changes))):
                 return False
         return True
 

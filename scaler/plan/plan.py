@@ -216,8 +216,8 @@ class AnyPlan(AliasedValue):
 
     @property
     def unhealthy_hosts(self) -> list[str]:
-        """Return the hosts that the plan leaves out because they are unhealthy."""
-        return [each.subject for each in self.warnings if each.cause == UNHEALTHY_SKIPPED]
+        """Return the hosts that the plan leaves out as unhealthy, if it has a drain that may move pods to them."""
+        return []
 
     def with_warnings(self, *findings: Finding) -> Self:
         """Return the plan with ``findings`` after its own, each once."""
@@ -368,13 +368,14 @@ class Plan(AnyPlan):
 
     @property
     def unhealthy_hosts(self) -> list[str]:
-        """Return the hosts that the plan leaves out because they are unhealthy, or may be."""
-        return [*super().unhealthy_hosts, *self.skipped]
+        """Return the hosts that the plan leaves out as unhealthy, if it has a drain that may move pods to them."""
+        skipped = [*(each.subject for each in self.warnings if each.cause == UNHEALTHY_SKIPPED), *self.skipped]
+        return list(dict.fromkeys(skipped)) if skipped and self.has_step("drains") else []
 
     @property
     def not_changed(self) -> str:
         """Return the text for "Not changed": the spared hosts that no step changes, then ``untouched``."""
-        changed = [*(host.name for host in self.hosts), *self.dns_nodes]
+        changed = [*(host.name for host in self.hosts), *self.dns_nodes, *self.unhealthy_hosts]
         if self.entries:
             changed += [*self.entries.names_on, *self.entries.routes_on]
         unchanged_hosts = self.spared.describe(changed, self.has_step)

@@ -6,6 +6,7 @@ tests/contract/drain/test_released_pods.py holds the controller to the real one.
 from __future__ import annotations
 
 import copy
+import math
 from collections import Counter
 from itertools import count
 from typing import TYPE_CHECKING, Any
@@ -51,6 +52,8 @@ class FakeDeployments:
         self.start_seconds = start_seconds
         self.lowest: dict[str, int] = {}
         self.started: Counter[str] = Counter()
+        # How long the container of a new pod runs before it exits, and waits as long for its restart.
+        self.crash_seconds = math.inf
         self._created: dict[str, float] = {}
         self._numbers = count(100)
         kube.before_get.append(self.reconcile)
@@ -86,7 +89,7 @@ class FakeDeployments:
         replica_set = self._kube.objects["ReplicaSet", "default", f"{app}-{HASH}"]
         wanted = replica_set["spec"]
         owned = [pod for pod in self.pods(app) if "pod-template-hash" in pod["metadata"]["labels"]]
-        owned.sort(key=lambda pod: not self._is_ready(pod))
+        owned.sort(key=lambda pod: (not self._is_ready(pod), pod["metadata"]["name"] in self._created))
         for pod in owned[wanted["replicas"] :]:
             del self._kube.objects["Pod", "default", pod["metadata"]["name"]]
         for _ in range(len(owned), wanted["replicas"]):
@@ -99,7 +102,6 @@ class FakeDeployments:
             self._kube.pod_statuses[name] = owned[-1]["status"] = _STARTING
             self.started[app] += 1
         for pod in owned[: wanted["replicas"]]:
-            pod["metadata"]["ownerReferences"][0]["controller"] = True
             self._start(pod, app)
         replica_set["status"] = {"readyReplicas": sum(map(self._is_ready, owned[: wanted["replicas"]]))}
         self.lowest[app] = min(self.lowest[app], sum(map(self._is_ready, self.pods(app))))
@@ -114,11 +116,19 @@ class FakeDeployments:
                 **_STARTING,
                 "conditions": [*_STARTING["conditions"], unschedulable],
             }
+        elif name in self._created and self.crash_seconds < math.inf:
+            self._crash(pod, now - self._created[name] - self.start_seconds)
         elif name in self._kube.pod_statuses:
             self._kube.pod_statuses[name] = pod["status"] = _STARTING
             if now - self._created.setdefault(name, now) >= self.start_seconds:
                 del self._kube.pod_statuses[name]
                 pod["status"] = copy.deepcopy(_READY)
+
+    def _crash(self, pod: JsonObject, seconds: float) -> None:
+        restarts, into_run = divmod(max(seconds, 0), 2 * self.crash_seconds)
+        conditions = [{"type": "Ready", "status": str(seconds >= 0 and into_run < self.crash_seconds)}]
+        status = _READY | {"conditions": conditions, "containerStatuses": [{"restartCount": int(restarts)}]}
+        self._kube.pod_statuses[pod["metadata"]["name"]] = pod["status"] = status
 
     def _best_node(self, app: str) -> str:
         """Return the emptiest schedulable worker, and one with a PreferNoSchedule taint only if all have one."""
@@ -128,4 +138,5 @@ class FakeDeployments:
         return min(names, key=lambda name: (len(specs[name].get("taints") or ()), used[name], name), default="")
 
     def _is_ready(self, pod: JsonObject) -> bool:
-        return pod["metadata"]["name"] not in self._kube.pod_statuses
+        status = self._kube.pod_statuses.get(pod["metadata"]["name"], _READY)
+        return bool(status["conditions"][0]["status"] == "True")

@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from scaler.steps.context import RunContext
     from scaler.steps.drain.replacements import Controller
 
-STEP = "nodes_drained"
 _AT_ONCE = 8
 
 

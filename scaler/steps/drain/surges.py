@@ -72,9 +72,8 @@ class Surges:
             if self._drain.no_outage:
                 raise StepError(f"--no-outage forbids this: {outage}")
             if not self._drain.allow_pending:
-                raise StepError(
-                    f"the plan has not named this outage: {outage}; to accept it, run the same command again"
-                )
+                hint = "run the same command again for a plan that names it, or accept it with --allow-pending"
+                raise StepError(f"the plan has not named this outage: {outage}; {hint}")
             self._context.warn(Finding.note("unplanned-outage", outage, subject=self._name))
             return False
         # A second pod would get past a budget, even one with maxUnavailable: 0.

@@ -39,7 +39,7 @@ def test_the_replica_set_starts_another_pod_and_deletes_it_when_the_old_one_retu
         return sorted((pod.is_released, pod.ready) for pod in pods.on_node(kube, node))
 
     (old,) = pods.on_node(kube, node)
-    released_pods.release(kube, old)
+    released_pods.release(kube, pods.workload(kube, (), [node]), old)
     until(lambda: states() == [(False, False), (True, True)], "a second pod")
     assert {pod.owner for pod in pods.on_node(kube, node)} == {old.owner}
 

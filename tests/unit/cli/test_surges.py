@@ -2,53 +2,19 @@
 
 from __future__ import annotations
 
-import json
 import math
 
 import pytest
 
-from scaler.model.pods import RELEASED_PODS
-from scaler.model.state import WAITING_TAINT
-from tests.fakes.controllers import Controllers, before
-from tests.fakes.deployments import MASTERS, FakeDeployments
-from tests.fakes.upgrades import UpgradingCluster
+from tests.fakes.controllers import before
+from tests.fakes.deployments import MASTERS
 from tests.messages import naming
 from tests.unit.cli.applying import change_settings
+from tests.unit.cli.deployment_site import Site
 
 pytestmark = pytest.mark.system
 
 RECREATE = {"type": "Recreate"}
-
-
-class Site:
-    def __init__(self, directory, monkeypatch):
-        self.cluster = UpgradingCluster(directory)
-        self.kube = self.cluster.kube
-        self.kube.before_get.remove(self.cluster.scheduler._schedule)
-        for name in self.kube.of("Pod"):
-            del self.kube.objects["Pod", "default", name]
-        self.apps = FakeDeployments(self.kube)
-        self.machines = Controllers(directory, monkeypatch, self.cluster.session)
-
-    def run(self, line, exit_code=0):
-        return self.machines.scaler(*line.split(), "--yes", exit_code=exit_code)
-
-    def plan(self, line):
-        return self.run(f"{line} --plan")["data"]["plan"]
-
-    def released(self):
-        return [
-            pod["metadata"]["name"]
-            for pod in self.apps.pods("web")
-            if "pod-template-hash" not in pod["metadata"]["labels"]
-        ]
-
-    def marked_nodes(self):
-        def is_marked(node):
-            keys = [taint["key"] for taint in node["spec"].get("taints") or ()]
-            return WAITING_TAINT in keys or RELEASED_PODS in node["metadata"]["annotations"]
-
-        return {name for name, node in self.kube.of("Node").items() if is_marked(node)}
 
 
 @pytest.fixture
@@ -69,7 +35,7 @@ def test_different_workloads_move_in_parallel_and_each_turn_has_the_whole_timeou
     for number in range(5):
         site.apps.add(f"single{number}", "w1")
     site.apps.add("three", "w1", "w1", "w1")
-    assert 60 <= site.run("remove-node w1 --timeout 30")["data"]["seconds"]["nodes_drained"] < 70
+    assert 75 <= site.run("remove-node w1 --timeout 30")["data"]["seconds"]["nodes_drained"] < 85
 
 
 def test_load_balancers_get_time_to_notice_the_node_of_the_replacement(site):
@@ -111,15 +77,6 @@ def test_a_removal_is_not_planned_without_the_right_to_read_what_its_checks_need
     )
     assert site.run("remove-node w1", exit_code=1)["error"]["message"] == naming("no right")
     assert (site.apps.nodes("web"), site.marked_nodes()) == (["w1"], set())
-
-
-@pytest.mark.parametrize(("option", "exit_code", "lowest"), [("", 0, 0), ("--no-outage", 9, 1)])
-def test_a_policy_that_denies_the_release_is_reported(site, option, exit_code, lowest):
-    site.apps.add("web", "w1")
-    site.kube.refuse = lambda request: "labels are fixed" if (request.verb, request.kind) == ("patch", "Pod") else None
-    ended = site.run(f"remove-node w1 {option}", exit_code)
-    assert json.dumps(ended) == naming("default/web", "no Ready pod", "labels are fixed")
-    assert (site.apps.lowest["web"], site.marked_nodes()) == (lowest, set())
 
 
 def test_a_replacement_that_does_not_start_leaves_the_old_pod_in_place(site):

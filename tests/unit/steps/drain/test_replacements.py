@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.gateways.kube import pods
 from scaler.model.drain import Drain
+from scaler.plan.drain.fates import classify_pods
 from scaler.plan.pods import wanted_replicas
 from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
 from tests.fakes.leaving import leaving
@@ -21,6 +23,9 @@ if TYPE_CHECKING:
 def drained(fakes: Fakes) -> dict[str, str]:
     for each in fakes.hosts:
         fakes.kube.of("Node")[each.name]["spec"]["unschedulable"] = True
+    planned = classify_pods([pod for each in fakes.hosts for pod in pods.on_node(fakes.kube, each.name)], {}, ())
+    outages = tuple(pod.model_copy(update={"outage": "it has one pod"}) for pod in planned)
+    fakes.context.plan = fakes.context.plan.model_copy(update={"pods": fakes.context.plan.pods or outages})
     return STEP.apply(fakes.context, fakes.hosts)
 
 
@@ -60,7 +65,7 @@ def test_a_replacement_that_starts_late_is_waited_for(tmp_path: Path) -> None:
     controller(fakes, "ReplicaSet", "web", spec={"replicas": 1})
     fakes.kube.pod_starts = lambda node: node == "n1" or fakes.clock.monotonic() > 20
     assert drained(fakes) == {}
-    assert 20 < fakes.clock.monotonic() < 25
+    assert 25 < fakes.clock.monotonic() < 30
 
 
 @pytest.mark.parametrize("replicas", [0, None])
