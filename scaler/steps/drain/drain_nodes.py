@@ -30,7 +30,7 @@ from scaler.steps.drain import drained, replacements
 from scaler.steps.drain.evicted import EVICTED
 from scaler.steps.drain.order import Turns
 from scaler.steps.drain.replicas import Replicas, SharedTurns
-from scaler.steps.drain.stable_pods import STABLE_PODS
+from scaler.steps.drain.stable_pods import STABLE_PODS, STABLE_SECONDS
 from scaler.steps.drain.waiting_nodes import WAITING_NODES, taint_silent_nodes
 from scaler.steps.host_identity import is_same, not_planned
 from scaler.steps.service import traffic
@@ -220,7 +220,9 @@ class _Drain:
         self._abandoned: set[str] = set()
         # The controllers of the evicted pods, by namespace and KIND/NAME.
         self._evicted: set[tuple[str, str]] = set()
-        self._seconds_left = float(self._drain.timeout)
+        # The time in which a Ready replacement becomes stable does not count.
+        self._turn_seconds = self._drain.timeout + STABLE_SECONDS + EVERY
+        self._seconds_left = self._turn_seconds
         self._counted_at = context.clock.monotonic()
         self._paused = False
         self._failure = "interrupted"
@@ -266,7 +268,7 @@ class _Drain:
         self._counted_at = now
         self._paused = self._only_waits()
         if self._seconds_left <= 0 and not self._blocked and self._replicas and self._replicas.give_up_surges():
-            self._seconds_left = float(self._drain.timeout)
+            self._seconds_left = self._turn_seconds
         if self._seconds_left <= 0:
             self._failure = f"not drained after {self._drain.timeout} s: {'; '.join(self._why())}"
         return self._seconds_left > 0
@@ -328,7 +330,7 @@ class _Drain:
             return set()
         held = self._replicas.held(self._moving())
         if self._replicas.has_progressed:
-            self._seconds_left = float(self._drain.timeout)
+            self._seconds_left = self._turn_seconds
         return held
 
     def _postponed(self) -> set[str]:

@@ -191,6 +191,19 @@ def test_s5_each_step_waits_for_the_api_while_the_lease_holds(site, step):
     assert "w1" not in site.kube.of("Node")
 
 
+@pytest.mark.parametrize("command", ["scale --workers +1", "reboot w1"])
+def test_s5_a_command_outlasts_an_outage_of_the_api_at_the_start_of_every_step(site, command):
+    site.apps.add("web", "w1")
+
+    def observe(event):
+        if event.kind == "step-intent":
+            stop_api(site, 15)
+
+    with site.machines.observing(observe):
+        site.run(command)
+    assert site.apps.lowest["web"] == 1
+
+
 def test_s5_a_rollback_waits_for_the_api(site):
     site.apps.add("web", "w1")
     site.apps.start_seconds = math.inf

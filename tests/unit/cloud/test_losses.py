@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.cloud.steps.pools import PoolDeleted
+from scaler.cloud.steps.remove_instances import PoolInstancesRemoved
 from scaler.model.pools import Operation, PoolError, Progress
 from tests.fakes.managed import RebalancingPools
 from tests.messages import naming
@@ -32,15 +33,15 @@ def found(envelope: dict[str, Any]) -> list[str]:
     return [f"{each['kind']}: {each['cause']}" for each in envelope.get("findings", ())]
 
 
-def before_deletion(monkeypatch: pytest.MonkeyPatch, change: Callable[[], None]) -> None:
-    """Let ``change`` happen between the drains and the deletion of a pool."""
-    apply = PoolDeleted.apply
+def before_deletion(monkeypatch: pytest.MonkeyPatch, change: Callable[[], None], step: Any = PoolDeleted) -> None:
+    """Let ``change`` happen between the drains and the ``step`` that terminates machines."""
+    apply = step.apply
 
     def change_and_apply(*arguments: Any) -> object:
         change()
         return apply(*arguments)
 
-    monkeypatch.setattr(PoolDeleted, "apply", change_and_apply)
+    monkeypatch.setattr(step, "apply", change_and_apply)
 
 
 @pytest.mark.parametrize("node", ["web-1", "web-3"])
@@ -92,14 +93,24 @@ def test_a_node_that_joins_while_its_pool_is_drained_is_checked_and_drained(
     assert managed.schedulable() == ({"web-1", "web-2", "db-1"} if has_data else {"db-1"})
 
 
-def test_a_pool_is_not_deleted_with_a_node_that_was_uncordoned(
-    managed: Managed, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("has_data", [False, True])
+@pytest.mark.parametrize(
+    ("step", "command"), [(PoolDeleted, "pool delete web"), (PoolInstancesRemoved, "remove-node web-1")]
+)
+def test_a2_a_node_that_got_a_pod_after_its_drain_is_checked_and_drained_again(
+    managed: Managed, monkeypatch: pytest.MonkeyPatch, step: type, command: str, *, has_data: bool
 ) -> None:
     managed.cloud.add("web", 2)
     managed.cloud.add("db", 1)
-    before_deletion(monkeypatch, lambda: managed.api.uncordon(["web-1"]))
-    assert "uncordoned" in managed.scaler("pool", "delete", "web", "--yes", exit_code=9)["error"]["message"]
-    assert (managed.cloud.writes, managed.schedulable()) == ([], {"web-1", "web-2", "db-1"})
+
+    def start_pod() -> None:
+        managed.api.uncordon(["web-1"])
+        managed.api.add_pod("db-0", "web-1", "StatefulSet/db", **(HOST_PATH if has_data else {}))
+
+    before_deletion(monkeypatch, start_pod, step)
+    # The cloud fails the test if it terminates a node with pods.
+    managed.scaler(*command.split(), "--yes", exit_code=9 if has_data else 0)
+    assert (managed.api.evicted, "web-1" in managed.schedulable()) == ([] if has_data else ["db-0"], has_data)
 
 
 def test_zones_are_not_left_to_a_rebalancing_that_could_destroy_data(managed: Managed) -> None:

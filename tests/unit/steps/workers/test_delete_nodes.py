@@ -56,19 +56,6 @@ def test_a_node_that_the_same_machine_registered_again_is_deleted(tmp_path: Path
     assert "n1" not in fakes.kube.of("Node")
 
 
-def test_the_deletion_is_repeated_while_the_api_is_unreachable(tmp_path: Path) -> None:
-    fakes = leaving(tmp_path, "n1")
-    fakes.kube.unreached = lambda _: "no route to host" if fakes.clock.monotonic() < 5 else ""
-    assert STEP.apply(fakes.context, fakes.hosts) == {}
-    assert "n1" not in fakes.kube.of("Node")
-
-
-def test_an_api_that_stays_unreachable_fails_the_host(tmp_path: Path) -> None:
-    fakes = leaving(tmp_path, "n1")
-    fakes.kube.down = "no route to host"
-    assert "no route to host" in STEP.apply(fakes.context, fakes.hosts)["n1"]
-
-
 def test_the_cnis_objects_for_the_node_are_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fakes = leaving(tmp_path, "n1")
     monkeypatch.setattr(cni, "driver_for", lambda _: _Keeping())

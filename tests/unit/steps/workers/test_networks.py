@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.drivers import cni
 from scaler.drivers.cni import CniClients, Lacking
-from scaler.errors import UnreachableError
 from scaler.model.findings import Finding, later_of
 from scaler.plan.plan import InheritedSettings, NodeEntries
 from scaler.plan.recipes import add_master, add_node, init, remove_master, remove_node
@@ -86,39 +85,6 @@ def test_a_node_whose_objects_cannot_be_created_is_not_waited_for(tmp_path: Path
     fakes = Fakes(tmp_path, hosts("n1"))
     own.refused, own.looks = {"n1": "no such kind"}, [{}]
     assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {"n1": "no such kind"}
-
-
-def test_an_api_that_is_unreachable_for_a_moment_fails_no_host(
-    tmp_path: Path, own: Own, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    fakes = Fakes(tmp_path, hosts("n1"))
-    own.looks = [{}]
-    for name in ("join", "lacking"):
-        verb, silent = getattr(own, name), [UnreachableError("the API does not answer")] * 3
-
-        def unreachable_at_first(
-            clients: CniClients, hosts: Sequence[Host], verb: Any = verb, silent: list[Any] = silent
-        ) -> Any:
-            if silent:
-                raise silent.pop()
-            return verb(clients, hosts)
-
-        monkeypatch.setattr(own, name, unreachable_at_first)
-    assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {}
-    assert own.joined == ["n1"]
-
-
-def test_an_api_that_stays_unreachable_is_reported(tmp_path: Path, own: Own, monkeypatch: pytest.MonkeyPatch) -> None:
-    fakes = Fakes(tmp_path, hosts("n1"))
-
-    def silent(clients: CniClients, hosts: Sequence[Host]) -> Any:
-        del clients, hosts
-        raise UnreachableError("the API does not answer")
-
-    monkeypatch.setattr(own, "lacking", silent)
-    assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {
-        "n1": "timed out after 60 s (timeout_factor=1): the API does not answer"
-    }
 
 
 def test_undo_deletes_the_created_objects(tmp_path: Path, own: Own) -> None:
