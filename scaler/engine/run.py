@@ -19,6 +19,7 @@ from scaler.model.findings import Finding, later_of
 from scaler.plan.plan import StepSpec
 from scaler.steps.context import UntestedError
 from scaler.steps.drain import drained
+from scaler.steps.drain.waiting_nodes import taint_silent_nodes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -371,6 +372,8 @@ class Engine:
     def _apply(self, spec: StepSpec, hosts: Sequence[Subject]) -> Failures:
         """Apply the step, and return its failures; an error that it raises is the failure of all ``hosts``."""
         try:
+            if spec.has("drains", "restarts-dns"):
+                taint_silent_nodes(self._context)
             return steps.find(spec.step).apply(self._context, hosts)
         except ScalerError as e:
             self._errors_by_host |= {host.name: e for host in hosts}

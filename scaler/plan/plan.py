@@ -216,7 +216,7 @@ class AnyPlan(AliasedValue):
 
     @property
     def unhealthy_hosts(self) -> list[str]:
-        """Return the hosts that the plan leaves out as unhealthy, if it has a drain that may move pods to them."""
+        """Return the hosts that the plan leaves out as unhealthy, if it starts pods that could go to them."""
         return []
 
     def with_warnings(self, *findings: Finding) -> Self:
@@ -368,9 +368,9 @@ class Plan(AnyPlan):
 
     @property
     def unhealthy_hosts(self) -> list[str]:
-        """Return the hosts that the plan leaves out as unhealthy, if it has a drain that may move pods to them."""
+        """Return the hosts that the plan leaves out as unhealthy, if it starts pods that could go to them."""
         skipped = [*(each.subject for each in self.warnings if each.cause == UNHEALTHY_SKIPPED), *self.skipped]
-        return list(dict.fromkeys(skipped)) if skipped and self.has_step("drains") else []
+        return list(dict.fromkeys(skipped)) if skipped and self.has_step("drains", "restarts-dns") else []
 
     @property
     def not_changed(self) -> str:

@@ -6,7 +6,8 @@ terminates a machine. A node that has changed is drained again.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes, pods
@@ -14,6 +15,7 @@ from scaler.gateways.parallel import run_each
 from scaler.model import traffic_signal
 from scaler.model.drain import Drain
 from scaler.model.run_state import RunState
+from scaler.plan.drain.scheduling import tolerates_cordon
 from scaler.plan.pods import may_stay_pending
 from scaler.steps.drain import replacements
 from scaler.steps.drain.stable_pods import STABLE_PODS
@@ -21,6 +23,8 @@ from scaler.steps.drain.stable_pods import STABLE_PODS
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from scaler.gateways.kube import Kube
+    from scaler.model.pods import Pod
     from scaler.model.state import Node
     from scaler.steps.context import RunContext
     from scaler.steps.drain.replacements import Controller
@@ -28,12 +32,33 @@ if TYPE_CHECKING:
 _AT_ONCE = 8
 
 
-class DrainResult(NamedTuple):
-    """The ``moved`` workloads of a node after its ``drains``, and the UIDs of the pods ``left`` to end with it."""
+@dataclass
+class LeftPods:
+    """The ``uids`` of the pods that end with their node, and the controllers of the ``evicted`` ones."""
+
+    uids: set[str] = field(default_factory=set)
+    evicted: set[tuple[str, str]] = field(default_factory=set)
+    was_uncordoned: bool = False
+
+    def add_returned(self, kube: Kube, new: Iterable[Pod]) -> None:
+        """Add those of the ``new`` pods that replace an evicted one, and that the cordon does not keep off the node."""
+        back = [pod for pod in new if pod.owner and pod.controller_key in self.evicted]
+        pinned = pods.pinned_controllers(kube, back) if back else frozenset()
+        for pod in back:
+            owner = pod.owner
+            # An operator may bind its pods itself.
+            skips_scheduler = owner and (owner.uid in pinned or (owner.is_custom and not self.was_uncordoned))
+            if skips_scheduler or tolerates_cordon(pod):
+                self.uids.add(pod.metadata.uid)
+
+
+@dataclass(frozen=True)
+class DrainResult:
+    """The ``moved`` workloads of a node after its ``drains``, and the pods that are ``left``."""
 
     node_uid: str = ""
     moved: tuple[Controller, ...] = ()
-    left: frozenset[str] = frozenset()
+    left: LeftPods = field(default_factory=LeftPods)
     drains: int = 0
 
 
@@ -69,13 +94,15 @@ def short_workloads(context: RunContext, moved: Sequence[Controller]) -> list[Co
 
 def _change(context: RunContext, name: str) -> str:
     result = context[DRAINED][name]
+    left = result.left
     if short := short_workloads(context, result.moved):
         return f"pods of {', '.join(f'{each.namespace}/{each.owner.name}' for each in short)} are not Ready"
     node_pods = pods.on_node(context.kube, name)
     for node in (each for each in nodes(context.kube, [name]) if each.metadata.uid == result.node_uid):
         if lost := lost_marks(node):
             return lost
-        if new := [pod.key for pod in node_pods if pod.is_evicted_by_drain and pod.metadata.uid not in result.left]:
+        left.add_returned(context.kube, [pod for pod in node_pods if pod.metadata.uid not in left.uids])
+        if new := [pod.key for pod in node_pods if pod.is_evicted_by_drain and pod.metadata.uid not in left.uids]:
             return f"it has new pods: {', '.join(new)}"
         if node_pods and context.kube.outages.catch_up_seconds():
             return "the API was down"

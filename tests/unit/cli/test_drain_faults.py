@@ -174,6 +174,14 @@ def test_a2_replacements_that_return_through_an_uncordon_are_evicted_again(site)
     assert at_reboot[1] == naming('"unschedulable": true', TAINT_KEY)
 
 
+@pytest.mark.parametrize(("tolerations", "evicted"), [([{"operator": "Exists"}], ["job-1"]), ([], ["job-1", "job-2"])])
+def test_a_late_replacement_stays_only_if_it_tolerates_the_cordon(site, tolerations, evicted):
+    site.kube.add_pod("job-1", "w1", "Job/job", restartPolicy="OnFailure")
+    come_back = lambda: site.kube.add_pod("job-2", "w1", "Job/job", restartPolicy="OnFailure", tolerations=tolerations)  # noqa: E731
+    run(site, "remove-node w1 --force", when=after("nodes_drained"), then=come_back)
+    assert site.kube.evicted == evicted
+
+
 def test_a_node_that_is_uncordoned_after_each_drain_is_given_up(site):
     def observe(event):
         if after("nodes_drained")(event):
