@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from types import FrameType
 
     from scaler.errors import ScalerError
 
@@ -43,7 +44,7 @@ class Interrupts:
         if previous_handlers[signal.SIGHUP] == signal.SIG_IGN:
             handled.remove(signal.SIGHUP)
         for number in handled:
-            signal.signal(number, lambda *_: self.on_signal())
+            signal.signal(number, self._receive)
         try:
             yield
         finally:
@@ -59,6 +60,13 @@ class Interrupts:
             yield
         finally:
             self._abortable = False
+
+    def _receive(self, number: int, _frame: FrameType | None) -> None:
+        if number == signal.SIGHUP:
+            # A closed terminal may send it twice, through the shell and the kernel, and nobody wants an abort by it.
+            self.request_stop()
+        else:
+            self.on_signal()
 
     def request_stop(self) -> None:
         """Act like a first signal, however often it is called."""

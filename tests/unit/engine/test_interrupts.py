@@ -3,11 +3,15 @@ from __future__ import annotations
 import os
 import signal
 import threading
+from contextlib import suppress
 from typing import TYPE_CHECKING
+from unittest import mock
 
 import pytest
 
 from scaler.engine.interrupts import Interrupts
+from scaler.gateways.local.scaler_process import Commands
+from scaler.jobs.running.job_run import ForwardedInterrupts
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -96,3 +100,27 @@ def test_a_thread_that_gets_no_signals_runs_without_them() -> None:
     thread.start()
     thread.join()
     assert ran.is_set()
+
+
+@pytest.mark.parametrize("first", [signal.SIGHUP, signal.SIGINT, signal.SIGTERM])
+def test_s8_a_closed_terminal_never_aborts_a_step(
+    first: signal.Signals, heard: list[str], hear: Callable[[], None]
+) -> None:
+    interrupts = Interrupts()
+    with suppress(KeyboardInterrupt), interrupts.listening(), interrupts.abortable(hear):
+        for number in (first, signal.SIGHUP, signal.SIGHUP):
+            os.kill(os.getpid(), number)
+        heard.append("step finished")
+        os.kill(os.getpid(), signal.SIGTERM)
+        heard.append("not aborted")
+    assert heard == ["first", "step finished"]
+
+
+def test_s8_a_job_whose_terminal_is_closed_stops_its_command_once() -> None:
+    commands = mock.Mock(Commands)
+    with ForwardedInterrupts(commands).listening():
+        os.kill(os.getpid(), signal.SIGHUP)
+        os.kill(os.getpid(), signal.SIGHUP)
+        assert commands.stop.call_count == 1
+        os.kill(os.getpid(), signal.SIGTERM)
+    assert commands.stop.call_count == 2
