@@ -35,6 +35,7 @@ The command-line parser also ends with 2, for an unknown option. Scripts that ha
 
 from __future__ import annotations
 
+import errno
 import re
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 UNREACHABLE_HINT = "check power, address, port and sshd"
+NOT_WRITABLE_ERRNOS = {errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOSPC, errno.EDQUOT}
 # Callers put a host's name before its error, which may begin with that name itself.
 _REPEATED_NAME = re.compile(r"(?m)^([\w.-]+): (?=\1(?:: | \(\S+@))")
 
@@ -78,6 +80,18 @@ class ScalerError(Exception):
     def with_hint(self) -> str:
         """Return the message and the hint as one text."""
         return f"{self.message} ({self.hint})" if self.hint else self.message
+
+
+class FileError(ScalerError):
+    """A file of this machine cannot be written or deleted."""
+
+    @classmethod
+    def of(cls, cause: OSError) -> FileError:
+        """Return the error that names the file of ``cause``."""
+        return cls(
+            f"{cause.filename}: {cause.strerror}" if cause.filename else str(cause),
+            hint="check its permissions and the free space, then run the same command again",
+        )
 
 
 class PartialError(ScalerError):

@@ -60,6 +60,10 @@ usage.apply_to(app)
 
 def main() -> None:
     """Run the command line, whatever the encoding of its output, and also for a user without a home directory."""
+    for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
+        # The stream was closed at the start. Otherwise the next file, like a journal, would get its descriptor.
+        if getattr(sys, name) is None:
+            setattr(sys, name, Path(os.devnull).open(mode, encoding="utf-8"))  # noqa: SIM115 - open until the exit
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):
             stream.reconfigure(errors="replace")

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
+from scaler.cli.output import streams
 from scaler.cli.output.report import Output, Report, reporting
 from scaler.errors import AbortedError, GuardError, InputError, PartialError, PreflightError
 from scaler.model.findings import Finding
@@ -223,7 +224,7 @@ def confirm(report: Report, planned: Sequence[Finding] = (), *, yes: bool) -> No
     """Prompt for confirmation, below the ``planned`` findings; without a terminal, only --yes confirms."""
     if yes:
         return
-    if not sys.stdin.isatty() or report.output is not Output.text:
+    if not sys.stdin.isatty() or report.output is not Output.text or not streams.has_reader():
         raise InputError(
             "cannot prompt for confirmation: not a terminal (use --yes)", hint="see what would be done with --plan"
         )

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import os
 import sys
 from contextlib import contextmanager
 from functools import partial
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 import typer
 
 from scaler.cli.options import ClusterFlags, duration_parser
+from scaler.cli.output import streams
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 from scaler.model.findings import Finding, FindingKind, of_kind
@@ -187,15 +187,13 @@ def _watch(report: Report, snapshots: Iterator[StatusView]) -> None:
     try:
         if report.output is Output.text and sys.stdout.isatty():
             _redraw(snapshots)
+            return
         for snapshot in snapshots:
             _print(report, snapshot)
-            if report.pipe_closed:
+            if not streams.has_reader():
                 return
     except KeyboardInterrupt:
         return
-    except BrokenPipeError:
-        # Otherwise, writing the buffered rest would fail again when the program ends.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def _redraw(snapshots: Iterator[StatusView]) -> None:
@@ -203,9 +201,13 @@ def _redraw(snapshots: Iterator[StatusView]) -> None:
 
     from scaler.cli.output.console import out
 
-    with Live(console=out(soft_wrap=False), auto_refresh=False, vertical_overflow="visible") as live:
+    console = out(soft_wrap=False)
+    with Live(console=console, auto_refresh=False, vertical_overflow="visible") as live:
         for snapshot in snapshots:
             live.update(snapshot.screen(snapshot.problems), refresh=True)
+            if not console.file.isatty():
+                # The terminal was closed.
+                return
 
 
 def _show(snapshot: StatusView) -> None:

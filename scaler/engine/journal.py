@@ -15,6 +15,7 @@ import platformdirs
 from scaler.engine.events import ANNOUNCED, Event
 from scaler.engine.redacted_events import without_secrets
 from scaler.errors import InputError, ScalerError
+from scaler.gateways.local.files import writing
 from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.host import disk
 from scaler.migrations.journals import migrate_plan
@@ -188,7 +189,8 @@ class Journal:
         self._written_bytes = 0
         # This lock tells readers that the run is still in progress.
         fcntl.flock(self._descriptor, fcntl.LOCK_EX)
-        disk.flush_parent(self.path)
+        with writing(self.path):
+            disk.flush_parent(self.path)
 
     def on_event(self, event: Event) -> None:
         """Write one event; notices and passing progress messages are not written."""
@@ -211,7 +213,8 @@ class Journal:
                 os.lseek(self._descriptor, self._written_bytes, os.SEEK_SET)
             raise ScalerError(
                 f"the journal {self.path} cannot be written: {e.strerror}",
-                hint="the run stops before its next step; free some space, then run the same command again",
+                hint="the run stops before its next step; free some space or repair the disk, "
+                "then run the same command again",
             ) from e
 
     def _append(self, line: bytes) -> None:
@@ -242,5 +245,6 @@ class Journal:
         with contextlib.suppress(OSError):
             os.ftruncate(self._descriptor, self._written_bytes)
         if not self._written_bytes:
-            self.path.unlink(missing_ok=True)
+            with contextlib.suppress(OSError):
+                self.path.unlink()
         os.close(self._descriptor)

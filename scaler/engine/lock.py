@@ -5,7 +5,7 @@ from __future__ import annotations
 import getpass
 import os
 import socket
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -46,11 +46,13 @@ class _ClusterLock:
             by_whom = other.sentence if other else "by a command that has just started"
             hint = other.wait_or_stop_hint if other else "wait until it has ended, then try again"
             raise LockedError(f"cluster {self.cluster} is being changed: {by_whom}", hint=hint) from None
+        # A killed command has left its own name there.
+        _delete_holder(self.cluster)
         _write_holder(self.cluster, self.holder)
 
     def release(self) -> None:
         if self.file.is_locked:
-            _holder_path(self.cluster).unlink(missing_ok=True)
+            _delete_holder(self.cluster)
             self.file.release()
 
 
@@ -134,4 +136,11 @@ def _read_holder(cluster: str) -> Holder | None:
 
 
 def _write_holder(cluster: str, holder: Holder) -> None:
-    write_atomically(_holder_path(cluster), holder.model_dump_json().encode(), mode=0o600)
+    """Record the holder for other commands' messages; the lock holds without that, so a full disk can be pruned."""
+    with suppress(OSError):
+        write_atomically(_holder_path(cluster), holder.model_dump_json().encode(), mode=0o600)
+
+
+def _delete_holder(cluster: str) -> None:
+    with suppress(OSError):
+        _holder_path(cluster).unlink()

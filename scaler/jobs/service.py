@@ -120,7 +120,7 @@ def start(
         # A name that a person has mistyped is no job.
         if settings is None or not JOB_NAME.fullmatch(name) or not (scheduled or name in settings.jobs):
             raise
-        cause = e if isinstance(e, ScalerError) else ScalerError(str(e), hint="check permissions and free space")
+        cause = e if isinstance(e, ScalerError) else errors.FileError.of(e)
     command, now = shlex.join(["job", "run", name, "--cluster", cluster]), clock.now()
     record = job_history.new_record(settings.cluster, name, command, now, scheduled=scheduled)
     return Reporter(settings, clock, notify.notify).report(record.with_result(cause, now))

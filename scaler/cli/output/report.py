@@ -7,9 +7,7 @@ Results go to standard output, everything else to standard error.
 
 from __future__ import annotations
 
-import errno
 import json
-import os
 import sys
 import traceback
 from contextlib import contextmanager
@@ -21,7 +19,7 @@ from typer._click.globals import get_current_context
 
 from scaler.cli import typed, unused_options
 from scaler.cli.output import findings_view, hints, streams
-from scaler.errors import AbortedError, NotNowError, ScalerError, UnmetError
+from scaler.errors import NOT_WRITABLE_ERRNOS, AbortedError, FileError, NotNowError, ScalerError, UnmetError
 from scaler.gateways import pins
 from scaler.model.findings import Finding, FindingKind, as_error, later_of, of_kind, warnings_of
 from scaler.model.redaction import SECRETS
@@ -38,7 +36,6 @@ if TYPE_CHECKING:
 
 SCHEMA = "scaler/v1"
 _CLEAR_TO_END_OF_LINE = "\x1b[K"
-_NOT_WRITABLE_ERRNOS = {errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOSPC, errno.EDQUOT}
 
 
 class Output(StrEnum):
@@ -56,7 +53,6 @@ class Report:
         self.command = command
         self.output = output
         self.verbose = verbose
-        self.pipe_closed = False
         self._prints_file = False
         self.findings: list[Finding] = []
         # With --plan nothing is to be done, so no finding changes the exit code.
@@ -129,17 +125,7 @@ class Report:
 
     def line(self, value: dict[str, Any]) -> None:
         """Write one JSON line."""
-        try:
-            streams.write_verbatim(json.dumps(value if self._prints_file else SECRETS.hide_json(value)) + "\n")
-        except BrokenPipeError:
-            self._discard_further_output()
-
-    def _discard_further_output(self) -> None:
-        """Discard the rest of the output: the reader has closed the pipe, as head does, which does not end a run."""
-        self.pipe_closed = True
-        null = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(null, sys.stdout.fileno())
-        os.close(null)
+        streams.write_verbatim(json.dumps(value if self._prints_file else SECRETS.hide_json(value)) + "\n")
 
     def result(self, data: dict[str, Any], show: Callable[[], None], error: ScalerError | None = None) -> None:
         """Print the result: call ``show`` for text output, or print ``data`` as JSON.
@@ -182,24 +168,14 @@ class Report:
 
     def _print_text(self, show: Callable[[], None], error: ScalerError | None) -> None:
         """Print the result for people with ``show``, then the error, and last the findings."""
-        with self._until_pipe_closes():
-            show()
-            self._print_ending()
+        show()
+        self._print_ending()
+        sys.stdout.flush()
         if error is not None:
             self._print_error(error)
         in_error = set(error.findings) if error else set()
-        with self._until_pipe_closes():
-            others = [each for each in self.findings if each not in in_error]
-            self._print_findings(others, to_stderr=self._prints_file)
-
-    @contextmanager
-    def _until_pipe_closes(self) -> Iterator[None]:
-        try:
-            yield
-            sys.stdout.flush()
-        except BrokenPipeError, SystemExit:
-            # The reader has closed the pipe; the library rich reports that by raising SystemExit.
-            self._discard_further_output()
+        others = [each for each in self.findings if each not in in_error]
+        self._print_findings(others, to_stderr=self._prints_file)
 
     def fail(self, error: ScalerError) -> None:
         """Print only ``error``, and end the command with its exit code."""
@@ -285,7 +261,7 @@ def reporting(command: str, output: Output, *, verbose: bool = False, reports_co
 
     report = Report(command, output, verbose=verbose, reports_commit=reports_commit)
     user_files.forget()
-    with streams.redacted(), _printing_errors(report):
+    with streams.guarded(), _printing_errors(report):
         _check_command_line(report)
         # A kubeconfig may be edited during the command; stay with the cluster that it named when it was first read.
         with pins.for_command():
@@ -303,9 +279,9 @@ def _printing_errors(report: Report) -> Iterator[None]:
     except typer.Abort:
         report.fail(AbortedError("aborted: no answer"))
     except Exception as e:  # noqa: BLE001 - a program that reads JSON must not be left without an answer
-        if isinstance(e, OSError) and e.filename and e.errno in _NOT_WRITABLE_ERRNOS:
+        if isinstance(e, OSError) and e.filename and e.errno in NOT_WRITABLE_ERRNOS:
             # fail() ends the command, so this error gets no traceback.
-            report.fail(ScalerError(f"{e.filename}: {e.strerror}", hint="check its permissions and the free space"))
+            report.fail(FileError.of(e))
         traceback.print_exc()
         report.fail(ScalerError(f"internal error: {type(e).__name__}: {e}", hint="please report it with the above"))
     except KeyboardInterrupt:

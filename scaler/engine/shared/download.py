@@ -9,7 +9,7 @@ from scaler.engine import history, prune
 from scaler.engine.journal import MAX_BYTES, copies_dir, make_writable_dir, run_names
 from scaler.engine.shared import content, index
 from scaler.engine.shared.index import IndexEntry
-from scaler.errors import ScalerError
+from scaler.errors import FileError, ScalerError
 from scaler.gateways.kube import ForbiddenError, journals, lease
 from scaler.gateways.local.files import write_atomically
 from scaler.model.findings import Finding
@@ -52,7 +52,9 @@ class SharedJournals:
             fix = self.error.hint or "resume or roll back its runs only on this machine"
             return (Finding.action("journal-not-shared", message, fix=fix),)
         message = f"runs of other machines may be missing: {self.error.message}"
-        return (Finding.action("journals-not-read", message, fix="once the API answers: scaler runs list"),)
+        is_local = isinstance(self.error, FileError)
+        fix = self.error.hint if is_local else "once the API answers: scaler runs list"
+        return (Finding.action("journals-not-read", message, fix=fix),)
 
 
 def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> SharedJournals:
@@ -69,7 +71,7 @@ def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> Shar
     except ScalerError as e:
         return SharedJournals(stored, error=e)
     except OSError as e:
-        return SharedJournals(stored, error=ScalerError(f"{copies_dir(cluster)} cannot be written: {e.strerror}"))
+        return SharedJournals(stored, error=FileError.of(e))
     return SharedJournals(stored, seconds=clock.monotonic() - began)
 
 

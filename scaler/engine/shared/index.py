@@ -61,4 +61,6 @@ def forget(cluster: str, runs: Collection[str]) -> None:
     entries = read(cluster)
     pruned = {run: IndexEntry(order=entries[run].order, pruned=True) for run in runs if run in entries}
     if pruned:
-        write(cluster, entries | pruned)
+        # On a disk that is still full, the only cost is a needless download.
+        with suppress(OSError):
+            write(cluster, entries | pruned)

@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
-from scaler.errors import InputError
+from scaler.errors import NOT_WRITABLE_ERRNOS, InputError
 from scaler.host import disk
 
 if TYPE_CHECKING:
@@ -43,19 +43,31 @@ def write_atomically(path: Path, content: bytes, *, mode: int = 0o644, owner: tu
 @contextmanager
 def new_file(path: Path, mode: int) -> Iterator[IO[bytes]]:
     """Yield a temporary file that is flushed and becomes ``path`` at the end, or is removed after an error."""
-    disk.make_directories(path.parent)
-    descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
+    with writing(path):
+        disk.make_directories(path.parent)
+        descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
+        try:
+            with os.fdopen(descriptor, "wb") as file:
+                yield file
+                file.flush()
+                os.fchmod(file.fileno(), mode)
+                os.fsync(file.fileno())
+            Path(temporary).replace(path)
+        except BaseException:
+            Path(temporary).unlink(missing_ok=True)
+            raise
+        disk.flush_parent(path)
+
+
+@contextmanager
+def writing(path: Path) -> Iterator[None]:
+    """Name ``path`` in the error of a full or read-only disk; a write to an open file has no name in its error."""
     try:
-        with os.fdopen(descriptor, "wb") as file:
-            yield file
-            file.flush()
-            os.fchmod(file.fileno(), mode)
-            os.fsync(file.fileno())
-        Path(temporary).replace(path)
-    except BaseException:
-        Path(temporary).unlink(missing_ok=True)
+        yield
+    except OSError as e:
+        if e.errno in NOT_WRITABLE_ERRNOS and not e.filename:
+            e.filename = str(path)
         raise
-    disk.flush_parent(path)
 
 
 def create_private(path: Path, content: bytes) -> None:

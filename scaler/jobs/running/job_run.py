@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -38,6 +39,7 @@ class ForwardedInterrupts(Interrupts):
     def __init__(self, commands: Commands) -> None:
         super().__init__()
         self._commands = commands
+        self._on_first_signal = commands.stop
 
     def on_signal(self) -> None:
         """Handle one signal."""
@@ -131,4 +133,6 @@ class JobRun:
     def note(self, **fields: object) -> None:
         """Save the current state in the record, so that it is known even if the process is killed."""
         self.record = self.record.model_copy(update={**fields, "ran": tuple(self.ran)})
-        job_history.write(self.record)
+        # A full disk must not hide what the job has done: its result is still reported, and names the disk.
+        with suppress(OSError):
+            job_history.write(self.record)

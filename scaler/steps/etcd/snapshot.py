@@ -5,7 +5,7 @@ from __future__ import annotations
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
-from scaler.errors import StepError
+from scaler.errors import FileError, StepError
 from scaler.facts import snapshots
 from scaler.gateways.local import git_ignore
 from scaler.gateways.local.files import sha256
@@ -88,6 +88,13 @@ class SnapshotSaved(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Save, verify and copy a snapshot; keep only the newest ones."""
+        try:
+            self._save_and_rotate(context, hosts)
+        except OSError as e:
+            raise FileError.of(e) from e
+        return {}
+
+    def _save_and_rotate(self, context: StepContext, hosts: Sequence[Host]) -> None:
         directory = context.snapshots
         disk.make_directories(directory, 0o700)
         target = directory / f"etcd-{context.run}-{hosts[0].name}.db"
@@ -106,7 +113,6 @@ class SnapshotSaved(NoUndo):
             context.measures["snapshot"] = str(target)
             context.warn(Finding.note("snapshot-taken", f"this run's snapshot of etcd is {target}"))
         snapshots.rotate(directory.glob(_OF_CHANGES), newest=target, keep=context.cluster.settings.etcd_snapshots)
-        return {}
 
 
 def _changes_versions(plan: Plan) -> bool:

@@ -139,11 +139,12 @@ def test_a_watch_refreshes_until_ctrl_c(plane: FakeControlPlane, monkeypatch: py
 _WATCH = """
 import sys
 from scaler.cli import status
-from scaler.cli.output.report import Output, Report
+from scaler.cli.output.report import Output, reporting
 def views():
     while True:
         yield status.StatusView(lambda _: "cluster prod", {"cluster": "prod"})
-status._watch(Report("status", Output(sys.argv[1])), views())
+with reporting("status", Output(sys.argv[1])) as report:
+    status._watch(report, views())
 """
 
 

@@ -1,8 +1,10 @@
 from __future__ import annotations
 
+import errno
 import json
 import os
 import signal
+from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, cast
@@ -18,6 +20,7 @@ from scaler.jobs import history, messages, service
 from scaler.jobs.model import Jobs
 from scaler.model.findings import Finding
 from tests.fakes.clock import BEGIN, FakeClock
+from tests.fakes.state_directory import failing
 from tests.messages import naming
 from tests.unit.jobs.results import STATUS, Scaler, success, with_findings
 
@@ -624,3 +627,17 @@ def test_a_killed_command_without_a_run_does_not_name_an_earlier_one(bench: Benc
     unfinished("20260301-020000-aaaa", job="down")()
     bench.scaler.answers["scale"] = [failed(-9, "killed")]
     assert [command.run for command in bench.run().ran] == ["", ""]
+
+
+@pytest.mark.parametrize("number", [errno.ENOSPC, errno.EROFS])
+def test_s10_a_job_reports_its_change_although_its_record_cannot_be_written(bench: Bench, number: int) -> None:
+    with ExitStack() as disk:
+
+        def fill_the_disk() -> CommandResult:
+            disk.enter_context(failing(number))
+            return success(removed=["n3"], changed=True)
+
+        bench.scaler.answers["scale"] = [fill_the_disk]
+        record = bench.run()
+    assert (record.result, record.removed) == ("done", ("n3",))
+    assert [str(each) for each in record.findings] == [naming(str(history.directory("prod", "down")))]
