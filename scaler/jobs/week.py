@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime, time, timedelta
-from itertools import islice, permutations, takewhile
+from itertools import permutations
 from typing import TYPE_CHECKING, NamedTuple
 from zoneinfo import ZoneInfo
 
@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from scaler.jobs.model import Jobs, NamedJob
 
 DAYS = 7
-# Of a job that is due more often than once a minute, only the first times are drawn.
-_MOST_TIMES = 2 * DAYS * 24 * 60
 
 
 class SizeChange(Value):
@@ -82,11 +80,17 @@ def of(jobs: Jobs, now: datetime) -> Week:
         # A repair runs every few minutes, and seldom changes anything.
         if named.job.enabled and named.job.action.makes_run and not isinstance(named.job.action, Repair):
             # The last week gives the size at the beginning.
-            times = takewhile(lambda at: at < begins + length, due.times(named, begins - length))
-            starts += [_Start(at, named) for at in islice(times, _MOST_TIMES)]
+            starts += _starts_of(named, begins - length, begins + length)
     starts.sort(key=lambda start: start.at)
     coming = [start for start in starts if start.at >= now]
     return Week(begins=begins, pools=_pools(starts, begins), collisions=_collisions(coming))
+
+
+def _starts_of(named: NamedJob, after: datetime, end: datetime) -> Iterator[_Start]:
+    """Yield the starts of a job; those that follow each other so closely that they would collide count as one."""
+    while (at := next(due.times(named, after), end)) < end:
+        yield _Start(at, named)
+        after = at + systemd.TIMER_DELAY - timedelta(seconds=1)
 
 
 def _pools(starts: Sequence[_Start], begins: datetime) -> tuple[PoolWeek, ...]:

@@ -58,14 +58,14 @@ def without_name(name: str, message: str) -> str:
     return f"{login[1]}: {reason[login.end() :]}" if login else reason
 
 
-def host_list(names: Iterable[str]) -> Summarized:
+def host_list(names: Iterable[str], noun: str = "hosts") -> Summarized:
     """Return ``names`` with commas; the summary of many has ranges as in Ansible: ``200 hosts w[001:200]``."""
     every = list(dict.fromkeys(names))
     if len(every) <= FEW:
         return Summarized(", ".join(every))
     ranges = list(_ranges(every))
     named = ranges if len(ranges) <= FEW else [*ranges[:_SEVERAL], "..."]
-    return Summarized(", ".join(every), f"{len(every)} hosts {', '.join(named)}")
+    return Summarized(", ".join(every), f"{len(every)} {noun} {', '.join(named)}")
 
 
 def _ranges(names: Iterable[str]) -> Iterator[str]:

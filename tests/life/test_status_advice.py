@@ -97,6 +97,14 @@ def kill_add_master(life: Life) -> None:
 
 
 @pytest.mark.long
+def test_s11_a_killed_add_master_is_not_to_be_repaired_with_another_one() -> None:
+    with living(ONE) as life:
+        kill_add_master(life)
+        assert refused_advice(life) == []
+        assert list(advice(life).values()) == [naming("scaler runs resume")]
+
+
+@pytest.mark.long
 def test_faults_that_the_run_does_not_explain_are_shown() -> None:
     with living(ONE) as life:
         kill_add_master(life)

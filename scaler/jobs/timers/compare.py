@@ -60,7 +60,7 @@ def findings(timers: Mapping[str, TimerState]) -> Iterator[Finding]:
     """Yield a finding for the timers that have the same problem."""
     for problem, (text, purpose) in _PROBLEMS.items():
         if jobs := [job for job, state in timers.items() if state == problem]:
-            message = text.format(jobs=shown(host_list(jobs)))
+            message = text.format(jobs=shown(host_list(jobs, "jobs")))
             yield Finding.action("timers-differ", message, fix=f"{purpose}: scaler job install")
 
 

@@ -276,7 +276,7 @@ def recorded(fakes: Fakes) -> list[dict[str, Any]]:
     return records
 
 
-def test_a_removal_that_is_repeated_after_its_reset_names_no_other_installer(tmp_path: Path) -> None:
+def test_s11_a_removal_that_is_repeated_after_its_reset_names_no_other_installer(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     fakes.ssh.machines["n1"].files = {"/etc/machine-id": "machine-n1"}
     fakes.kube.delete(resources.NODES, ["n1"])
