@@ -43,14 +43,15 @@ class Reference:
                 if part.is_etcd
                 else master_files(part, host, installation.etcd_servers)
             )
+            ca_files = {part.setting("trusted-ca-file"), part.setting("peer-trusted-ca-file")}
             for path, text in texts.items():
                 source = installation.directory / hashlib.sha256(path.encode()).hexdigest()
                 source.write_bytes(own.get(path) or text.encode("latin-1"))
                 mode = part.setup.files[path].mode if path in part.setup.files else "0644"
                 secret = "PRIVATE KEY" in text or path in part.setup.kubeconfigs
                 # Keep these files if they exist: a resumed run must not restart a unit for reissued certificates, nor
-                # an etcd member that has already started.
-                keep = path in own or (part.is_etcd and not initial_cluster)
+                # an etcd member that has already started. A CA that exists may be that of an earlier installation.
+                keep = path in own or (part.is_etcd and not initial_cluster and path not in ca_files)
                 files[path] = {"src": source, "mode": "0600" if secret else mode, "secret": True, "keep": keep}
                 files[path]["units"] = part.setup.units[:1]
             files |= {path: {"binary": digest, "sha256": digest} for path, digest in part.setup.programs.items()}

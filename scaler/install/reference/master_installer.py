@@ -139,6 +139,8 @@ class ReferenceMasters(MasterInstaller):
             known += system.copied_paths(node.model, source)
         leftovers = [path for path in files if path.endswith(".service")]
         leftovers += [path for part in parts for path in (*part.paths_to_reset, *part.certificates)]
+        # An issued file that exists is kept, so an earlier key would stay beside its new certificate.
+        leftovers += issued
         return result._replace(
             source=FromMaster(reference=source.name, copied=copied, issued=issued),
             leftovers=tuple(dict.fromkeys(leftovers)),

@@ -14,7 +14,7 @@ from scaler.app import session, trust
 from scaler.gateways import inventory, kube
 from scaler.gateways.ssh import SshResult
 from scaler.gateways.ssh.known_hosts import keys_of
-from scaler.install.masters import Addition
+from scaler.install.masters import Addition, Installation
 from scaler.install.reference import binaries
 from scaler.install.reference.master_installer import ReferenceMasters
 from scaler.model.inventory import Connection, Host
@@ -116,3 +116,19 @@ def test_a_new_members_source_is_in_its_peer_certificate(
     assert isinstance(masters, ReferenceMasters)
     certificate = masters._reference.credentials["n3"][masters.etcd_tls(peer=True)["certificate"]]
     assert "192.0.2.200" in names_in(certificate)
+
+
+def test_a_new_master_keeps_no_key_of_an_earlier_installation(
+    start: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    start(KUBEASZ)
+    adopt()
+    monkeypatch.setattr(session, "ParamikoSsh", lambda *_: WithPrograms(KUBEASZ))
+    new = Host(name="n3", connection=Connection(address=N3))
+    with session.opened(inventory.read(tmp_path / "prod")) as live:
+        masters, addition = live.installer.masters, Addition([new], "masters", {}, defaultdict(frozenset), 0)
+        moved_aside = masters.prepare_build(live, kube.inspect(live.kube), addition, print).leftovers
+        installation = Installation(new, "masters", tmp_path, "", [f"https://{M1}:2379"], 0, dict, int)
+        bundle = masters.variables(live.cluster, installation, live.clock.now())["scaler_model"]
+    kept = {file["dest"] for file in bundle["files"] if file.get("keep")}.difference(moved_aside)
+    assert kept.intersection(masters.etcd_tls(peer=True).values()) == set()

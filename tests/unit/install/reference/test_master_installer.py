@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from scaler.gateways.ssh.https import HttpResponse
-from scaler.install.masters import TemplateMasters
+from scaler.install.masters import Installation, TemplateMasters
 from scaler.install.reference.component_files import ComponentFiles, FoundFile
 from scaler.install.reference.master import Part
 from scaler.install.reference.master_bundle import Reference
@@ -49,6 +49,16 @@ def test_installs_the_references_files_with_the_new_address_and_members(fakes: F
     assert "--bind-address=10.0.0.2 --etcd-servers=https://10.0.0.9:2379" in texts["/etc/kube-apiserver.conf"]
     assert "--initial-cluster=etcd-m1=a,etcd-m2=b --initial-cluster-state=existing" in texts["/etc/etcd.conf"]
     assert (variables["etcd_pki"] / "ca.crt").read_text() == CA
+
+
+def test_staging_replaces_the_ca_of_an_earlier_etcd(tmp_path: Path) -> None:
+    etcd = part("etcd --name=etcd-m1 --data-dir=/data/etcd --peer-trusted-ca-file=/ssl/ca.pem")
+    files = {**etcd.setup.files, "/ssl/ca.pem": FoundFile(text=CA)}
+    etcd.setup = etcd.setup.model_copy(update={"files": files})
+    installation = Installation(M2, "etcd", tmp_path, "", [], 0, dict, int)
+    bundle = Reference([etcd], {"m2": {}}).variables(installation)
+    kept = {file["dest"]: file["keep"] for file in bundle["files"]}
+    assert (kept["/ssl/ca.pem"], kept["/etc/etcd.conf"]) == (False, True)
 
 
 def test_a_member_is_named_like_the_references_or_else_like_its_host(fakes: Fakes) -> None:
