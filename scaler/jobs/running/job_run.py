@@ -39,11 +39,14 @@ class ForwardedInterrupts(Interrupts):
     def __init__(self, commands: Commands) -> None:
         super().__init__()
         self._commands = commands
-        self._on_first_signal = commands.stop
+        self._on_first_signal = self._stop_command
 
     def on_signal(self) -> None:
         """Handle one signal."""
         self.signal_count += 1
+        self._stop_command()
+
+    def _stop_command(self) -> None:
         self._commands.stop()
 
 
