@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -38,10 +39,14 @@ class ForwardedInterrupts(Interrupts):
     def __init__(self, commands: Commands) -> None:
         super().__init__()
         self._commands = commands
+        self._on_first_signal = self._stop_command
 
     def on_signal(self) -> None:
         """Handle one signal."""
         self.signal_count += 1
+        self._stop_command()
+
+    def _stop_command(self) -> None:
         self._commands.stop()
 
 
@@ -131,4 +136,6 @@ class JobRun:
     def note(self, **fields: object) -> None:
         """Save the current state in the record, so that it is known even if the process is killed."""
         self.record = self.record.model_copy(update={**fields, "ran": tuple(self.ran)})
-        job_history.write(self.record)
+        # A full disk must not hide what the job has done: its result is still reported, and names the disk.
+        with suppress(OSError):
+            job_history.write(self.record)
