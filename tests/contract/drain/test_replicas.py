@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from scaler.errors import PreflightError
-from scaler.gateways.kube import nodes, released_pods, resources
+from scaler.gateways.kube import nodes, pods, released_pods, resources
 from scaler.model.drain import Drain
 from scaler.model.pods import released_on
 from tests.contract.drain import objects
@@ -118,9 +118,21 @@ def test_no_surge_passes_a_budget_that_forbids_evictions(site, never):
     assert (site.highest("web"), [pod.spec.node for pod in site.pods()]) == (1, [old])
 
 
+def test_s1_a_controller_with_a_wider_selector_does_not_adopt_the_released_pod(site):
+    old = on_one_node(site, deployment("web"))
+    template = objects.pod_template("web")
+    site.create(
+        objects.manifest(
+            "apps/v1", "ReplicaSet", "idle", replicas=0, selector=objects.selector("web"), template=template
+        )
+    )
+    assert site.remove([old], Drain(timeout=60, no_outage=True)) == {}
+    assert site.lowest("web") == 1
+
+
 def test_a_released_pod_is_deleted_with_its_deployment(site):
-    on_one_node(site, deployment("web"))
-    released_pods.release(site.kube, site.pods()[0])
+    old = on_one_node(site, deployment("web"))
+    released_pods.release(site.kube, pods.workload(site.kube, (), [old]), site.pods()[0])
     until(lambda: site.highest("web") == 2, "the replacement")
     site.kube.delete(resources.DEPLOYMENTS, ["web"], namespace=site.name)
     until(lambda: not site.pods(), "no pod is left")
