@@ -186,7 +186,7 @@ class ContainerStatus(ApiObject):
     """The status of a container, with the times of its present and its previous run."""
 
     restarts: int = Field(default=0, alias="restartCount")
-    started: datetime | None = Field(default=None, validation_alias=AliasPath("state", "running", "startedAt"))
+    running_since: datetime | None = Field(default=None, validation_alias=AliasPath("state", "running", "startedAt"))
     last_started: datetime | None = Field(default=None, validation_alias=AliasPath(*_LAST_RUN, "startedAt"))
     last_ended: datetime | None = Field(default=None, validation_alias=AliasPath(*_LAST_RUN, "finishedAt"))
 
@@ -230,7 +230,7 @@ class Pod(ApiObject):
     def ready_since(self) -> datetime | None:
         """Return when it last became Ready, or restarted a container."""
         times = [each.changed for each in self.status.conditions if each.type == "Ready"]
-        times += [each.started for each in self.status.containers]
+        times += [each.running_since for each in self.status.containers]
         return max(filter(None, times), default=None)
 
     @property
@@ -247,7 +247,7 @@ class Pod(ApiObject):
     def has_started(self) -> bool:
         """Return whether one of its containers runs, or has run."""
         statuses = (*self.status.init_containers, *self.status.containers)
-        return self.status.phase == "Running" or any(each.started or each.restarts for each in statuses)
+        return self.status.phase == "Running" or any(each.running_since or each.restarts for each in statuses)
 
     @property
     def owner(self) -> Owner | None:
