@@ -129,15 +129,15 @@ def scheduler(server: ApiServer, directory: Path) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def controllers(server: ApiServer, directory: Path, *names: str, options: Sequence[str] = ()) -> Iterator[None]:
-    """Run these controllers of the controller manager for ``server``."""
+def controllers(server: ApiServer, directory: Path, *names: str, options: Sequence[str] = ()) -> Iterator[int]:
+    """Run these controllers of the controller manager for ``server``, and yield its process ID."""
     argv = [
         str(server.kubectl.with_name("kube-controller-manager")),
         *(f"--kubeconfig={server.kubeconfig}", "--leader-elect=false", "--secure-port=0"),
         *(f"--controllers={','.join(names)}", "--kube-api-qps=1000", "--kube-api-burst=1000", *options),
     ]
-    with _process(argv, directory / "controllers.log"):
-        yield
+    with _process(argv, directory / "controllers.log") as process:
+        yield process.pid
 
 
 @contextlib.contextmanager
