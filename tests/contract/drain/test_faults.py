@@ -9,7 +9,8 @@ from tests.contract.drain.faults.processes import play_all
 
 pytestmark = [pytest.mark.cloud, pytest.mark.api_server]
 
-IN_THE_GATE = {2, 3, 4}
+# A crashing replacement, a DaemonSet that adopts a released pod, and an uncordon with a bare pod.
+IN_THE_GATE = {3, 18, 23}
 SEEDS = [pytest.param(seed, marks=[pytest.mark.gate] if seed in IN_THE_GATE else []) for seed in range(200)]
 
 

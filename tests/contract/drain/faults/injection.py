@@ -102,7 +102,7 @@ class Injection:
     def _start_bare_pod(self, node: str) -> None:
         cluster = self._cluster
         self._uncordon(node, cluster.nodes()[node]["spec"].get("taints", []))
-        cluster.site.create(objects.pod("bare", "bare", nodeSelector={HOSTNAME: node}, volumes=objects.on_disk("data")))
+        cluster.site.create(objects.pod("bare", "bare", nodeName=node, volumes=objects.on_disk("data")))
         cluster.replicas["bare"] = 1
         until(lambda: cluster.kubelets.ready(cluster.name)["bare"], "the bare pod runs")
 

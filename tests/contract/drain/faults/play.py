@@ -8,6 +8,7 @@ import json
 import os
 import sys
 import traceback
+from collections import deque
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import yaml
@@ -30,8 +31,8 @@ if TYPE_CHECKING:
 
 Json = dict[str, Any]
 INTERNAL_ERROR = 1
-# The timeout of a drain that is to succeed, and of one that may have to fail.
-LONG_TIMEOUT, SHORT_TIMEOUT = 150, 25
+# For a drain that may have to fail; the others have the default timeout.
+SHORT_TIMEOUT = "20"
 RECOVERY_SECONDS = 40
 
 
@@ -50,6 +51,7 @@ class Output(io.StringIO):
         super().__init__()
         self._moment, self._cluster, self._injection = case.moment, cluster, injection
         self._pending = ""
+        self._last_lines: deque[str] = deque(maxlen=4)
         self._events_of_step = 0
         self.error = ""
         self.planned_outages: set[str] = set()
@@ -67,9 +69,13 @@ class Output(io.StringIO):
     def _on_event(self, event: Json) -> None:
         kind, step, hosts = event.get("kind"), event.get("step", ""), event.get("hosts", [])
         if kind is None:
-            self._cluster.note(f"error: {event.get('error')}; warnings: {event.get('warnings')}")
+            self._cluster.note(f"error: {event.get('error')}; findings: {event.get('findings')}")
             return
-        self._cluster.note(" ".join(filter(None, [kind, step, *hosts, event.get("message")])))
+        line = " ".join(filter(None, [kind, step, *hosts, event.get("message")]))
+        # A drain repeats its messages in each round.
+        if line not in self._last_lines:
+            self._last_lines.append(line)
+            self._cluster.note(line)
         if kind == "run-started":
             named = (pod["name"] for pod in event["data"].get("pods", ()) if pod.get("outage"))
             self.planned_outages = {name.partition("-")[0] for name in named}
@@ -97,7 +103,7 @@ def play(case: Case, server: ApiServer, directory: Path, stop_controllers: Calla
             injection.begin()
         cluster.note(f"scaler {' '.join(argv)}")
         exit_code = _run([*argv, "--yes", "--cluster", str(directory), "--output", "jsonl"], output)
-        cluster.note(f"exit code {exit_code} CPU {__import__('time').process_time():.1f}")
+        cluster.note(f"exit code {exit_code}")
         wrong = _judge(case, cluster, injection, output, exit_code)
         injection.end()
     return Verdict(exit_code, wrong, cluster.log)
@@ -106,7 +112,9 @@ def play(case: Case, server: ApiServer, directory: Path, stop_controllers: Calla
 def _judge(case: Case, cluster: Cluster, injection: Injection, output: Output, exit_code: object) -> list[str]:
     """Return what is wrong. A command that fails may not have killed a pod or caused an outage either."""
     wrong = [output.error] if output.error else []
-    if exit_code == INTERNAL_ERROR or (exit_code and case.must_succeed):
+    if exit_code == INTERNAL_ERROR:
+        wrong.append("an internal error")
+    elif exit_code and case.must_succeed:
         wrong.append(f"exit code {exit_code} without a lasting obstacle")
     if not injection.has_begun:
         wrong.append("the command did not reach the moment of the fault")
@@ -160,7 +168,8 @@ def _prepare_command(case: Case, cluster: Cluster, settings: Json, injection: In
         case _:
             machines.use_hosts(directory, settings, [*drained, *staying], machines.Hosts(cluster, injection.dead))
             argv = [case.command, *drained]
-    argv += ["--timeout", str(LONG_TIMEOUT if case.must_succeed else SHORT_TIMEOUT)]
+    if not case.must_succeed:
+        argv += ["--timeout", SHORT_TIMEOUT]
     return [*argv, "--no-outage"] if case.no_outage else argv
 
 

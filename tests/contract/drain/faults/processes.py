@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from tests.servers.kubernetes import ApiServer
 
 AT_ONCE = 16
-CASE_SECONDS = 600
+CASE_SECONDS = 900
 CONTROLLERS_AWAY_SECONDS = 20
 # Imported once for all processes; scaler would import them only when a command runs.
 _COMMANDS = (
@@ -43,6 +43,8 @@ def play_all(cases: Sequence[Case], directory: Path) -> dict[int, Verdict]:
     _PROCESSES.set_forkserver_preload([__name__, *_COMMANDS])
     sharing = [case for case in cases if case.fault is Fault.controllers_away]
     others = [case for case in cases if case not in sharing]
+    # The longest first: after an outage of the API, scaler waits for kube-proxy.
+    others.sort(key=lambda case: case.fault is not Fault.api_away)
     with workloads.control_plane(directory) as (running, controllers), ThreadPoolExecutor(AT_ONCE) as pool:
         # Its client of Nodes cannot be sent to a process.
         no_client: Any = None
