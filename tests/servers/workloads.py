@@ -50,6 +50,9 @@ class Kubelets:
         self._running: set[str] = set()
         self._starts: Counter[str] = Counter()
         self._crash_looping: set[str] = set()
+        # By UID: when the container last started, and the state of its last run that has ended.
+        self._started_at: dict[str, str] = {}
+        self._last_states: dict[str, Json] = {}
         self._addresses: dict[str, str] = {}
         self._free_addresses = (str(IPv4Address("10.244.0.0") + number) for number in count(2))
         # What each stopped kubelet does once it runs again.
@@ -156,9 +159,10 @@ class Kubelets:
                 if _app(pod) in self.crashing:
                     self._crash_looping.add(uid)
             self._starts[uid] += 1
+            self._started_at[uid] = _now()
             self._running.add(uid)
             lifetime = self.crashing.get(_app(pod)) if uid in self._crash_looping else None
-        self._report(pod, {"running": {"startedAt": _now()}})
+        self._report(pod, {"running": {"startedAt": self._started_at[uid]}})
         if lifetime:
             self._after(lifetime, self._crash, pod)
 
@@ -166,6 +170,8 @@ class Kubelets:
         uid = pod["metadata"]["uid"]
         self._running.discard(uid)
         self.on_exit()
+        ended = {"exitCode": 1, "reason": "Error", "startedAt": self._started_at[uid], "finishedAt": _now()}
+        self._last_states[uid] = {"terminated": ended}
         self._report(pod, {"waiting": {"reason": "CrashLoopBackOff"}})
         self._after(START_SECONDS if self._starts[uid] == 1 else BACKOFF_SECONDS, self._start, pod)
 
@@ -184,6 +190,7 @@ class Kubelets:
         """Write the status of a pod whose containers are in ``state``."""
         uid, is_ready = pod["metadata"]["uid"], "running" in state
         each = {"state": state, "ready": is_ready, "started": is_ready, "restartCount": self._starts[uid] - 1}
+        each["lastState"] = self._last_states.get(uid, {})
         condition = {"status": str(is_ready), "lastTransitionTime": _now()}
         status = {
             "phase": "Running",
