@@ -6,6 +6,7 @@ import contextlib
 import json
 import ssl
 import threading
+import time
 from collections import Counter
 from datetime import UTC, datetime
 from ipaddress import IPv4Address
@@ -162,9 +163,11 @@ class Kubelets:
             self._started_at[uid] = _now()
             self._running.add(uid)
             lifetime = self.crashing.get(_app(pod)) if uid in self._crash_looping else None
+        began = time.monotonic()
         self._report(pod, {"running": {"startedAt": self._started_at[uid]}})
         if lifetime:
-            self._after(lifetime, self._crash, pod)
+            # A slow API server must not let the container run longer.
+            self._after(began + lifetime - time.monotonic(), self._crash, pod)
 
     def _crash(self, pod: Json) -> None:
         uid = pod["metadata"]["uid"]

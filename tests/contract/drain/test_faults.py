@@ -9,8 +9,8 @@ from tests.contract.drain.faults.processes import play_all
 
 pytestmark = [pytest.mark.cloud, pytest.mark.api_server]
 
-# A crashing replacement, a DaemonSet that adopts a released pod, and an uncordon with a bare pod.
-IN_THE_GATE = {3, 18, 23}
+# A DaemonSet that adopts a released pod, an uncordon with a bare pod, and a crashing replacement.
+IN_THE_GATE = {18, 23, 31}
 SEEDS = [pytest.param(seed, marks=[pytest.mark.gate] if seed in IN_THE_GATE else []) for seed in range(200)]
 
 
