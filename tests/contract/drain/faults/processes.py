@@ -48,12 +48,12 @@ def play_all(cases: Sequence[Case], directory: Path) -> dict[int, Verdict]:
     with workloads.control_plane(directory) as (running, controllers), ThreadPoolExecutor(AT_ONCE) as pool:
         # Its client of Nodes cannot be sent to a process.
         no_client: Any = None
-        start = partial(pool.submit, _play_in_process, replace(running, nodes=no_client), directory)
-        results = {case.seed: start(case, _PROCESSES.Barrier(1)) for case in others}
+        play_case = partial(_play_in_process, replace(running, nodes=no_client), directory)
+        results = {case.seed: pool.submit(play_case, case, _PROCESSES.Barrier(1)) for case in others}
         verdicts = {seed: result.result() for seed, result in results.items()}
         for batch in batched(sharing, AT_ONCE, strict=False):
             at_moment = _PROCESSES.Barrier(len(batch) + 1, partial(os.kill, controllers, signal.SIGSTOP), CASE_SECONDS)
-            results = {case.seed: start(case, at_moment) for case in batch}
+            results = {case.seed: pool.submit(play_case, case, at_moment) for case in batch}
             try:
                 at_moment.wait()
                 threading.Event().wait(CONTROLLERS_AWAY_SECONDS)
