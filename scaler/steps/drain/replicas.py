@@ -83,9 +83,10 @@ class Replicas:
         self._manifests_read_at = -math.inf
         # The pods that wait for a replacement, by their controller.
         self._waiting: dict[Controller, list[Pod]] = {}
-        # The UIDs of this node's pods in ``shared.evicting``, and of all pods that were seen Ready.
+        # The UIDs of this node's pods in ``shared.evicting``, and of all pods that were seen Ready, and stable.
         self._granted: set[str] = set()
-        self._seen_ready: set[str] = set()
+        self._were_ready: set[str] = set()
+        self._were_stable: set[str] = set()
         # By the UID of the controller: since when it has a Ready pod on another node.
         self._elsewhere_since: dict[str, float] = {}
         # Whether a replacement that a pod waited for has become Ready in this round.
@@ -97,7 +98,9 @@ class Replicas:
         self._states = states = replacements.read_replicas(self._context.kube, self._manifests_of(here))
         if self._first is None:
             self._first = {pod.metadata.uid for pod in remaining}
-        stable = self._stable.without_unstable([pod for each in states.values() for pod in each.pods])
+        replicas = [pod for each in states.values() for pod in each.pods]
+        self._were_ready |= {pod.metadata.uid for pod in replicas if pod.ready}
+        stable = self._stable.without_unstable(replicas)
         self._reliable = self._first | {pod.metadata.uid for pod in stable}
         self._note_progress(stable)
         self._surges.begin_round(remaining)
@@ -117,7 +120,9 @@ class Replicas:
         """At the timeout, let the released pods go if only they are held: they may block their replacements."""
         for controller, waiting in self._waiting.items():
             new = self._states[controller._replace(evicted=())].pods
-            if not (any(pod.has_started for pod in new) and all(map(self._surges.may_go_first, waiting))):
+            # A replacement that has been Ready beside the old pod is not blocked by it.
+            may_be_blocked = any(pod.has_started and pod.metadata.uid not in self._were_ready for pod in new)
+            if not (may_be_blocked and all(map(self._surges.may_go_first, waiting))):
                 return False
         overdue = [
             pod for waiting in self._waiting.values() for pod in waiting if pod.metadata.uid not in self._overdue
@@ -167,8 +172,8 @@ class Replicas:
 
     def _note_progress(self, stable: Iterable[Pod]) -> None:
         ready = {pod.metadata.uid for pod in stable if pod.working}
-        self.has_progressed = bool(self._waiting and ready - self._seen_ready)
-        self._seen_ready |= ready
+        self.has_progressed = bool(self._waiting and ready - self._were_stable)
+        self._were_stable |= ready
 
     def _return_turns(self, remaining: Sequence[Pod]) -> None:
         """Take the turn from the pods whose eviction was refused."""

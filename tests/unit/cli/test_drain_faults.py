@@ -118,6 +118,13 @@ def test_s3_a_replacement_that_crashes_replaces_nothing(site, command, exit_code
     assert (site.apps.lowest["web"], site.released(), is_in_service(site, "w1")) == (1, [], True)
 
 
+def test_s3_no_strategy_lets_a_replacement_that_crashes_take_the_place_of_the_last_pod(site):
+    site.apps.add("web", "w1", strategy=STOPS_FIRST)
+    site.apps.crash_seconds = 4
+    site.run("remove-node w1 --timeout 60", 9)
+    assert site.kube.evicted == []
+
+
 @pytest.mark.parametrize("step", ["nodes_drained", "daemon_pods_ended", "kubelet_stopped"])
 def test_s3_a_node_is_not_deleted_while_a_moved_workload_is_down(site, step):
     site.apps.add("web", "w1")
