@@ -16,8 +16,8 @@ _PORT = r"""(?::(?P<port>[^\s;#"']*))?["']?(?![^\s;#])"""
 _COMMENT = r"\s*(?:#\s*(?P<comment>.*))?"
 _HAPROXY_SERVER = re.compile(rf"\s*server\s+(?P<label>[\w.:-]+)\s+{_ADDRESS}{_PORT}(?P<options>[^#]*?){_COMMENT}")
 _NGINX_SERVER = re.compile(rf"\s*server\s+(?P<label>){_ADDRESS}{_PORT}(?P<options>[^;{{}}#]*?)\s*;{_COMMENT}")
-# What is not copied to another server's line: its comment, its unique ID, and that it is out of service.
-_NOT_COPIED = re.compile(r"[ \t]*#[^\r]*|[ \t]+(?:id[ \t]+\d+|down|disabled)(?![^\s;#])")
+# What is not copied to another server's line: its comment, its unique IDs, and that it is out of service.
+_NOT_COPIED = re.compile(r"[ \t]*#[^\r]*|[ \t]+(?:(?:id|guid)[ \t]+[^\s#]+|down|disabled)(?![^\s;#])")
 # Options whose value may be the server's own name or address.
 _OWN_VALUE = re.compile(r"(\s(?:addr|cookie|verifyhost|check-sni)\s+|\ssni\s+str\()([\w.:-]+)")
 

@@ -72,6 +72,11 @@ def test_a_copy_has_nothing_that_identifies_the_original(old: str, new: str) -> 
     assert line.copy_for("w9", "10.0.0.9", "w1", ["taken-w9"]).text == f"server {new}"
 
 
+def test_a8_a_copy_has_no_guid() -> None:
+    (line,) = servers("backend b\nserver w1 10.0.0.1:80 guid ingress:w1 check")
+    assert line.copy_for("w9", "10.0.0.9", "w1", []).text == "server w9 10.0.0.9:80 check"
+
+
 def test_servers_that_share_a_line_are_found_but_cannot_be_edited() -> None:
     found = servers("upstream u { server a:80; server b:80; server unix:/s; }")
     assert [(line.host, line.has_own_line) for line in found] == [("a", False), ("b", False)]
