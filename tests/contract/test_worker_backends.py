@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 import socket
 import tempfile
 import threading
 from collections import Counter
 from contextlib import contextmanager
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
@@ -19,7 +21,7 @@ from scaler.model.worker_backends import WorkerBackend
 from scaler.steps.service import backends
 from tests.fakes.context import Fakes
 from tests.messages import naming, texts
-from tests.servers.balancers import ADDRESSES, RealBalancer
+from tests.servers.balancers import ADDRESSES, HAPROXIES, RealBalancer
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -36,7 +38,7 @@ def balancer() -> Iterator[RealBalancer]:
         yield found
 
 
-def start(balancer: RealBalancer, program: str = "haproxy", level: str = "admin") -> StepContext:
+def start(balancer: RealBalancer, program: str, level: str = "admin") -> StepContext:
     fakes = Fakes(balancer.directory, WORKERS)
     for host in WORKERS:
         fakes.kube.add_node(host.name, address=host.address)
@@ -76,7 +78,7 @@ def assert_serves(balancer: RealBalancer, *names: str) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("program", "level"), [("haproxy", "admin"), ("haproxy", "user"), ("nginx", "")])
+@pytest.mark.parametrize(("program", "level"), [*product(HAPROXIES, ["admin", "user"]), ("nginx", "")])
 def test_no_request_fails_and_no_download_is_cut(balancer: RealBalancer, program: str, level: str) -> None:
     context = start(balancer, program, level)
     before = balancer.file.read_text()
@@ -101,11 +103,12 @@ def test_no_request_fails_and_no_download_is_cut(balancer: RealBalancer, program
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("haproxy", HAPROXIES)
 @pytest.mark.parametrize("state", ["maint", "drain", "sick"])
 def test_a_reload_sends_nothing_to_servers_that_are_disabled_or_fail_their_check(
-    balancer: RealBalancer, state: str
+    balancer: RealBalancer, haproxy: str, state: str
 ) -> None:
-    context = start(balancer)
+    context = start(balancer, haproxy)
     balancer.sick = {"w2", "w3"} if state == "sick" else set()
     balancer.admin(f"set server ingress/w2 state {state};set server other/a state drain;set server other/b weight 7")
     assert_serves(balancer, "w1")
@@ -123,7 +126,7 @@ def test_a_reload_sends_nothing_to_servers_that_are_disabled_or_fail_their_check
 
 @pytest.mark.long
 def test_only_a_new_line_reloads_an_haproxy_with_an_admin_socket(balancer: RealBalancer) -> None:
-    context = start(balancer)
+    context = start(balancer, "haproxy")
     balancer.admin("set maxconn global 77")
     for change in (backends.disable, backends.enable, backends.disable, backends.delete):
         change(context, ["w2"])
@@ -132,15 +135,39 @@ def test_only_a_new_line_reloads_an_haproxy_with_an_admin_socket(balancer: RealB
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("program", ["haproxy", "nginx"])
-def test_a_valid_file_that_cannot_be_loaded_is_restored(balancer: RealBalancer, program: str) -> None:
-    context = start(balancer, program)
+@pytest.mark.parametrize(("program", "level"), [*product(HAPROXIES, ["admin", "user"]), ("nginx", "")])
+def test_a4_a_valid_file_that_cannot_be_loaded_is_restored(balancer: RealBalancer, program: str, level: str) -> None:
+    context = start(balancer, program, level)
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         text = balancer.file.read_text().replace("{ listen", f"{{ listen {address}; listen")
         text = text.replace("bind ", f"bind {address},")
         balancer.file.write_text(text)
-        with pytest.raises(StepError, match="lb1"):
+        with pytest.raises(StepError, match="lb1") as raised:
             backends.enable(context, ["w3"])
     assert balancer.file.read_text() == text
-    assert_serves(balancer, "w1", "w2")
+    # HAProxy 2.0.0 and 2.4.0 may exit, and cannot start while the address is in use.
+    assert balancer.served() == ({"failed"} if "is down" in raised.value.message else {"w1", "w2"})
+
+
+@pytest.mark.long
+def test_a4_an_haproxy_that_has_exited_starts_without_the_new_line(balancer: RealBalancer) -> None:
+    context = start(balancer, "haproxy")
+    systemctl = balancer.directory / "systemctl"
+    with_exec_reload = systemctl.read_text().replace("show)", 'show) [ "$3" = CanReload ] && echo yes;')
+    systemctl.write_text(with_exec_reload.replace("kill -USR2", "kill -TERM"))
+    with pytest.raises(StepError, match="lb1"):
+        backends.enable(context, ["w3"])
+    assert balancer.served() == {"w1", "w2"}
+    assert "w3" not in balancer.admin("show stat")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("haproxy", HAPROXIES)
+def test_a8_a_line_with_a_guid_can_be_copied(balancer: RealBalancer, haproxy: str) -> None:
+    context = start(balancer, haproxy)
+    if re.search(r"(?m)^Version: [12]\.", balancer.admin("show info")):
+        pytest.skip("guid needs HAProxy 3.0")
+    balancer.file.write_text(balancer.file.read_text().replace("# rack 2", "guid rack-2"))
+    backends.enable(context, ["w3"])
+    assert_serves(balancer, "w1", "w2", "w3")

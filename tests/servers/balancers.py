@@ -1,4 +1,4 @@
-"""Debian's HAProxy or nginx on loopback, in front of three web servers; only systemd is a stand-in."""
+"""A real HAProxy or nginx on loopback, in front of three web servers; only systemd is a stand-in."""
 
 from __future__ import annotations
 
@@ -21,11 +21,14 @@ from tests.servers.openssh import unpack
 
 ADDRESSES = {"w1": "127.0.0.11", "w2": "127.0.0.12", "w3": "127.0.0.13"}
 _UNPACKED = Path.home() / ".cache/scaler/tests/balancers"
+# Debian's HAProxy, and the absolute paths of other releases.
+HAPROXIES = ("haproxy", *os.environ.get("SCALER_TEST_HAPROXY", "").split())
 _HAPROXY = """global
     maxconn 100
     stats socket {directory}/admin level {level} expose-fd listeners
 defaults
     mode tcp
+    balance roundrobin
     timeout connect 5s
     timeout client 5m
     timeout server 5m
@@ -49,6 +52,21 @@ stream {{
     }}
     server {{ listen 127.0.0.1:{port}; proxy_pass ingress; }}
 }}
+"""
+# Like systemd, it kills the unit's other processes when the main process has exited.
+_SYSTEMCTL = """#!/bin/sh
+cd {directory}
+main=$(cat main)
+case "$1" in
+show) echo MainPID=$main;;
+reload*) [ $main != 0 ] && kill -{signal} $main;;
+stop) [ $main = 0 ] || kill $main; flock running true;;
+restart)
+    ./systemctl stop
+    supervise='"$@" >&2 & echo $! > main; echo started; wait; echo 0 > main; kill -9 0'
+    (setsid flock running sh -c "$supervise" - {command} 2>> log &) | read started
+    ;;
+esac
 """
 _AS_SERVICE = """
 import builtins, io
@@ -81,18 +99,20 @@ class RealBalancer(ExitStack):
             self._serve(name)
         template = _NGINX if program == "nginx" else _HAPROXY
         self.file.write_text(template.format(directory=self.directory, port=self.port, root=_UNPACKED, level=level))
-        options = ["-e", "stderr", "-c"] if program == "nginx" else ["-W", "-f"]
+        options = "-e stderr -c" if program == "nginx" else "-W -f"
+        command = f"{_UNPACKED / 'usr/sbin' / program} {options} {self.file}"
+        signal = "HUP" if program == "nginx" else "USR2"
+        self._write_script("systemctl", _SYSTEMCTL.format(directory=self.directory, signal=signal, command=command))
+        self._write_script("journalctl", f"#!/bin/sh\ncat {self.directory}/log\n")
+        (self.directory / "main").write_text("0")
         libraries = ":".join(map(str, _UNPACKED.glob("usr/lib/*-linux-*")))
         environment = {"LD_LIBRARY_PATH": libraries, "PATH": f"{self.directory}:{os.environ['PATH']}"}
-        process = subprocess.Popen([f"{_UNPACKED}/usr/sbin/{program}", *options, str(self.file)], env=environment)
-        self.enter_context(process)
-        self.callback(process.terminate)
+        subprocess.run(["systemctl", "restart"], env=environment, check=True)
+        self.callback(subprocess.run, ["systemctl", "stop"], env=environment, check=True)
         self.callback(self.end_of_downloads.set)
-        systemctl = self.directory / "systemctl"
-        systemctl.write_text(f"#!/bin/sh\necho MainPID={process.pid}\n")
-        systemctl.chmod(0o755)
         assert not wait_while(SystemClock(), lambda: self.request() == "failed", timeout=30, every=0.1)
-        return ThisMachine([process.pid], first=_AS_SERVICE.format(environment=environment))
+        pid = int((self.directory / "main").read_text())
+        return ThisMachine([pid], first=_AS_SERVICE.format(environment=environment))
 
     def open(self, path: str) -> HTTPResponse:
         connection = HTTPConnection("127.0.0.1", self.port, timeout=60)
@@ -112,6 +132,10 @@ class RealBalancer(ExitStack):
             connection.connect(f"{self.directory}/admin")
             connection.sendall(f"{command}\n".encode())
             return b"".join(iter(lambda: connection.recv(4096), b"")).decode()
+
+    def _write_script(self, name: str, text: str) -> None:
+        (self.directory / name).write_text(text)
+        (self.directory / name).chmod(0o755)
 
     def _serve(self, name: str) -> None:
         balancer = self

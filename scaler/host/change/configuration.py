@@ -8,7 +8,7 @@ from typing import List
 
 from scaler.host import disk
 from scaler.host.change import files, written
-from scaler.host.change.reloads import run_verified
+from scaler.host.change.reloads import run_or_restore
 from scaler.host.common import RECORDS, Json, digest
 from scaler.host.programs import error_of, printable, run, use_locale_of_login
 
@@ -79,7 +79,9 @@ def _commit_and_reload(new: files.StagedFile, reload: List[str], unit: str) -> s
         new.commit()
         if not reload:
             return ""
-        error = run_verified(unit, lambda: _output_if_failed(reload)) if unit else _output_if_failed(reload)
+        if unit:
+            return run_or_restore(unit, lambda: _output_if_failed(reload), old.commit)
+        error = _output_if_failed(reload)
         if error:
             old.commit()
     return error

@@ -41,9 +41,10 @@ def update(  # noqa: PLR0913 - all are named
         with contextlib.suppress(OSError):
             _carry_out(admin, actions)
             return result
-    result = replace(path, _sha256(text), text_for_reload, check, reload, unit=unit)
+    # After a failed reload, HAProxy may have to start with the file from before that reload.
+    replace(path, _sha256(text), old_text, [], [])
+    result = replace(path, _sha256(old_text), text_for_reload, check, reload, unit=unit)
     if result["error"]:
-        replace(path, _sha256(text), old_text, [], [])
         return result
     admin.expect_new_process()
     for server, state in admin.states().items():

@@ -19,6 +19,7 @@ from scaler.host.common import (
     processes,
     read_bytes,
 )
+from scaler.host.read.balancers.workers import has_reload_failed
 from scaler.host.timeouts import scaled
 
 _ASIDE = "# set aside by scaler: "
@@ -120,10 +121,9 @@ def proxies() -> List[Json]:
 
 
 def read_failed_reload() -> Json:
-    """Return the ``unit`` of an HAProxy whose last reload has failed, if its master process counts such failures."""
+    """Return the ``unit`` of an HAProxy whose last reload has failed."""
     for process in processes(["haproxy"]):
-        failures = re.search(r"type=m;[^|]*failedreloads=[1-9]", process.environment().get("HAPROXY_PROCESSES", ""))
-        if failures and is_balancer(process):
+        if has_reload_failed(process) and is_balancer(process):
             return {"unit": process.unit()}
     return {"unit": ""}
 
