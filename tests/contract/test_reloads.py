@@ -7,12 +7,14 @@ import os
 import socket
 import subprocess
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from scaler.errors import StepError
+from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.ssh import host_files, host_script
 from scaler.gateways.timeouts import set_factor
 from tests.messages import naming
@@ -106,9 +108,17 @@ def test_a4_status_does_not_report_a_reload_that_still_runs(balancer: RealBalanc
     pipe = balancer.directory / "pipe"
     os.mkfifo(pipe)
     balancer.file.write_text(balancer.file.read_text().replace("mode tcp", f"errorfile 503 {pipe}"))
-    subprocess.run([balancer.directory / "systemctl", "reload"], check=True)
-    with pipe.open("w"):
-        assert failed_unit(ssh) == ""
+
+    def is_unread() -> bool:
+        with suppress(OSError):
+            balancer.callback(os.close, os.open(pipe, os.O_WRONLY | os.O_NONBLOCK))
+            return False
+        # A master ignores the signal just after its start.
+        subprocess.run([balancer.directory / "systemctl", "reload"], check=True)
+        return True
+
+    assert not wait_while(SystemClock(), is_unread, timeout=15, every=1)
+    assert failed_unit(ssh) == ""
 
 
 def test_a4_an_haproxy_that_starts_with_neither_file_is_reported_as_down(balancer: RealBalancer) -> None:

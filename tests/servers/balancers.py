@@ -60,7 +60,7 @@ main=$(cat main)
 case "$1" in
 show) echo MainPID=$main;;
 reload*) [ $main != 0 ] && kill -{signal} $main;;
-stop) [ $main = 0 ] || kill $main; flock running true;;
+stop) [ $main = 0 ] || kill -9 $main; flock running true;;
 restart)
     ./systemctl stop
     supervise='"$@" >&2 & echo $! > main; echo started; wait; echo 0 > main; kill -9 0'
