@@ -137,8 +137,8 @@ class Surges:
         return {pod.key for pod in self._remaining if pod.is_released and not pod.metadata.deleted}
 
     def _why_not(self, pod: Pod) -> str:
-        if pod.owner and pod.owner.uid not in self._workload.controllers:
-            # The pod has come since.
+        if pod.owner and pod.owner.kind == "ReplicaSet" and pod.owner.uid not in self._workload.controllers:
+            # The pod has come after the node's controllers were read.
             del self._workload
         return self._denied.get(pod.key) or surge.why_no_surge(self._workload, pod)
 
