@@ -27,7 +27,7 @@ GATEWAY = re.compile(
 CONSTANT = re.compile(r"(\w+\.)?[A-Z_]+|[1-9][\d.]*")
 OF_THE_USER = re.compile(r"\.(timeout|\w+_timeout|(wait|reconnect|stall|lease)_seconds)\b")
 # Times in messages that are no timeouts.
-FIXED = {"HOLD_SECONDS", "PAUSE_SECONDS"}
+FIXED = {"HOLD_SECONDS", "PAUSE_SECONDS", "RESTARTED_SECONDS", "STABLE_SECONDS"}
 
 
 def mistakes(source: str) -> Iterator[str]:

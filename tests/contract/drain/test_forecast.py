@@ -107,7 +107,7 @@ def compare(site, seed):
     lacking = lacking_pods(site, before)
     if not (failed or lacking):
         return "drained, with a named outage" if named else "drained"
-    waits = any(each.cause == "budget-delays-drain" for each in plan.findings)
+    waits = any(each.cause == "budget-delays-drain" for each in plan.warnings)
     if waits or any(pod.tight or pod.deferred for pod in plan.pods):
         return f"failed after a warning: {failed}"
     return f"wrong: {failed}, and {lacking} lack pods, without a warning"
