@@ -146,15 +146,13 @@ class Removal:
 
     def report(self) -> str:
         """Return the events without repetitions, and the result."""
-        lines = []
-        previous = ""
+        first_times: dict[str, str] = {}
         for event in self._lines()[:-1]:
             text = " ".join(event[key] for key in ("kind", "step", "message") if key in event)
-            if text != previous:
-                lines.append(f"{event.get('at', '')} {text}")
-            previous = text
+            first_times.setdefault(text, event.get("at", ""))
+        lines = [f"{at} {text}" for text, at in first_times.items()]
         result = {key: self.envelope.get(key) for key in ("exit_code", "error", "findings")}
-        return "\n".join([*lines, json.dumps(result, indent=1)])
+        return "\n".join([*lines, json.dumps(result)])
 
     def _lines(self) -> list[Any]:
         done = self._process.result()

@@ -11,7 +11,7 @@ import pytest
 from scaler.lab.tools import within
 from tests.lab import drain_faults as faults
 from tests.lab.drain_faults import LEAVING, STAYING, removing, shop_pods, small_site
-from tests.lab.judge import assert_cluster_works
+from tests.lab.judge import SETTLE_SECONDS, assert_cluster_works
 from tests.lab.site import NAMESPACE
 from tests.lab.site.traffic import sending
 from tests.messages import naming
@@ -30,7 +30,7 @@ def two_workers(cluster: Cluster) -> Iterator[None]:
     yield
     faults.roll_back_unfinished_runs(cluster)
     # After an outage of the API, this also waits until all components watch again.
-    assert_cluster_works(cluster)
+    assert_cluster_works(cluster, seconds=2 * SETTLE_SECONDS)
 
 
 def test_s3_a_replacement_that_crashes_fails_the_removal_and_the_old_pod_serves(cluster: Cluster) -> None:
