@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
@@ -146,13 +147,13 @@ class Removal:
 
     def report(self) -> str:
         """Return the events without repetitions, and the result."""
-        first_times: dict[str, str] = {}
+        lines: dict[str, str] = {}
         for event in self._lines()[:-1]:
             text = " ".join(event[key] for key in ("kind", "step", "message") if key in event)
-            first_times.setdefault(text, event.get("at", ""))
-        lines = [f"{at} {text}" for text, at in first_times.items()]
+            without_countdown = re.sub(r"\d+ s\b", "", text)
+            lines.setdefault(without_countdown, f"{event.get('at', '')} {text}")
         result = {key: self.envelope.get(key) for key in ("exit_code", "error", "findings")}
-        return "\n".join([*lines, json.dumps(result)])
+        return "\n".join([*lines.values(), json.dumps(result)])
 
     def _lines(self) -> list[Any]:
         done = self._process.result()
