@@ -39,7 +39,7 @@ def crashing_shop() -> list[Json]:
     spec = applications.server()
     (container,) = spec["containers"]
     del container["readinessProbe"]
-    crash = f"trap 'exit 1' USR1; [ $NODE = {LEAVING} ] || (sleep 4; kill -USR1 $$) &"
+    crash = f"trap 'exit 1' USR1; [ $NODE = {LEAVING} ] || (sleep 4; kill -USR1 1) &"
     container["command"] = ["sh", "-c", crash + applications.SERVER, "0"]
     return [single_replica(spec), shop_service()]
 
@@ -98,6 +98,13 @@ def shop_pods(site: Site) -> dict[str, Json]:
     """Return the pods of the shop, by node."""
     pods = site.judge.get("pods", NAMESPACE, "--selector=component=web")
     return {pod["spec"].get("nodeName", ""): pod for pod in pods.values()}
+
+
+def starts_of_shop(site: Site, node: str) -> int:
+    """Return how often containers of the shop have started on ``node``, also those of deleted pods."""
+    events = site.judge.get("events", NAMESPACE, "--field-selector=reason=Started")
+    of_shop = [event for name, event in events.items() if name.startswith("shop-")]
+    return sum(event["count"] for event in of_shop if event["source"]["host"] == node)
 
 
 @contextmanager
@@ -173,8 +180,14 @@ def removing(cluster: Cluster, *options: str) -> Iterator[Removal]:
             print(removal.report())  # noqa: T201
 
 
-def roll_back_unfinished_runs(cluster: Cluster) -> None:
+def unfinished_runs(cluster: Cluster) -> list[str]:
     listed = cluster.scaler("runs", "list", "--cluster", cluster.where.name, "--output=json")
-    for each in json.loads(listed.out)["data"]["runs"]:
-        if each["half_way"]:
-            cluster.does("runs", "rollback", each["run"])
+    return [each["run"] for each in json.loads(listed.out)["data"]["runs"] if each["half_way"]]
+
+
+def clear_runs(cluster: Cluster, unfinished: list[str]) -> None:
+    """Roll back each run, or finish it if it has deleted its Node."""
+    for name in unfinished:
+        code, _ = cluster.change("runs", "rollback", name)
+        if code:
+            cluster.does("runs", "resume", name)

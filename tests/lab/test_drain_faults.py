@@ -28,9 +28,11 @@ pytestmark = pytest.mark.lab
 def two_workers(cluster: Cluster) -> Iterator[None]:
     cluster.have_workers(STAYING, LEAVING)
     yield
-    faults.roll_back_unfinished_runs(cluster)
+    unfinished = faults.unfinished_runs(cluster)
+    faults.clear_runs(cluster, unfinished)
     # After an outage of the API, this also waits until all components watch again.
     assert_cluster_works(cluster, seconds=2 * SETTLE_SECONDS)
+    assert not unfinished
 
 
 def test_s3_a_replacement_that_crashes_fails_the_removal_and_the_old_pod_serves(cluster: Cluster) -> None:
@@ -44,11 +46,10 @@ def test_s3_a_replacement_that_crashes_fails_the_removal_and_the_old_pod_serves(
             removing(cluster, "--no-outage", "--timeout=45s") as removal,
         ):
             pass
+        assert faults.starts_of_shop(site, STAYING) > 1, "the replacement did not crash"
         assert (removal.code, removal.hosts_of("host-undone")) == (9, [LEAVING]), traffic.report()
         assert not traffic.failures()
         assert removal.envelope["data"]["failed"] == {LEAVING: naming("shop")}
-        started = site.judge.get("events", NAMESPACE, "--field-selector=reason=Started")
-        assert STAYING in {event["source"]["host"] for name, event in started.items() if name.startswith("shop-")}
 
         # A Deployment with one replica deletes one of the two pods.
         within(faults.WAIT_SECONDS, lambda: len(shop_pods(site)) == 1, every=0.5)
