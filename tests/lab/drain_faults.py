@@ -183,11 +183,3 @@ def removing(cluster: Cluster, *options: str) -> Iterator[Removal]:
 def unfinished_runs(cluster: Cluster) -> list[str]:
     listed = cluster.scaler("runs", "list", "--cluster", cluster.where.name, "--output=json")
     return [each["run"] for each in json.loads(listed.out)["data"]["runs"] if each["half_way"]]
-
-
-def clear_runs(cluster: Cluster, unfinished: list[str]) -> None:
-    """Roll back each run, or finish it if it has deleted its Node."""
-    for name in unfinished:
-        code, _ = cluster.change("runs", "rollback", name)
-        if code:
-            cluster.does("runs", "resume", name)

@@ -29,7 +29,8 @@ def two_workers(cluster: Cluster) -> Iterator[None]:
     cluster.have_workers(STAYING, LEAVING)
     yield
     unfinished = faults.unfinished_runs(cluster)
-    faults.clear_runs(cluster, unfinished)
+    for run in unfinished:
+        cluster.change("runs", "rollback", run)
     # After an outage of the API, this also waits until all components watch again.
     assert_cluster_works(cluster, seconds=2 * SETTLE_SECONDS)
     assert not unfinished
@@ -54,8 +55,9 @@ def test_s3_a_replacement_that_crashes_fails_the_removal_and_the_old_pod_serves(
         # A Deployment with one replica deletes one of the two pods.
         within(faults.WAIT_SECONDS, lambda: len(shop_pods(site)) == 1, every=0.5)
         assert [pod["metadata"]["uid"] for pod in shop_pods(site).values()] == [old["metadata"]["uid"]]
-        with site.undisturbed("after a removal whose replacement crashed"):
+        with site.traffic() as afterwards:
             pass
+        assert (afterwards.failures(), afterwards["service/shop"].nodes) == ([], [LEAVING])
 
 
 def test_s4_a_new_pod_on_a_node_that_was_uncordoned_fails_the_removal_and_keeps_its_data(cluster: Cluster) -> None:
