@@ -306,6 +306,8 @@ class Run:
 
 
 def _append_step(steps_by_host: dict[str, list[str]], event: Event) -> None:
-    """Append the step of ``event`` to the list of each of its hosts."""
+    """Append the step of ``event`` to the list of each of its hosts; a drain that the engine repeats counts once."""
     for host in event.hosts:
-        steps_by_host.setdefault(host, []).append(event.step)
+        steps = steps_by_host.setdefault(host, [])
+        if not (has_tag(event.step, "drains") and event.step in steps):
+            steps.append(event.step)

@@ -39,6 +39,8 @@ def run(site, line, exit_code=0, *, when, then):
     with site.machines.observing(observe):
         ended = site.run(line, exit_code)
     assert happened
+    if ended["ok"]:
+        assert not any(each["half_way"] for each in site.machines.runs())
     return ended
 
 
@@ -159,6 +161,22 @@ def test_s4_a_node_that_got_pods_after_its_drain_is_drained_again(site):
 
     run(site, "remove-node w1", when=after("daemon_pods_ended"), then=start_pods)
     assert (site.kube.evicted[-1], site.apps.lowest, "w1" in site.kube.of("Node")) == (OLD, {"web": 1}, False)
+
+
+@pytest.mark.parametrize(("then", "stays"), [("resume", False), ("rollback", True)])
+def test_a_run_that_is_killed_in_a_repeated_drain_can_be_ended_from_another_machine(site, tmp_path, then, stays):
+    def is_moment(event):
+        if after("daemon_pods_ended")(event):
+            uncordon(site, "w1")
+            site.apps.add("web", "w1")
+        return "web" in site.apps.lowest and bool(site.released())
+
+    killed = site.machines.kill(is_moment, "remove-node", "w1")
+    site.machines.take_over("second", pull=True)
+    site.machines.scaler("runs", "show", killed, "--html", str(tmp_path / "report.html"))
+    site.run(f"runs {then} {killed}")
+    assert ("w1" in site.kube.of("Node"), site.apps.lowest, site.released()) == (stays, {"web": 1}, [])
+    assert not any(each["half_way"] for each in site.machines.runs())
 
 
 def test_a2_replacements_that_return_through_an_uncordon_are_evicted_again(site):
