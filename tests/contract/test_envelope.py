@@ -160,6 +160,7 @@ def test_json_lines_end_with_the_envelope() -> None:
 
 CODES = {
     errors.ScalerError: (1, "error"),
+    errors.FileError: (1, "error"),
     errors.PartialError: (2, "partial"),
     errors.UnmetError: (2, "unmet"),
     errors.InputError: (3, "input"),

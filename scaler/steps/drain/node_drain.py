@@ -207,7 +207,9 @@ class NodeDrain:
         """Return whether kube-proxy may still miss that a pod ends, because the API was down."""
         seconds = self._kube.outages.catch_up_seconds() if self._pods else 0
         if seconds:
-            self._context.say(f"{self._name}: the API was down; waiting {seconds:.0f} s for kube-proxy to catch up")
+            self._context.say(
+                f"{self._name}: the API was down; waiting up to {seconds:.0f} s for kube-proxy to catch up"
+            )
         self._awaits_proxies = bool(seconds)
         return self._awaits_proxies
 

@@ -119,10 +119,8 @@ class Replicas:
     def give_up_surges(self) -> bool:
         """At the timeout, let the released pods go if only they are held: they may block their replacements."""
         for controller, waiting in self._waiting.items():
-            new = self._states[controller._replace(evicted=())].pods
-            # A replacement that has been Ready beside the old pod is not blocked by it.
-            may_be_blocked = any(pod.has_started and pod.metadata.uid not in self._were_ready for pod in new)
-            if not (may_be_blocked and all(map(self._surges.may_go_first, waiting))):
+            has_started = any(pod.has_started for pod in self._never_ready(controller))
+            if not (has_started and all(map(self._surges.may_go_first, waiting))):
                 return False
         overdue = [
             pod for waiting in self._waiting.values() for pod in waiting if pod.metadata.uid not in self._overdue
@@ -148,8 +146,14 @@ class Replicas:
             names = ", ".join(pod.key for pod in pods)
             missing = replacements.describe_missing(self._context.kube, controller, self._stable.why_unstable)
             yield f"{names} kept until a replacement is Ready: {missing}"
-        if any(pod.is_released for pods in self._waiting.values() for pod in pods):
+        surging = [controller for controller, pods in self._waiting.items() if any(pod.is_released for pod in pods)]
+        if any(map(self._never_ready, surging)):
             yield self._surges.advice
+
+    def _never_ready(self, controller: Controller) -> list[Pod]:
+        """Return the replacements that have never been Ready beside the old pod, which may be what blocks them."""
+        new = self._states[controller._replace(evicted=())].pods
+        return [pod for pod in new if pod.metadata.uid not in self._were_ready]
 
     def _by_controller(self, remaining: Sequence[Pod]) -> dict[Controller, list[Pod]]:
         here: dict[Controller, list[Pod]] = {}

@@ -123,8 +123,8 @@ def test_s3_a_replacement_that_crashes_replaces_nothing(site, command, exit_code
 def test_s3_no_strategy_lets_a_replacement_that_crashes_take_the_place_of_the_last_pod(site):
     site.apps.add("web", "w1", strategy=STOPS_FIRST)
     site.apps.crash_seconds = 4
-    site.run("remove-node w1 --timeout 60", 9)
-    assert site.kube.evicted == []
+    ended = site.run("remove-node w1 --timeout 60", 9)
+    assert (site.kube.evicted, "scaler.dev/surge" in ended["data"]["failed"]["w1"]) == ([], False)
 
 
 @pytest.mark.parametrize("step", ["nodes_drained", "daemon_pods_ended", "kubelet_stopped"])
@@ -332,7 +332,8 @@ def test_s7_any_other_pod_outlasts_its_failed_surge(site, strategy, option, has_
     site.apps.add("web", "w1", strategy=strategy)
     start_only_alone(site)
     site.apps.crash_seconds = 10_000 if has_started else math.inf
-    site.run(f"remove-node w1 --timeout 40 {option}", 9)
+    ended = site.run(f"remove-node w1 --timeout 40 {option}", 9)
+    assert ended["data"]["failed"] == {"w1": naming("scaler.dev/surge")}
     assert (site.kube.evicted, site.released()) == ([], [])
 
 
