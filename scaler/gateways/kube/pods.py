@@ -143,7 +143,7 @@ def last_warning(kube: Kube, namespace: str, name: str) -> str:
     """Return reason and message of the newest Warning event about the object called ``name``."""
     events = kube.get(resources.EVENTS, namespace=namespace, fields=f"involvedObject.name={name},type=Warning")
     newest = max(events, key=lambda each: each.get("lastTimestamp") or each.get("eventTime") or "", default=None)
-    return f"{newest['reason']}: {newest['message']}" if newest else ""
+    return f"{newest['reason']}: {newest['message'].strip()}" if newest else ""
 
 
 def end_at_once(kube: Kube, pods: Iterable[Pod]) -> None:

@@ -77,7 +77,7 @@ def lost_marks(node: Node) -> str:
     """Return which of the marks of its drain someone has removed from ``node``; empty if none."""
     if not node.spec.unschedulable:
         return "it was uncordoned"
-    return "its traffic signal was removed" if traffic_signal.lacks_own_mark(node) else ""
+    return "it has lost its traffic signal" if traffic_signal.lacks_own_mark(node) else ""
 
 
 def short_workloads(context: RunContext, moved: Sequence[Controller]) -> list[Controller]:

@@ -254,7 +254,8 @@ class NodeDrain:
     def _restore_marks(self, node: Node) -> None:
         """Cordon and signal the node again, if someone has removed those marks."""
         if lost := drained.lost_marks(node):
-            self._context.say(f"{self._name}: {lost}; restoring that")
+            stop = f"to keep the node: scaler runs stop {self._context.run}"
+            self._context.announce(f"{self._name}: {lost}, and is taken out of service again; {stop}")
             self._left.was_uncordoned |= not node.spec.unschedulable
             self._kube.cordon([self._name])
             traffic.signal_again(self._context, node)

@@ -130,6 +130,7 @@ class Replicas:
             message = (
                 f"{pod.key} is evicted before its replacement is Ready, which its Deployment's maxUnavailable allows"
             )
+            self._context.announce(message)
             self._context.warn(Finding.note("surge-given-up", message, subject=self._name))
         return bool(overdue)
 

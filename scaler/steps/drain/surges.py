@@ -27,8 +27,6 @@ _AT_ONCE = 8
 class Surges:
     """The surges of one node's drain. Each round begins, asks to start surges, and releases those pods at its end."""
 
-    advice = f'if two pods of a workload cannot be Ready at once, annotate its pods with {surge.ANNOTATION}: "false"'
-
     def __init__(self, context: RunContext, name: str) -> None:
         self._context = context
         self._name = name
@@ -50,6 +48,13 @@ class Surges:
     def _workload(self) -> Workload:
         """The node's pods with their controllers, and the quotas before the first surge."""
         return pods.workload(self._context.kube, (), [self._name], surge=self._context.drain_surge)
+
+    @property
+    def advice(self) -> str:
+        """The next step for a workload whose replacement waits for the old pod."""
+        accept = "leave out --no-outage, and " if self._drain.no_outage else ""
+        annotate = f'annotate its pod template with {surge.ANNOTATION}: "false"'
+        return f"if two pods of a workload cannot be Ready at once, {accept}{annotate}"
 
     def begin_round(self, remaining: Sequence[Pod]) -> None:
         """Begin a round with the ``remaining`` pods of the node; an earlier run may have released some."""

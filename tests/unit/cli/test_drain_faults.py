@@ -7,6 +7,7 @@ import math
 
 import pytest
 
+from scaler.engine.events import ANNOUNCED
 from scaler.model.traffic_signal import TAINT_KEY
 from tests.fakes.daemonsets import FakeDaemonSets
 from tests.fakes.deployments import HASH
@@ -205,6 +206,19 @@ def test_a_late_replacement_stays_only_if_it_tolerates_the_cordon(site, tolerati
     come_back = lambda: site.kube.add_pod("job-2", "w1", "Job/job", restartPolicy="OnFailure", tolerations=tolerations)  # noqa: E731
     run(site, "remove-node w1 --force", when=after("nodes_drained"), then=come_back)
     assert site.kube.evicted == evicted
+
+
+def test_whoever_uncordons_a_node_during_its_drain_reads_how_to_keep_it(site):
+    announced = []
+
+    def observe(event):
+        if after("traffic_stopped")(event):
+            uncordon(site, "w1")
+        announced.extend([event.message] if event.data.get(ANNOUNCED) else [])
+
+    with site.machines.observing(observe):
+        ended = site.run("remove-node w1")
+    assert announced == [naming("w1", "uncordoned", f"scaler runs stop {ended['data']['run']}")]
 
 
 def test_a_node_that_is_uncordoned_after_each_drain_is_given_up(site):

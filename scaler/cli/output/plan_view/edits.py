@@ -47,7 +47,7 @@ def _common_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     yield plan.hosts_of("powers-off"), "shut down"
     nodes = {host.name for host in cluster.nodes}
     tainted = [name for name in plan.unhealthy_hosts if name in nodes]
-    yield tainted, "taint the Node during the run if its kubelet does not answer, so that it gets no pods"
+    yield tainted, "left out; if its kubelet does not answer, its Node is tainted during the run and gets no pods"
     if plan.has_step("evicts-dns"):
         yield plan.dns_nodes, "evict CoreDNS pods one at a time"
 
