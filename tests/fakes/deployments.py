@@ -8,6 +8,7 @@ from __future__ import annotations
 import copy
 import math
 from collections import Counter
+from datetime import timedelta
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
@@ -126,7 +127,9 @@ class FakeDeployments:
 
     def _crash(self, pod: JsonObject, seconds: float) -> None:
         restarts, into_run = divmod(max(seconds, 0), 2 * self.crash_seconds)
-        conditions = [{"type": "Ready", "status": str(seconds >= 0 and into_run < self.crash_seconds)}]
+        changed = self._kube.clock.now() - timedelta(seconds=into_run % self.crash_seconds)
+        is_ready = seconds >= 0 and into_run < self.crash_seconds
+        conditions = [{"type": "Ready", "status": str(is_ready), "lastTransitionTime": changed.isoformat()}]
         status = _READY | {"conditions": conditions, "containerStatuses": [{"restartCount": int(restarts)}]}
         self._kube.pod_statuses[pod["metadata"]["name"]] = pod["status"] = status
 

@@ -80,8 +80,10 @@ class EvictedWorkloads:
         self._kube = kube
         self._plan = plan
         self._drain = plan.drain or Drain()
+        # By node: the workloads that earlier runs have evicted.
+        self._earlier = self._read_annotations()
         # By node: the workloads in its annotation.
-        self._recorded = self._read_annotations()
+        self._recorded = {name: self._incomplete(name, workloads) for name, workloads in self._earlier.items()}
         # By node: the workloads that further evictions wait for.
         self._awaited = dict(self._recorded)
         # By node: the workloads that run there.
@@ -95,13 +97,17 @@ class EvictedWorkloads:
         self.has_failed = False
 
     def _read_annotations(self) -> dict[str, list[Controller]]:
-        """Return, by node of the plan, the workloads that an earlier run has evicted and that still lack pods."""
+        """Return, by node of the plan, the workloads that an earlier run has evicted."""
         names = set(self._plan.hosts_of("awaits-evicted-pods")) - set(self._plan.dead)
         # A rollback must not wait for the pods that it is to bring back.
         if not names or self._plan.rolls_back:
             return {}
         annotated = [node for node in nodes(self._kube, sorted(names)) if ANNOTATION in node.metadata.annotations]
-        return {node.name: self._incomplete(node.name, recorded(node)) for node in annotated}
+        return {node.name: recorded(node) for node in annotated}
+
+    def moved_earlier(self, name: str) -> list[Controller]:
+        """Return the workloads that an earlier run has moved off node ``name``, and that must run before it stops."""
+        return [workload for workload in self._earlier.get(name, ()) if not workload.may_be_down]
 
     def record(self, names: Sequence[str]) -> None:
         """Count the Ready pods of the workloads on the nodes; call this before any of them is drained."""
@@ -181,7 +187,11 @@ class EvictedWorkloads:
                 for workload in workloads
                 if workload.may_be_down or self._drain.allow_pending or workload.key in self._deferred_keys
             ]
-            self._forget(name)
+            self._awaited.pop(name, None)
+            # The annotation stays until the run ends: a resumed run checks the other workloads before the node stops.
+            accepted = [workload._replace(may_be_down=True) for workload in self._accepted[name]]
+            if name in self._recorded:
+                self._annotate(name, accepted)
 
     def missing(self, name: str) -> str:
         """Return the pods of node ``name`` that are not back, with the next step; if all are back, forget the node."""

@@ -101,7 +101,8 @@ class NodeDrain:
         operated = (pod for pod in context.plan.pods if pod.fate is plan_pods.Fate.operated)
         self._operated = {(pod.namespace, pod.owner.partition("/")[0]) for pod in operated}
         # The controllers whose new pods are awaited, by UID; each is counted before its first eviction.
-        self._moved = {each.owner.uid: each for each in self._earlier.moved}
+        moved = (*context[EVICTED].moved_earlier(name), *self._earlier.moved) if replaced else self._earlier.moved
+        self._moved = {each.owner.uid: each for each in moved}
         self._incomplete: list[Controller] = []
         self._not_ready: set[str] = set()
         self._jobs: list[BatchJob] = []

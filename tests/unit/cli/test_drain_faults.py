@@ -9,6 +9,7 @@ import pytest
 
 from scaler.engine.events import ANNOUNCED
 from scaler.model.traffic_signal import TAINT_KEY
+from tests.fakes.controllers import before
 from tests.fakes.daemonsets import FakeDaemonSets
 from tests.fakes.deployments import HASH
 from tests.fakes.kube import Status
@@ -134,6 +135,18 @@ def test_s3_a_node_is_not_deleted_while_a_moved_workload_is_down(site, step):
     ended = run(site, "remove-node w1", 9, when=after(step), then=lambda: setattr(site.apps, "crash_seconds", 2))
     assert ended["data"]["failed"] == {"w1": naming("default/web")}
     assert is_in_service(site, "w1")
+
+
+@pytest.mark.parametrize("crash_seconds", [2, math.inf])
+@pytest.mark.parametrize(("command", "step"), [("remove-node", "nodes_deleted"), ("reboot", "daemon_pods_ended")])
+def test_s3_a_resumed_run_checks_the_workloads_that_the_killed_one_has_moved(site, command, step, crash_seconds):
+    site.apps.add("web", "w1")
+    killed = site.machines.kill(before(step), command, "w1")
+    site.machines.take_over("second", pull=True)
+    site.apps.crash_seconds = crash_seconds
+    ended = site.run(f"runs resume {killed}", None)
+    has_stopped = "w1" not in site.kube.of("Node") or site.cluster.reboots.log == ["w1"]
+    assert (ended["ok"], has_stopped) == (crash_seconds == math.inf,) * 2
 
 
 @pytest.mark.parametrize(
