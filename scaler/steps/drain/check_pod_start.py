@@ -11,6 +11,7 @@ from scaler.gateways.kube import each_node, nodes, resources
 from scaler.gateways.timeouts import limit_text
 from scaler.model.findings import Finding
 from scaler.steps.context import NoUndo
+from scaler.steps.drain.waiting_nodes import SILENT_NODES
 from scaler.steps.workers.smoke_tests import describe_namespace
 from scaler.verify.admission import Admission
 from scaler.verify.namespace import NotAllowedError, RefusedError, ScratchNamespace
@@ -46,7 +47,8 @@ class CheckPodStart(NoUndo):
         nodes_return = plan.drain is not None and plan.drain.nodes_return
         drained = hosts if nodes_return else plan.hosts
         leaving = {host.name for host in drained} - set(plan.joins)
-        taints = _taints_to_tolerate(context, leaving)
+        avoided = leaving | context[SILENT_NODES]
+        taints = _taints_to_tolerate(context, avoided)
         scratch = _namespace(context, context.run)
         try:
             scratch.open()
@@ -56,7 +58,7 @@ class CheckPodStart(NoUndo):
             context.warn(Finding.note("pod-start-unchecked", message))
             return {}
         try:
-            _create_pods(scratch, context.verify_image, leaving, taints)
+            _create_pods(scratch, context.verify_image, avoided, taints)
             _must_start(scratch)
         finally:
             # An earlier run that was killed may have left its namespace.

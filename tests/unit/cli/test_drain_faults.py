@@ -11,7 +11,7 @@ from scaler.engine.events import ANNOUNCED
 from scaler.model.traffic_signal import TAINT_KEY
 from tests.fakes.controllers import before
 from tests.fakes.daemonsets import FakeDaemonSets
-from tests.fakes.deployments import HASH
+from tests.fakes.deployments import HASH, MASTERS
 from tests.fakes.kube import Status
 from tests.messages import naming
 from tests.unit.cli.deployment_site import Site
@@ -382,6 +382,8 @@ def test_s12_a_worker_that_does_not_answer_gets_no_pods_and_its_own_do_not_count
     site.cluster.power_off("w2")
     node["status"] = json.loads(status)
     site.kube.kubelet_fails = lambda name: "no route to host" * (name == "w2")
+    site.kube.pod_starts = lambda name: name != "w2"
+    site.kube.pod_fits = lambda name: name not in MASTERS
     evicted_from_pair, evict = [], site.kube._evict
 
     def record(pod, eviction):
