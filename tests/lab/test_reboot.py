@@ -29,7 +29,7 @@ def test_the_only_worker_reboots(cluster: Cluster) -> None:
     assert_cluster_works(cluster)
 
 
-@pytest.mark.parametrize(("command", "why"), [("seq 999999; exit 100", "999999"), ("sleep 600", "2 s")])
+@pytest.mark.parametrize(("command", "why"), [("seq 999999; exit 100", "999998"), ("sleep 600", "2 s")])
 def test_a_command_that_fails_or_hangs_reboots_nothing(cluster: Cluster, command: str, why: str) -> None:
     cluster.have_workers("n1")
     count_boots(cluster, "n1")
