@@ -157,6 +157,9 @@ def classify(
     if parts.control_plane:
         others |= dict.fromkeys(own, f"perhaps used by {', '.join(parts.control_plane)}, which runs there")
         own = set()
+    if f"{parts.certificates}/kubelet.key" in own:
+        # A kubelet does not start with only one file of its self-signed pair.
+        own |= files.keys() & {f"{parts.certificates}/kubelet.crt"}
     left = tuple(Credential(path, gives) for path, gives in sorted(others.items()) if path not in own)
     key_paths = tuple(path for path, _ in left if path not in configs and _KEY_MARKER in files.get(path, ""))
     ca_keys = tuple(each for each in left if each.path in key_paths and _is_ca_key(each.path, files))

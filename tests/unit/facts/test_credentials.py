@@ -141,6 +141,14 @@ def test_the_credentials_of_its_components_and_the_clusters_kubeconfigs_belong_t
     assert admin.key.decode().splitlines()[1] not in disk.ssh.output
 
 
+def test_a_kubelets_self_signed_certificate_goes_with_its_key(disk: Disk, ca: Pair) -> None:
+    serving = user(ca, "n1", "system:nodes")
+    disk.write("/var/lib/kubelet/pki/kubelet.key", serving.key)
+    disk.write("/var/lib/kubelet/pki/kubelet.crt", serving.certificate)
+    own, _, _ = disk.inspect(ClusterIdentity(ca.certificate.decode(), SERVER))
+    assert own == {"/var/lib/kubelet/pki/kubelet.key", "/var/lib/kubelet/pki/kubelet.crt"}
+
+
 def test_kubeconfigs_that_point_at_files_are_followed(disk: Disk, ca: Pair) -> None:
     node = user(ca, "system:node:n1", "system:nodes")
     disk.write("/opt/kubernetes/ssl/ca.pem", ca.certificate)
