@@ -28,6 +28,7 @@ from scaler.adopt.model import ClusterReading, Variable
 from scaler.adopt.workers import Workers
 from scaler.app.inventory.existing import ApiReading, read_api
 from scaler.app.session import opened
+from scaler.app.worker_backends.survey import SURVEY
 from scaler.drivers.installer.inventory import read as read_inventory
 from scaler.errors import UNREACHABLE_HINT, InputError, PreflightError, UnreachableError
 from scaler.gateways import inventory
@@ -175,8 +176,8 @@ def with_obstacles(found: Adopted, cluster: Cluster, login: Login, progress: Cal
     """Return ``found`` with what the commands still need on ``cluster``, whose inventory is written."""
     progress("checking what the commands need")
     with opened(cluster) as session:
-        session.planning.worker_sections.finish(session.ssh, session.cluster)
-        sections = session.planning.worker_sections.describe_unnamed(session.cluster, session.cluster.nodes)
+        session.planning[SURVEY].finish(session.ssh, session.cluster)
+        sections = session.planning[SURVEY].describe_unnamed(session.cluster, session.cluster.nodes)
         warnings = [*found.warnings, *_unsaved(login, found.directory)]
         warnings += [Finding.action("section-not-updated", message, fix=fix) for message, fix in sections]
         judged = checks.with_obstacles(session, found.commands, found.workers)

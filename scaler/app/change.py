@@ -11,7 +11,7 @@ from itertools import product
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from scaler import __version__
-from scaler.app import node_variables, trust
+from scaler.app import host_plans, node_variables, trust
 from scaler.app import session as sessions
 from scaler.app.applied.record import is_round_of_apply
 from scaler.app.applied.review import InventoryReview
@@ -22,6 +22,7 @@ from scaler.app.runs.commit import Committer
 from scaler.app.worker_backends import plan_check
 from scaler.app.workers import next_spare, running_pods
 from scaler.cloud import session as cloud_session
+from scaler.cloud.session import CloudSession
 from scaler.drivers import installer
 from scaler.engine import history, journal, lease, lock, pod_admission, same_cluster
 from scaler.errors import (
@@ -334,7 +335,7 @@ class Change:
         if plan.empty:
             proposal = Proposal(plan, run=None, needs_confirmation=False)
         else:
-            proposal = Proposal(plan, run=partial(session.run, plan), installer_update=installer_update)
+            proposal = Proposal(plan, run=partial(_run_plan, session, plan), installer_update=installer_update)
         return self.confirm_and_run(session, proposal, installer_tracker, committer)
 
     def check_round(self, session: sessions.Session, plan: Plan) -> list[Finding]:
@@ -354,7 +355,7 @@ class Change:
         installer_tracker = _installer_tracker(session, plan)
         observers: list[Observer] = [observer for observer in (installer_tracker, committer) if observer]
         try:
-            return self._run(limited, partial(session.run, limited), [*observers, self.new_observer()])
+            return self._run(limited, partial(_run_plan, session, limited), [*observers, self.new_observer()])
         finally:
             if installer_tracker:
                 self._update_installer(installer_tracker)
@@ -395,7 +396,7 @@ class Change:
         If the plan is not going to run, an InputError is only a finding, unless no machine could edit the inventory.
         """
         try:
-            session.check(plan)
+            _check_steps(session, plan)
             if installer_tracker and not plan.empty:
                 return installer_tracker.planned()
         except InputError as e:
@@ -412,7 +413,7 @@ class Change:
         if isinstance(session, sessions.Session) and is_round_of_apply(plan):
             plan = InventoryReview(session).annotate(plan, is_reviewed=self.options.is_reviewed)
         installer_tracker, committer = self.check_inventory(session, plan)
-        proposal = Proposal(plan, run=partial(session.run, plan), needs_confirmation=not plan.empty)
+        proposal = Proposal(plan, run=partial(_run_plan, session, plan), needs_confirmation=not plan.empty)
         if installer_tracker:
             try:
                 proposal = proposal._replace(installer_update=installer_tracker.planned())
@@ -650,6 +651,21 @@ def _warn_of_shared_journals(report: ChangeReport, session: Runner) -> None:
     """Report a problem with the journals that machines share through the cluster."""
     if shared_journals := session.shared_journals:
         report.warn(*shared_journals.findings)
+
+
+def _check_steps(session: Runner, plan: AnyPlan) -> None:
+    """Raise an error if it is already known that a step of ``plan`` cannot succeed."""
+    if isinstance(session, sessions.Session) and isinstance(plan, Plan):
+        host_plans.check(session, plan)
+    elif isinstance(session, CloudSession):
+        session.check(plan)
+
+
+def _run_plan(session: Runner, plan: AnyPlan, observers: Sequence[Observer]) -> Outcome:
+    """Check ``plan`` once more, and run it."""
+    if isinstance(session, sessions.Session) and isinstance(plan, Plan):
+        return host_plans.run(session, plan, observers)
+    return session.run(plan, observers)
 
 
 def _check_running_workers(session: Runner, plan: AnyPlan) -> list[Finding]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.app import addresses, networks, node_variables, preflight
+from scaler.app import addresses, host_plans, networks, node_variables, preflight
 from scaler.app.change import Change, Proposal
 from scaler.app.inventory.networks import must_be_supported
 from scaler.app.load_balancers.checks import check_router_id
@@ -50,7 +50,7 @@ def create(change: Change, cluster: Cluster, *, prompts: bool) -> tuple[Plan, Ou
         def run(observers: Sequence[Observer]) -> Outcome:
             if prompts:
                 must_be_new(session, plan, progress=change.report.say)
-            return session.run(plan, observers)
+            return host_plans.run(session, plan, observers)
 
         return plan, change.confirm_and_run(session, Proposal(plan, run))
 
@@ -74,7 +74,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     # kubectl applies the manifests.
     kubectl = [kubectl_binary(cluster.settings)] if cluster.settings.network_manifests else []
     session.store.verify((*of_master, *binaries_for(cluster.settings, cluster.etcd, etcd_binaries), *kubectl), progress)
-    session.check(preflight.with_preparation(session, plan, ()))
+    host_plans.check(session, preflight.with_preparation(session, plan, ()))
     own = must_be_new(session, plan, progress=progress)
     if own:
         node_variables.take_from_nodes(session)

@@ -8,6 +8,8 @@ import subprocess
 from contextlib import ExitStack, closing
 from typing import TYPE_CHECKING
 
+from scaler.app.session import kubectl_of
+from scaler.cloud import session as cloud_session
 from scaler.errors import InputError
 from scaler.gateways.kube import WITHOUT_PROXY, SilentServerError, kubeconfig
 from scaler.gateways.kube.connection import ApiConnection
@@ -27,6 +29,11 @@ if TYPE_CHECKING:
 _LOCAL_COMMANDS = {"config", "completion", "help", "kustomize", "options", "plugin"}
 _LOCAL_OPTIONS = {"-h", "--help", "--client", "--client=true"}
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
+
+
+def binary_of(cluster: Cluster | CloudCluster) -> Path:
+    """Return the kubectl for a cluster of any kind."""
+    return cloud_session.kubectl_of(cluster) if isinstance(cluster, CloudCluster) else kubectl_of(cluster)
 
 
 def run(cluster: Cluster | CloudCluster, binary: Path, arguments: Sequence[str], warn: Callable[[str], None]) -> int:

@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, cast
 
-from scaler.app.worker_backends.survey import SectionSurvey
 from scaler.plan.earlier_rounds import EarlierRounds
-from scaler.steps.etcd.health import StablePeriod
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
 
     from scaler.errors import ScalerError
     from scaler.model.inventory import Host
+    from scaler.model.run_state import RunState
     from scaler.preflight import HostFinding
+    from scaler.steps.context import RunContext
 
     Recheck = Callable[[], Sequence[HostFinding]]
     PostponedPreflight = Callable[[Sequence[Host]], Sequence[HostFinding]]
@@ -26,9 +26,6 @@ class PlanningState:
 
     # The plans that run before this one, while a later round of a command is planned in advance.
     earlier_rounds: EarlierRounds = field(default_factory=EarlierRounds)
-    # The monotonic time at which etcd was last known to be stable, and the watch that a step may continue.
-    etcd_stable_at: float = float("-inf")
-    etcd_stable_period: StablePeriod = field(default_factory=StablePeriod)
     # The hosts that were checked already, or that are down or have yet to boot.
     exempt_from_checks: set[str] = field(default_factory=set)
     # The machine ID of each host that preflight has probed.
@@ -37,22 +34,33 @@ class PlanningState:
     hosts_with_node_files: set[str] = field(default_factory=set)
     # A load balancer that is down for the plan is left out of the run too.
     balancers_down: dict[str, ScalerError] = field(default_factory=dict)
-    worker_sections: SectionSurvey = field(default_factory=SectionSurvey)
     # The preflight of the hosts that are off, which runs once they have booted.
     postponed_preflight: PostponedPreflight | None = None
     # For each host that needs a preparation, the checks to repeat afterwards.
     rechecks: dict[str, Recheck] = field(default_factory=dict)
     # The new nodes whose name servers may lack names of the site.
     without_dns: set[str] = field(default_factory=set)
+    # What features keep under their own keys, as steps do in the context of a run.
+    _states: dict[RunState[Any], Any] = field(default_factory=dict)
+
+    def __getitem__[T](self, key: RunState[T]) -> T:
+        """Return the value of ``key``, which is created at its first use."""
+        if key not in self._states:
+            self._states.setdefault(key, key.create(self))
+        return cast("T", self._states[key])
+
+    def __setitem__[T](self, key: RunState[T], value: T) -> None:
+        self._states[key] = value
+
+    def pass_on_to(self, context: RunContext) -> None:
+        """Let the steps of a run begin with the values that planning has kept."""
+        for key, value in self._states.copy().items():
+            context[key] = value
 
     @property
     def skipped_balancers(self) -> dict[str, str]:
         """Return the load balancers that were found to be down, with the reason."""
         return {name: error.message for name, error in self.balancers_down.items()}
-
-    def record_stable_etcd(self, at: float) -> None:
-        """Record that etcd was stable at the monotonic time ``at``, so that the first step need not watch it again."""
-        self.etcd_stable_at = at
 
     def record_machine_ids(self, machine_ids: Mapping[str, str]) -> None:
         """Record the machine IDs of probed hosts, by name."""

@@ -11,20 +11,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from scaler.app import addresses, host_checks
-from scaler.app.applied import record as applied_record
-from scaler.app.certs import last_seen
-from scaler.app.control_plane import balancer_checks, balancer_files, failover
-from scaler.app.control_plane.own_members import member_ids_added_by_scaler
+from scaler.app import addresses
+from scaler.app.control_plane import failover
 from scaler.app.inventories import argument, place_of, read_managed
-from scaler.app.load_balancers import moves
 from scaler.app.planning_state import PlanningState
-from scaler.app.workers.failed_joins import JoinRecorder
-from scaler.cloud import session as cloud_session
-from scaler.cloud.session import CloudSession
 from scaler.drivers import cni, lb
 from scaler.engine.journal import state_dir
 from scaler.engine.lease import StalePlanError
+from scaler.engine.own_members import member_ids_added_by_scaler
 from scaler.engine.runner import Runner, new_run_id
 from scaler.errors import InputError, NotOfferedError, ScalerError
 from scaler.gateways import dns, inventory, tls
@@ -42,16 +36,11 @@ from scaler.gateways.tunnel.relay import as_socket
 from scaler.install.binaries import kubectl_binary
 from scaler.install.installer import choose as choose_installer
 from scaler.migrations.node_variables import NodeReading
-from scaler.model.clouds import CloudCluster
 from scaler.model.endpoints import join_host_port
 from scaler.model.findings import Finding
 from scaler.plan.earlier_rounds import EarlierRounds
 from scaler.plan.plan import Plan
 from scaler.steps.base import StepContext, hosts_except
-from scaler.steps.cluster import hooks
-from scaler.steps.cluster import inventory as inventory_steps
-from scaler.steps.etcd.health import STABLE_AT, STABLE_PERIOD
-from scaler.steps.service.backends import DOWN_BALANCERS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -60,9 +49,9 @@ if TYPE_CHECKING:
     from scaler.engine.run import Outcome
     from scaler.gateways.etcd import Etcd
     from scaler.install.masters import Group
+    from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import RunContext
 
 
 @dataclass
@@ -256,10 +245,7 @@ class Session(Runner):
             rechecks=self.planning.rechecks,
             without_dns=self.planning.without_dns,
         )
-        # Pass on the time at which etcd was last found to be stable.
-        context[STABLE_AT] = self.planning.etcd_stable_at
-        context[STABLE_PERIOD] = self.planning.etcd_stable_period
-        context[DOWN_BALANCERS] = self.planning.worker_sections.down
+        self.planning.pass_on_to(context)
         return context
 
     def context_for_planning(
@@ -273,73 +259,6 @@ class Session(Runner):
         """Return a copy of ``plan`` that skips the load balancers that are down, and has further ``warnings``."""
         skipped = self.planning.skipped_balancers
         return plan.model_copy(update={"warnings": (*plan.warnings, *warnings), "skipped": skipped})
-
-    def with_checked_balancers(self, plan: Plan) -> Plan:
-        """Check the load balancers that ``plan`` uses.
-
-        Returns the plan with the warnings about them, the files to edit on them, and the names of those that are down.
-        """
-        if not balancer_checks.uses_balancers(plan):
-            return plan
-        context = self.context(plan)
-        api_is_down = plan.without_api
-        warnings = [] if api_is_down else list(balancer_checks.inspect(context))
-        plan_with_files = balancer_files.add_to_plan(context, self.ssh)
-        return self.with_skipped_balancers(plan_with_files, warnings)
-
-    def check(self, plan: AnyPlan) -> None:
-        """Raise an error if ``plan`` cannot run; the plan of a managed cluster is not checked here.
-
-        StalePlanError: another command has changed the inventory since planning.
-        InputError: an address is unknown, or the inventory could not be written at the end of the run.
-        PreflightError: a host that the plan touches cannot run its steps.
-        """
-        if not isinstance(plan, Plan):
-            return
-        _must_be_current(self.cluster)
-        changed_masters = {host.name for host in plan.hosts} & {master.name for master in self.cluster.masters}
-        if self.has_failed_over and changed_masters and not plan.without_api:
-            # The plan may stop the API server in use.
-            self.server = failover.choose_server(self.kube, self.cluster, changed_masters) or self.server
-        # An unfinished move to another API endpoint blocks some changes.
-        if moves.could_block(plan):
-            moves.must_not_block(self.context(plan), self.ssh, self.planning.exempt_from_checks)
-        addresses.must_be_known(addresses.needed_by(plan, self.cluster))
-        hooks.check_programs(plan, self.cluster)
-        inventory_steps.check_removals(plan, self.cluster)
-        inventory_steps.check_additions(plan, self.cluster)
-        self._check_hosts(plan)
-
-    def _check_hosts(self, plan: Plan) -> None:
-        """Refuse ``plan`` if a host cannot run its steps, or if manual edits on a load balancer cannot be kept."""
-        # Nothing runs on a load balancer that is down, so it needs no check, unless the host has another role.
-        names_with_other_role = {host.name for host in (*self.cluster.masters, *self.cluster.etcd, *plan.hosts)}
-        unused_balancers = self.planning.balancers_down.keys() - names_with_other_role
-        self.planning.exempt(unused_balancers)
-        edited_balancers = host_checks.check_and_find_edited_balancers(
-            self.ssh, self.cluster, plan, self.planning.exempt_from_checks
-        )
-        if edited_balancers:
-            balancer_files.must_validate(self.context(plan), self.ssh, edited_balancers)
-
-    def begin_run(self, plan: AnyPlan, context: RunContext) -> None:
-        """Record the inventory before a host gets it, since the run may be killed."""
-        if applied_record.is_round_of_apply(plan) and not plan.empty:
-            context.warn(*applied_record.add_run(self, context.run))
-
-    def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
-        """Run ``plan``, record its joins, and forget the cached dates of the certificates that it renews."""
-        if not isinstance(plan, Plan):
-            return super().run(plan, observers)
-        join_recorder = JoinRecorder(plan)
-        outcome = super().run(plan, [*observers, join_recorder])
-        applied_record.add_outcome(self, plan, outcome)
-        if plan.kind.renews_certificates:
-            # The hosts with work left for a later command can also be listed as succeeded.
-            postponed_hosts = outcome.postponed.keys()
-            renewed_hosts = set(outcome.succeeded) - postponed_hosts
-            last_seen.forget(self.cluster, renewed_hosts)
-        return join_recorder.record(self.kube, outcome)
 
     def roll_back(
         self,
@@ -373,21 +292,6 @@ def read_cluster(name: str) -> Cluster:
     cluster = inventory.read(place_of(name))
     _must_have_drivers(cluster)
     return cluster
-
-
-def any_kubectl_of(cluster: Cluster | CloudCluster) -> Path:
-    """Return the kubectl for a cluster of any kind."""
-    return cloud_session.kubectl_of(cluster) if isinstance(cluster, CloudCluster) else kubectl_of(cluster)
-
-
-@contextmanager
-def any_opened(cluster: Cluster | CloudCluster) -> Iterator[Session | CloudSession]:
-    """Connect the clients of a cluster of any kind, for commands that work on all kinds."""
-    if isinstance(cluster, CloudCluster):
-        yield CloudSession(cluster)
-        return
-    with opened_with_failover(cluster) as session:
-        yield session
 
 
 def _must_have_drivers(cluster: Cluster) -> None:
@@ -434,7 +338,7 @@ def opened_with_failover(cluster: Cluster) -> Iterator[Session]:
         yield session
 
 
-def _must_be_current(cluster: Cluster) -> None:
+def must_be_current(cluster: Cluster) -> None:
     """Raise StalePlanError if the inventory's file of hosts has changed since ``cluster`` was read."""
     if inventory.digest(cluster.hosts_file) != cluster.hosts_digest:
         raise StalePlanError(f"{cluster.hosts_file} was changed after it was read", hint="run the same command again")
@@ -447,7 +351,7 @@ def changing(cluster: Cluster) -> Iterator[Session]:
     Raises StalePlanError if another command changed the inventory after it was read.
     """
     with opened(cluster) as session:
-        _must_be_current(session.cluster)
+        must_be_current(session.cluster)
         session.require_known_hosts()
         # Load Ansible in the background during planning; no playbook runs yet.
         session.playbooks.start()

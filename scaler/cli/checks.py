@@ -77,7 +77,8 @@ def verify(
     """
     with reporting("verify", flags.output) as report:
         from scaler.app import verify as use_case
-        from scaler.app.session import any_opened, read_any
+        from scaler.app.any_session import any_opened
+        from scaler.app.session import read_any
         from scaler.cli.output import verify_view
 
         wanted = use_case.Wanted(

@@ -15,14 +15,14 @@ def kubectl(context: typer.Context, cluster: Cluster) -> None:
     """Run kubectl as the cluster's administrator."""
     with reporting("kubectl", Output.text):
         from scaler.app.kubeconfig import path_of
-        from scaler.app.kubectl import run
-        from scaler.app.session import any_kubectl_of, read_any
+        from scaler.app.kubectl import binary_of, run
+        from scaler.app.session import read_any
         from scaler.gateways.kube import kubeconfig
 
         known = read_any(cluster)
         if expired := kubeconfig.expiry_message(path_of(known)):
             _warn(expired)
-        status = run(known, any_kubectl_of(known), context.args, _warn)
+        status = run(known, binary_of(known), context.args, _warn)
     if status < 0:
         # End by the same signal as kubectl. SIGKILL has no handler to reset.
         with suppress(OSError):

@@ -112,8 +112,9 @@ def show(*, run: RunName, html: Html = None, local: Local = False, flags: Cluste
 
 def _read_runs(report: Report, cluster: str, *, local: bool) -> tuple[str, list[Run]]:
     """Return the name of a cluster and its runs."""
+    from scaler.app.any_session import any_opened
     from scaler.app.change import read_runs
-    from scaler.app.session import any_opened, read_any
+    from scaler.app.session import read_any
     from scaler.engine import history
 
     known = read_any(cluster)
@@ -234,8 +235,9 @@ def stop(*, run: RunName, flags: ClusterFlags) -> None:
     Exit code 0: the run has ended. 3: it is not running. 6: it has not ended within five minutes.
     """
     with reporting("runs stop", flags.output) as report:
+        from scaler.app.any_session import any_opened
         from scaler.app.runs import stop as use_case
-        from scaler.app.session import any_opened, read_any
+        from scaler.app.session import read_any
         from scaler.cli.output import hints
 
         with any_opened(read_any(flags.cluster)) as session:
@@ -339,8 +341,9 @@ def unlock(
     A lease that is still renewed is never released. An expired one is watched for its whole duration first.
     """
     with reporting("unlock", flags.output) as report:
+        from scaler.app.any_session import any_opened
         from scaler.app.runs import unlock as use_case
-        from scaler.app.session import any_opened, read_any
+        from scaler.app.session import read_any
         from scaler.engine.journal import state_dir
         from scaler.engine.lock import locked
 

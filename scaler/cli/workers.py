@@ -31,10 +31,12 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from scaler.app.session import Session
+    from scaler.app.workers.next_spare import Round
     from scaler.cloud.scale import ScaleOptions
     from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster, Host
     from scaler.model.machine_pools import Carried
+    from scaler.plan.plan import Plan
 
 
 _ADD_NODE = """Examples:
@@ -330,7 +332,17 @@ def scale(
             if not allowed.is_set:
                 _require_one_size(pool, to, workers)
             how = use_case.WorkerScaleOptions(partially, drain, max_unavailable, partial_shrink or partially)
-            wanted, run = use_case.scale_workers(command.change, flags.cluster, pool or None, size, how)
+            failed: dict[str, str] = {}
+
+            def next_plan(session: Session, rounds: Sequence[Round]) -> Plan:
+                if rounds and (last := rounds[-1][1]):
+                    failed.update(last.failed)
+                return use_case.next_plan(session, rounds, failed, pool or None, size, how, progress=command.report.say)
+
+            plans, run = command.change.with_spares(flags.cluster, f"scale {pool or 'workers'} {size}", next_plan, None)
+            wanted = use_case.combine(
+                plans, {name: why for name, why in failed.items() if run and name not in run.failed}
+            )
             show = partial(outcome.show_sizing, wanted, run, verbose=flags.verbose)
             command.report.result(
                 outcome.sizing_data(wanted, run), show, None if flags.plan else outcome.sizing_error(wanted, run)

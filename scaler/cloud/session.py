@@ -26,7 +26,7 @@ from scaler.plan.pool_plan import PoolPlan
 from scaler.steps.cluster import hooks
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
 
     from scaler.cloud.providers import Cloud, Offer
     from scaler.engine.events import Observer
@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from scaler.model.clouds import CloudCluster
     from scaler.model.pools import Pool
     from scaler.plan.plan import AnyPlan
+    from scaler.steps.context import RunContext
 
 POLL_VARIABLE = "SCALER_POLL_SECONDS"
 
@@ -105,13 +106,16 @@ class CloudSession(Runner):
             self.reservations.admit(plan)
         hooks.check_programs(plan, self.cluster)
 
-    def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
-        """Run ``plan``; the replacement of a pool takes a further run for each change of its nodes' order."""
+    def run(
+        self, plan: AnyPlan, observers: Iterable[Observer], begin: Callable[[RunContext], None] = lambda _: None
+    ) -> Outcome:
+        """Check and run ``plan``; the replacement of a pool takes a further run for each change of its nodes' order."""
 
         def run_once(part: AnyPlan, observers: Iterable[Observer]) -> Outcome:
             if part is not plan:
                 self.begin_planning()
-            return Runner.run(self, part, observers)
+            self.check(part)
+            return Runner.run(self, part, observers, begin)
 
         return reorder.run_in_any_order(plan, observers, run_once)
 

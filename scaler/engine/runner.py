@@ -119,20 +119,14 @@ class Runner(Protocol):
             self.download_journals(newest=download.ALL)
         return history.runs(self.name)
 
-    def check(self, plan: AnyPlan) -> None:
-        """Raise an error if it is already known that a step of ``plan`` cannot succeed; nothing is changed."""
-        del plan
+    def run(
+        self, plan: AnyPlan, observers: Iterable[Observer], begin: Callable[[RunContext], None] = lambda _: None
+    ) -> Outcome:
+        """Run a checked ``plan`` with a journal and the Lease, and continue what earlier runs left incomplete.
 
-    def begin_run(self, plan: AnyPlan, context: RunContext) -> None:
-        """Act between taking the Lease and the first step of ``plan``."""
-        del plan, context
-
-    def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
-        """Run ``plan`` with a journal and the cluster's Lease, and continue what earlier runs left incomplete.
-
+        ``begin`` acts between taking the Lease and the first step.
         Raises LockedError if another run is changing the cluster, and StalePlanError if one did so since planning.
         """
-        self.check(plan)
         run = new_run_id(self.clock.now())
         context = self.context(plan, run)
         # Fail before any change if the cluster would refuse the pods of the smoke test.
@@ -142,7 +136,11 @@ class Runner(Protocol):
         past_runs = [] if changes_cloud_pools else history.runs(self.name)
         continued_runs = earlier_runs(plan, past_runs)
         continued_runs.copy_names_and_facts_to(context)
-        run_all_steps = Engine.run
+
+        def run_all_steps(engine: Engine) -> Outcome:
+            begin(context)
+            return engine.run()
+
         return self.run_with_journal(plan, run, context, observers, run_all_steps, continued_runs)
 
     def run_with_journal(
@@ -168,7 +166,6 @@ class Runner(Protocol):
             with self._holding_lease(plan, run, context, observers, interrupts, journal):
                 # Store the cluster's identity, so that the run cannot be continued in another cluster.
                 run_clusters.record(self.cluster, run)
-                self.begin_run(plan, context)
                 uploader = Uploader(self.name, context, journal, self.shared_journals)
                 all_observers: list[Observer] = [journal, uploader, *observers]
                 engine = Engine(context, all_observers, interrupts, run=run, earlier_runs=earlier_runs)

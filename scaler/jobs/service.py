@@ -10,8 +10,9 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import errors
+from scaler.app.any_session import any_opened
 from scaler.app.inventories import directory_of
-from scaler.app.session import any_opened, read_any
+from scaler.app.session import read_any
 from scaler.errors import BusyError, InputError, ScalerError, UnmetError
 from scaler.jobs import config_file, due, last_valid, notify, secrets
 from scaler.jobs import history as job_history

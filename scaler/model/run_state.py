@@ -11,6 +11,7 @@ class RunState[T]:
 
     ``create`` gets the context when a run first reads the value, and may restore it from ``context.earlier_facts``.
     ``finish`` gets the context when a run that has the value ends, also after an error.
+    Planning can keep a value as ``session.planning[KEY]``, with which the run then begins.
     """
 
     create: Callable[[Any], T]

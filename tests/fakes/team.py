@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from scaler.app import host_plans
 from scaler.gateways.local import git as git_gateway
 from scaler.gateways.local.process import run
 from scaler.model.inventory import Settings
@@ -172,7 +173,7 @@ class Team(Scheduled):
                 self.clock.sleep(1)
                 patched.setenv("SCALER_STATE_DIR", str(self.root / f"state-{self.clock.monotonic()}"))
                 session.begin_planning()
-                session.run(Plan(change="prefetch", cluster="prod", hosts=(), steps=(), adds_to=""), [])
+                host_plans.run(session, Plan(change="prefetch", cluster="prod", hosts=(), steps=(), adds_to=""), [])
 
     def kubelet(self, key: str = "maxPods") -> Any:
         """Return a setting of the master's kubelet."""

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app import addresses, networks, preflight, returned_hosts
 from scaler.app.control_plane import balancer_checks, etcd_watch, parity, promotion
 from scaler.app.control_plane.down_hosts import with_down_host_hints
-from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.inventory.refusals import must_be_possible
 from scaler.app.joining.rejoins import RejoinFinder
 from scaler.app.workers import lost_names as reused_names
 from scaler.app.workers.add import check_version_skew
+from scaler.engine.own_members import member_ids_added_by_scaler
 from scaler.errors import GuardError, PreflightError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.kube import kubeconfig
@@ -83,7 +83,7 @@ def inspect(
     # The lost members are about to be removed, so they may be unhealthy.
     leaving_peer_urls = [etcd_health.peer_url(host) for host in lost]
     # Each plan watches etcd for the full time.
-    session.planning.etcd_stable_period.end()
+    session.planning[etcd_health.STABLE_PERIOD].end()
     wait_until_stable = partial(
         etcd_health.wait_until_stable,
         session.etcd,
@@ -91,7 +91,7 @@ def inspect(
         # The check of etcd accepts a learner only if an earlier run of scaler added it.
         member_ids_added_by_scaler(session.name, session.etcd),
         leaving_urls=leaving_peer_urls or None,
-        period=None if lost else session.planning.etcd_stable_period,
+        period=None if lost else session.planning[etcd_health.STABLE_PERIOD],
     )
     with Threads(1) as pool, etcd_watch.watching(wait_until_stable) as watch:
         # The binaries to install must be in the store on this machine.
@@ -103,7 +103,7 @@ def inspect(
 
     if lost:
         _staying_members_must_be_healthy(etcd_state, leaving_peer_urls)
-    session.planning.record_stable_etcd(session.clock.monotonic())
+    session.planning[etcd_health.STABLE_AT] = session.clock.monotonic()
     if difference := etcd_health.data_difference(session.etcd, etcd_state):
         raise GuardError(difference, hint="find the inconsistent member first; nothing was changed")
     version_warnings = _check_etcd_version(cluster, etcd_state)

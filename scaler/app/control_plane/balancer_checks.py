@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane.balancer_files import changes_balancers
+from scaler.app.control_plane import balancer_files
 from scaler.drivers.lb.on_hosts import WithSocket
 from scaler.errors import GuardError, PreflightError, StepError, UnreachableError
 from scaler.gateways import kube
@@ -19,6 +19,7 @@ from scaler.steps.load_balancers.vip import why_vip_stays
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from scaler.app.session import Session
     from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
 
@@ -43,7 +44,7 @@ def raise_if_balancers_cause_outage(context: StepContext) -> None:
 
 def uses_balancers(plan: Plan) -> bool:
     """Return whether to check the load balancers: ``plan`` changes backends, or disables one to renew certificates."""
-    if changes_balancers(plan):
+    if balancer_files.changes_balancers(plan):
         return True
     # Reboots and upgrades disable backends too, but they check the load balancers themselves.
     disabling_steps = plan.batches("disables-backend")
@@ -133,3 +134,16 @@ def _find_stale_balancers(context: StepContext) -> Iterator[str]:
         missing = master_addresses - backend_addresses
         if surplus or (must_list_all_masters and missing):
             yield name
+
+
+def add_to_plan(session: Session, plan: Plan) -> Plan:
+    """Check the load balancers that ``plan`` uses.
+
+    Returns the plan with the warnings about them, the files to edit on them, and the names of those that are down.
+    """
+    if not uses_balancers(plan):
+        return plan
+    context = session.context(plan)
+    warnings = [] if plan.without_api else list(inspect(context))
+    plan_with_files = balancer_files.add_to_plan(context, session.ssh)
+    return session.with_skipped_balancers(plan_with_files, warnings)

@@ -9,7 +9,7 @@ from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane import balancer_probes
+from scaler.app.control_plane import balancer_checks, balancer_probes
 from scaler.facts import running
 from scaler.gateways.kube import resources
 from scaler.gateways.kube.errors import dry_run_denial
@@ -34,7 +34,7 @@ _ALLOW = "allow that first"
 
 def check(session: Session, plan: Plan) -> Plan:
     """Raise PreflightError if a later step of ``plan`` would fail; return the plan with its warnings."""
-    plan = session.with_checked_balancers(plan)
+    plan = balancer_checks.add_to_plan(session, plan)
     # A plan that is made in advance is made again, and checked, once the earlier rounds have run.
     if plan.empty or plan.without_api or session.planning.earlier_rounds.plans:
         return plan

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from scaler.app import addresses, networks
 from scaler.app.control_plane import addition, api_clients, balancer_checks, endpoint, etcd_watch
 from scaler.app.control_plane.down_hosts import with_down_host_hints
-from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.inventory.refusals import must_be_possible
 from scaler.app.leaving_hosts import (
     must_be_lost,
@@ -19,6 +18,7 @@ from scaler.app.leaving_hosts import (
 )
 from scaler.app.status import etcd as status_etcd
 from scaler.engine import unknown_names
+from scaler.engine.own_members import member_ids_added_by_scaler
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import GuardError, InputError, PreflightError, UnreachableError
 from scaler.gateways import kube
@@ -89,7 +89,7 @@ def inspect(
     _check_number(cluster, Removal(hosts, voting, len(etcd.voting_members)), allow_even=allow_even or bool(joining))
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     with etcd_watch.watching(partial(wait_for_etcd, min_stable_seconds=etcd_health.HOLD_SECONDS)):
-        session.planning.record_stable_etcd(session.clock.monotonic())
+        session.planning[etcd_health.STABLE_AT] = session.clock.monotonic()
         try:
             state = kube.inspect(remaining.kube)
         except UnreachableError:

@@ -15,8 +15,8 @@ from scaler.app.control_plane import (
     master_nodes,
     route_repair,
 )
-from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.inventory.refusals import must_be_possible
+from scaler.engine.own_members import member_ids_added_by_scaler
 from scaler.errors import PreflightError
 from scaler.plan import membership as rows
 from scaler.plan.catalog.changes import ADD_COMMANDS

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app.worker_backends import compare
+from scaler.app.worker_backends.survey import SURVEY
 from scaler.errors import PreflightError
 from scaler.model.findings import Finding
 from scaler.steps.service.backends import CATCH_UP
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
 def find_problems(session: Session) -> tuple[Finding, ...]:
     """Read the load balancers; a section that ``worker_backends`` lacks is only an action."""
     cluster = session.cluster
-    survey = session.planning.worker_sections
+    survey = session.planning[SURVEY]
     survey.finish(session.ssh, cluster)
     try:
         problems = [

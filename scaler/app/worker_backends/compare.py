@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.app.worker_backends.survey import SURVEY
 from scaler.drivers.worker_backends import drift
 from scaler.drivers.worker_backends.edits import SectionEdit
 from scaler.engine import history
@@ -30,7 +31,7 @@ def differences(session: Session) -> dict[str, str]:
     cluster = session.cluster
     if not cluster.settings.managed_backends:
         return {}
-    survey = session.planning.worker_sections
+    survey = session.planning[SURVEY]
     survey.finish(session.ssh, cluster)
     survey.must_match(cluster)
     all_nodes = nodes(session.kube)
@@ -44,5 +45,5 @@ def differences(session: Session) -> dict[str, str]:
 
 def unread_balancers(session: Session) -> dict[str, str]:
     """Return the reason for each load balancer that ``differences`` could not compare."""
-    down = session.planning.worker_sections.down
+    down = session.planning[SURVEY].down
     return {host.name: down[host.name].message for host in session.cluster.managed_balancers if host.name in down}

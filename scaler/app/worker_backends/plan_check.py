@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.worker_backends.survey import SECONDS
+from scaler.app.worker_backends.survey import SECONDS, SURVEY
 from scaler.drivers.worker_backends import edits
 from scaler.drivers.worker_backends.edits import SectionEdit
 from scaler.drivers.worker_backends.sections import is_down
@@ -34,7 +34,7 @@ def check(session: Session, plan: Plan) -> list[Finding]:
     if plan.without_api or not plan.has_step("stops-service", "starts-service", "deletes-worker-backends"):
         return warnings
     cluster = session.cluster
-    survey = session.planning.worker_sections
+    survey = session.planning[SURVEY]
     stopping = [plan.host(name) for name in plan.hosts_of("stops-service")]
     leaving = plan.reachable(host for host in stopping if plan.removes(host))
     seconds = _REFUSAL_SECONDS if leaving else _WARNING_SECONDS
@@ -55,7 +55,7 @@ def check(session: Session, plan: Plan) -> list[Finding]:
 def _outage_warnings(session: Session, plan: Plan) -> Iterator[Finding]:
     """Yield a warning for each section whose only working node stops."""
     stopping = {*plan.hosts_of("reboots"), *(host.name for host in plan.leaving)}
-    sections = [section for section in session.planning.worker_sections.sections if section.listed(plan.hosts)]
+    sections = [section for section in session.planning[SURVEY].sections if section.listed(plan.hosts)]
     if plan.joining or not stopping or not sections:
         return
     ready = {node.name for node in nodes(session.kube) if node.ready}
@@ -79,7 +79,7 @@ def _new_balancer_warnings(session: Session, plan: Plan) -> Iterator[Finding]:
 def _section_warnings(session: Session, plan: Plan, leaving: Sequence[Host]) -> Iterator[Finding]:
     """Yield a finding for each section that is not named, is missing, or cannot be read."""
     cluster = session.cluster
-    survey = session.planning.worker_sections
+    survey = session.planning[SURVEY]
     concerned = cluster.nodes if plan.adds_to == "workers" and plan.joining else plan.hosts
     for message, advice in survey.describe_unnamed(cluster, concerned):
         yield Finding.action("section-not-managed", message, fix=advice)
@@ -99,7 +99,7 @@ def _must_control_running_balancers(session: Session, stopping: Sequence[Host]) 
     """Refuse to stop nodes while a load balancer that scaler cannot change may send them requests."""
     concerned = balancers_for(session.cluster, stopping)
     reasons = []
-    for name, error in session.planning.worker_sections.down.items():
+    for name, error in session.planning[SURVEY].down.items():
         if name in concerned and not is_down(error):
             message = f"this load balancer would keep sending requests to {_names(stopping)}"
             message += f": {without_name(name, error.message)}"
@@ -109,7 +109,7 @@ def _must_control_running_balancers(session: Session, stopping: Sequence[Host]) 
 
 def _must_reach_one_balancer(session: Session, leaving: Sequence[Host]) -> None:
     """Refuse a removal if nothing shows whether a managed section has other servers."""
-    down = session.planning.worker_sections.down
+    down = session.planning[SURVEY].down
     for entry in session.cluster.settings.managed_backends:
         names = [host.name for host in session.cluster.balancers_of(entry)]
         of_pool = [host for host in leaving if entry.pool in {None, host.pool}]
@@ -122,7 +122,7 @@ def _must_reach_one_balancer(session: Session, leaving: Sequence[Host]) -> None:
 
 
 def _must_empty_no_section(session: Session, plan: Plan) -> None:
-    survey = session.planning.worker_sections
+    survey = session.planning[SURVEY]
     emptied = [section for section in survey.sections if _becomes_empty(session, plan, section)]
     if not emptied:
         return
@@ -181,7 +181,7 @@ def _leaving(session: Session, plan: Plan, section: ServerSection) -> list[Host]
 def _planned_edits(session: Session, plan: Plan) -> list[list[SectionEdit]]:
     """Return the edits of each load balancer."""
     by_balancer: dict[str, list[SectionEdit]] = {}
-    for section in session.planning.worker_sections.managed:
+    for section in session.planning[SURVEY].managed:
         edit = SectionEdit(section)
         for name in plan.hosts_of("stops-service"):
             edit.disable(plan.host(name))

@@ -11,7 +11,9 @@ from scaler.drivers.worker_backends import edits, sections
 from scaler.errors import PreflightError, ScalerError, StepError, UnreachableError
 from scaler.gateways.parallel import in_background
 from scaler.gateways.timeouts import scaled
+from scaler.model.run_state import RunState
 from scaler.model.summaries import host_list, shown
+from scaler.steps.service.backends import DOWN_BALANCERS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -31,10 +33,10 @@ class SectionSurvey:
     Only ``sections.is_down`` shows whether such a load balancer is really down.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, down: dict[str, ScalerError]) -> None:
         self._readings: dict[str, Future[list[ServerSection] | ScalerError]] = {}
         self.sections: list[ServerSection] = []
-        self.down: dict[str, ScalerError] = {}
+        self.down = down
 
     def start(self, ssh: Ssh, cluster: Cluster) -> None:
         """Begin to read in the background, unless that has begun."""
@@ -50,7 +52,7 @@ class SectionSurvey:
         self.start(ssh, cluster)
         wait([reading for name, reading in self._readings.items() if name not in self.down], scaled(seconds))
         self.sections = []
-        self.down = {}
+        self.down.clear()
         for name, reading in self._readings.items():
             result = reading.result() if reading.done() else UnreachableError(f"{name}: no answer")
             if isinstance(result, ScalerError):
@@ -124,6 +126,10 @@ class SectionSurvey:
         tool = installer.tool_of(cluster)
         command = tool.backends_command({section.path for section in unnamed}, cluster.settings) if tool else ""
         return f"{advice}, for example with: {command}" if command else advice
+
+
+# The survey of the current plan; the run leaves out the load balancers that it has found down.
+SURVEY = RunState[SectionSurvey](lambda planning: SectionSurvey(planning[DOWN_BALANCERS]))
 
 
 def _must_have_hosts(cluster: Cluster, entry: WorkerBackend) -> None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler import preflight
 from scaler.app import addresses
 from scaler.app.joining import amendments
+from scaler.app.worker_backends.survey import SURVEY
 from scaler.app.workers import lost_names
 from scaler.app.workers.examination import Examination, examine
 from scaler.errors import InputError, PreflightError
@@ -47,7 +48,7 @@ def prepare(
     """
     session.require_local_files()
     cluster = session.cluster
-    session.planning.worker_sections.start(session.ssh, cluster)
+    session.planning[SURVEY].start(session.ssh, cluster)
     # The inventory file may list a node by DNS name only. The session has since read its IP address from its Node,
     # so the session's copy of such a host replaces the caller's.
     resolved_members = {host.name: host for host in addresses.nodes_without_ip(cluster)}

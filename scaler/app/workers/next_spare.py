@@ -16,13 +16,15 @@ if TYPE_CHECKING:
     from scaler.engine.run import Outcome
     from scaler.plan.plan import Plan
 
+    Round = tuple[Plan, Outcome | None]
+
 
 def failed_joins(outcome: Outcome | None) -> list[str]:
     """Return the hosts of a run whose place another host can take."""
     return list(outcome.measures.get(FAILED_JOINS, ())) if outcome else []
 
 
-def is_needed(rounds: Sequence[tuple[Plan, Outcome | None]], warn: Callable[[Finding], None]) -> bool:
+def is_needed(rounds: Sequence[Round], warn: Callable[[Finding], None]) -> bool:
     """Return whether a further run is to replace the hosts that failed to join in the last of ``rounds``."""
     _, last_outcome = rounds[-1]
     plans = [plan for plan, _ in rounds]
@@ -45,7 +47,7 @@ def _has_untried_spare(plans: Sequence[Plan]) -> bool:
     return any(confirmed.allows(name, "join") for name in untried)
 
 
-def _failures_in_a_row(rounds: Sequence[tuple[Plan, Outcome | None]]) -> list[str]:
+def _failures_in_a_row(rounds: Sequence[Round]) -> list[str]:
     """Return the hosts that failed since the last successful join, for a reason that may lie in the cluster."""
     failures: list[str] = []
     for plan, outcome in rounds:

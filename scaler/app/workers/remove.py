@@ -8,6 +8,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from scaler.app import networks
 from scaler.app.leaving_hosts import must_be_lost, must_be_same
+from scaler.app.worker_backends.survey import SURVEY
 from scaler.app.workers.wrong_bmcs import without_wrong_bmcs
 from scaler.drivers import power
 from scaler.engine import unknown_names
@@ -61,7 +62,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
     names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     if to_standby:
         _must_suit_standby(cluster, names, dead=dead)
-    session.planning.worker_sections.start(session.ssh, cluster)
+    session.planning[SURVEY].start(session.ssh, cluster)
     if state is None:
         progress(f"reading cluster {cluster.name}")
         state = kube.inspect(session.kube)

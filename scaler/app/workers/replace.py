@@ -31,8 +31,8 @@ from scaler.plan.standby import failure_rank, natural_key
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
-    from scaler.app.change import Round
     from scaler.app.session import Session
+    from scaler.app.workers.next_spare import Round
     from scaler.engine.run_summary import Run
     from scaler.model.inventory import Host
     from scaler.model.state import ClusterState, Node

@@ -31,9 +31,8 @@ from scaler.plan.standby import Sizing, StandbyCandidate
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-    from scaler.app.change import Change, Round
     from scaler.app.session import Session
-    from scaler.engine.run import Outcome
+    from scaler.app.workers.next_spare import Round
     from scaler.model.inventory import Cluster, Host
     from scaler.model.machine_pools import MachinePool
     from scaler.model.sizes import SizeRange
@@ -54,24 +53,23 @@ class WorkerScaleOptions(NamedTuple):
     failed: Mapping[str, str] = {}
 
 
-def scale_workers(
-    change: Change, cluster: str, pool: str | None, size: str | SizeRange, how: WorkerScaleOptions
-) -> tuple[Plan, Outcome | None]:
-    """Scale to ``size``, and replace hosts that fail to join in further rounds; return all rounds as one run."""
-    failed: dict[str, str] = {}
-
-    def next_plan(session: Session, rounds: Sequence[Round]) -> Plan:
-        last = rounds[-1][1] if rounds else None
-        if last is None:
-            return prepare(session, pool, size, how, progress=change.report.say)
-        failed.update(last.failed)
-        reasons = dict.fromkeys(excluded_after(session, [plan for plan, _ in rounds]), "not in the confirmed plan")
-        again = how._replace(partial=True, failed=reasons | dict.fromkeys(failed, "it has just failed to join"))
-        return prepare(session, pool, f"+{len(next_spare.failed_joins(last))}", again, progress=change.report.say)
-
-    plans, outcome = change.with_spares(cluster, f"scale {pool or 'workers'} {size}", next_plan, None)
-    replaced = {name: why for name, why in failed.items() if outcome and name not in outcome.failed}
-    return _combine(plans, replaced), outcome
+def next_plan(
+    session: Session,
+    rounds: Sequence[Round],
+    failed: Mapping[str, str],
+    pool: str | None,
+    size: str | SizeRange,
+    how: WorkerScaleOptions,
+    *,
+    progress: Callable[[str], None],
+) -> Plan:
+    """Plan the scaling to ``size``; after earlier ``rounds``, plan to replace the hosts that failed to join."""
+    if not rounds:
+        return prepare(session, pool, size, how, progress=progress)
+    _, last_outcome = rounds[-1]
+    reasons = dict.fromkeys(excluded_after(session, [plan for plan, _ in rounds]), "not in the confirmed plan")
+    again = how._replace(partial=True, failed=reasons | dict.fromkeys(failed, "it has just failed to join"))
+    return prepare(session, pool, f"+{len(next_spare.failed_joins(last_outcome))}", again, progress=progress)
 
 
 def prepare(
@@ -232,7 +230,7 @@ def standby_passed_over(name: str, why: str) -> Finding:
     return Finding.action("spare-unusable", f"passed over: {without_name(name, why)}", fix=fix, subject=name)
 
 
-def _combine(plans: Sequence[Plan], replaced: dict[str, str]) -> Plan:
+def combine(plans: Sequence[Plan], replaced: dict[str, str]) -> Plan:
     """Return the plans of all rounds as one, in which the ``replaced`` hosts are passed over."""
     hosts = tuple(host for plan in plans for host in plan.hosts)
     steps = tuple(step for plan in plans for step in plan.steps)

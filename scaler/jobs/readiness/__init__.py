@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.session import any_opened
+from scaler.app.any_session import any_opened
 from scaler.cloud.session import CloudSession
 from scaler.errors import ScalerError
 from scaler.gateways import kube

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.certs.listing import choose_hosts
+from scaler.app.control_plane import balancer_checks
 from scaler.drivers import lb
 from scaler.engine.journal import state_dir
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, UnreachableError
@@ -115,7 +116,7 @@ def _plan(
     plan = recipe.plan(
         cluster, planned, renewal, here=HERE in changed, broken=broken, without_api=without_api, warnings=warnings
     )
-    return session.with_checked_balancers(plan)
+    return balancer_checks.add_to_plan(session, plan)
 
 
 def _must_allow_etcd_restart(session: Session, hosts: Sequence[Host], renewal: Renewal, read: Survey) -> None:

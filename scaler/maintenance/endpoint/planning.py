@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from scaler.app.control_plane import balancer_checks
 from scaler.app.load_balancers import direct_api
 from scaler.app.load_balancers.checks import with_checks
 from scaler.errors import GuardError, InputError, ScalerError
@@ -138,7 +139,9 @@ def _plan(
         new_backends=new_backends,
         warnings=(*_findings(cluster, change, lacking), *warnings),
     )
-    return with_checks(session, after, plan, progress=progress) if balancers else session.with_checked_balancers(plan)
+    if balancers:
+        return with_checks(session, after, plan, progress=progress)
+    return balancer_checks.add_to_plan(session, plan)
 
 
 def _workers_on_standby(session: Session) -> list[Host]:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import addresses, new_hosts, trust
+from scaler.app import addresses, host_plans, new_hosts, trust
 from scaler.app.workers import add as add_node
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import dns as resolver
@@ -86,7 +86,7 @@ def test_a_host_without_an_address_fails_preflight_and_the_others_join(tmp_path:
     with pytest.raises(PreflightError, match=r"n2: refused: .*n2\.example"):
         add_node.prepare(live, [good, lost], keep_going=False, progress=print)
     plan = add_node.prepare(live, [good, lost], keep_going=True, progress=print).plan
-    live.check(plan)
+    host_plans.check(live, plan)
     assert plan.hosts == (good,)
 
 

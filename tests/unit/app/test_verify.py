@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import networks
+from scaler.app import any_session, networks
 from scaler.app import session as sessions
 from scaler.app import verify as use_case
 from scaler.app.verify import NamespaceHolder, Wanted
@@ -49,7 +49,7 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
 
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
     monkeypatch.setattr(sessions, "read_any", lambda _: fake.cluster)
-    monkeypatch.setattr(sessions, "any_opened", lambda _: Opened(fake))
+    monkeypatch.setattr(any_session, "any_opened", lambda _: Opened(fake))
     return fake
 
 

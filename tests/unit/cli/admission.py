@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
+from scaler.app import any_session
 from scaler.app import session as sessions
 from scaler.cli.main import app
 from scaler.gateways.kube import resources
@@ -37,9 +38,10 @@ class Site:
         self.kube.add_pod("web", "n2", "ReplicaSet/web")
         self.kube.add("Namespace", "kube-public")
         monkeypatch.setenv("SCALER_STATE_DIR", str(directory / "state"))
-        for read, connect in (("read_cluster", "opened"), ("read_any", "any_opened")):
-            monkeypatch.setattr(sessions, read, lambda _: self.live.cluster)
-            monkeypatch.setattr(sessions, connect, lambda _: Opened(self.live))
+        monkeypatch.setattr(sessions, "read_cluster", lambda _: self.live.cluster)
+        monkeypatch.setattr(sessions, "read_any", lambda _: self.live.cluster)
+        monkeypatch.setattr(sessions, "opened", lambda _: Opened(self.live))
+        monkeypatch.setattr(any_session, "any_opened", lambda _: Opened(self.live))
 
     def configure(self, **values: object) -> None:
         cluster = self.live.cluster

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.app import host_plans
 from scaler.app import session as sessions
 from scaler.app.workers import add as add_node
 from scaler.engine import history
@@ -107,7 +108,7 @@ class KillAfter:
 def killed(live: FakeSession, step: str) -> str:
     plan = add_node.prepare(live, NEW[:1], keep_going=False, progress=lambda _: None).plan
     with pytest.raises(KilledError):
-        live.run(plan, [KillAfter(step)])
+        host_plans.run(live, plan, [KillAfter(step)])
     return history.runs("prod")[-1].name
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
+from scaler.app import host_plans
 from scaler.app import session as sessions
 from scaler.app.workers import add as add_node
 from scaler.cli.main import app
@@ -51,7 +52,7 @@ def killed(live: FakeSession, number: int, *names: str) -> Run:
     chosen = [each for each in NEW if each.name in names]
     plan = add_node.prepare(live, chosen, keep_going=False, progress=lambda _: None).plan
     with pytest.raises(KilledError):
-        live.run(plan, [Killer("step-intent", number)])
+        host_plans.run(live, plan, [Killer("step-intent", number)])
     return history.runs("prod")[-1]
 
 

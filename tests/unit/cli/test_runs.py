@@ -4,6 +4,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.app import host_plans
 from scaler.app.control_plane import add as add_master
 from scaler.app.workers import add as add_node
 from scaler.engine import history
@@ -210,7 +211,7 @@ def test_a_stopped_init_offers_no_rollback_and_its_refusal_names_the_resume(live
     plan = add_node.prepare(live, NEW[:1], keep_going=False, progress=lambda _: None).plan
     plan = plan.model_copy(update={"change": "init", "adds_to": "masters", "steps": plan.steps[:-1]})
     with pytest.raises(ScalerError) as stopped:
-        live.run(plan, [FullDisk()])
+        host_plans.run(live, plan, [FullDisk()])
     name = history.runs("prod")[-1].name
     assert stopped.value.hint == f"scaler runs resume {name}"
     assert (

@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler import steps
+from scaler.app import host_plans
 from scaler.app.control_plane import add as add_master
-from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.engine.journal import read_facts
+from scaler.engine.own_members import member_ids_added_by_scaler
 from scaler.errors import StepError
 from tests.fakes.control_plane import END, MEMBER, OPENED, REHEARSAL, SERVICE, FakeControlPlane
 from tests.unit.engine.faults import break_step
@@ -34,7 +35,9 @@ def there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
 
 def add_masters(there: FakeControlPlane) -> Outcome:
     session = there.session()
-    return session.run(add_master.plan_masters(session, there.new, allow_even=False, progress=lambda _: None), [])
+    return host_plans.run(
+        session, add_master.plan_masters(session, there.new, allow_even=False, progress=lambda _: None), []
+    )
 
 
 def cluster(there: FakeControlPlane) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.app.control_plane import add
-from scaler.app.control_plane.own_members import member_ids_added_by_scaler
+from scaler.engine.own_members import member_ids_added_by_scaler
 from scaler.errors import GuardError, InputError, IntegrityError, PreflightError, UnreachableError
 from scaler.install.credentials import apiserver_subject, check_extra_files, read_pair
 from scaler.model.etcd import Alarm, HashKv

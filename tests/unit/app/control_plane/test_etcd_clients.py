@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import status
+from scaler.app import host_plans, status
 from scaler.app.control_plane import add, remove, replace
 from scaler.cli.output import plan_view
 from scaler.errors import GuardError
@@ -108,7 +108,7 @@ class WithCalico(FakeControlPlane):
         return prepare(session, hosts, allow_even=True, **QUIET)
 
     def run(self, command: str) -> Outcome:
-        return self.session().run(self.plan(command), [])
+        return host_plans.run(self.session(), self.plan(command), [])
 
     def problems(self) -> list[Finding]:
         return [each for each in health.problems(status.collect(self.session())) if "Calico" in each.message]
@@ -143,7 +143,7 @@ def test_the_list_follows_the_members(tmp_path: Path, command: str, size: int, l
         assert plan.dead or set(cluster.started["w1"][-1].split(",")) <= voting
 
     cluster.kube.before_get.append(a_worker_has_only_voting_members)
-    assert cluster.session().run(plan, []).failed == {}
+    assert host_plans.run(cluster.session(), plan, []).failed == {}
     assert cluster.started["w1"] == [urls(each) for each in lists]
     assert cluster.config["data"]["cni_network_config"] == f'{{"etcd_endpoints": "{urls(lists[-1])}", "mtu": __MTU__}}'
     assert "controllers" not in cluster.kube.of("Pod")
@@ -266,7 +266,7 @@ def test_the_plan_counts_each_restart(tmp_path: Path, command: str, size: int, l
         cluster.lose("m3")
     plan = cluster.plan(command)
     (announced,) = re.findall("restarts the (.*) pods", "\n".join(texts(plan.warnings)))
-    assert cluster.session().run(plan, []).failed == {}
+    assert host_plans.run(cluster.session(), plan, []).failed == {}
     restarts = sum(len(starts) - 1 for name, starts in cluster.started.items() if name not in plan.dead)
     assert sum(map(int, re.findall(r"\d+", announced))) == restarts
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from scaler.app import host_plans
 from scaler.app.control_plane import add
 from scaler.app.runs import resume, rollback
 from scaler.engine import history
@@ -26,7 +27,9 @@ def cluster(tmp_path, monkeypatch):
 
 def add_masters(cluster, *observers):
     session = cluster.session()
-    return session.run(add.plan_masters(session, cluster.new, allow_even=False, progress=lambda _: None), observers)
+    return host_plans.run(
+        session, add.plan_masters(session, cluster.new, allow_even=False, progress=lambda _: None), observers
+    )
 
 
 def assert_masters(cluster, *names):
@@ -102,7 +105,10 @@ def test_a_run_that_ends_before_the_learner_is_resumed_or_rolled_back(cluster, t
         add_masters(cluster, AbortAfter("join_verified"))
     session, runs = cluster.session(), history.runs(cluster.context.cluster.name)
     if then == "resume":
-        assert session.run(resume.plan_resume(session, runs[0], runs, progress=lambda _: None), []).failed == {}
+        assert (
+            host_plans.run(session, resume.plan_resume(session, runs[0], runs, progress=lambda _: None), []).failed
+            == {}
+        )
         assert_masters(cluster, "m1", "m2", "m3")
     else:
         rollback.roll_back(session, rollback.prepare(session, runs[0], runs, progress=lambda _: None), [])

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.app import host_plans
 from scaler.app.control_plane import add as use_case
 from scaler.cli.output import outcome, plan_view
 from scaler.errors import PreflightError
@@ -32,7 +33,7 @@ def add(cluster: FakeControlPlane, name: str) -> dict[str, Any]:
     """Plan and run the command for the member ``name``; return its data."""
     session, prepare = cluster.session(), use_case.plan_members if name.startswith("e") else use_case.plan_masters
     plan = prepare(session, [cluster.host(name)], allow_even=False, progress=lambda _: None)
-    return outcome.data(plan, None if plan.empty else session.run(plan, []), {})
+    return outcome.data(plan, None if plan.empty else host_plans.run(session, plan, []), {})
 
 
 def test_nothing_is_done_if_nothing_differs(tmp_path: Path) -> None:
@@ -137,5 +138,5 @@ def test_the_plan_is_refused_if_an_edit_of_a_load_balancer_cannot_be_kept(tmp_pa
     cluster.fakes.ssh.machines["lb2"].facts["edited"] = edited
     cluster.balancers["lb2"].refuses = "changed by hand"
     with pytest.raises(PreflightError, match=r"lb2: .*changed by hand") if edited else nullcontext():
-        session.check(plan)
+        host_plans.check(session, plan)
     assert cluster.events == ["check lb2 m1,m2"] * edited

@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from scaler.app import host_plans
 from scaler.app.control_plane import add
 from scaler.app.runs.resume import find_resumable, plan_resume
 from scaler.engine import history
@@ -52,7 +53,7 @@ def run_plan(there: FakeControlPlane, session: FakeSession, plan: Plan, killer: 
     there.etcd.changed = [killer.changed] if killer else []
     there.heard = [lambda _: killer.done()] if killer else []
     try:
-        return session.run(plan, [killer] if killer else [])
+        return host_plans.run(session, plan, [killer] if killer else [])
     except KilledError:
         return None
     finally:

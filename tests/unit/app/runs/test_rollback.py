@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.app import host_plans
 from scaler.app.control_plane import add as add_master
 from scaler.app.runs import rollback
 from scaler.app.workers import add as add_node
@@ -48,7 +49,7 @@ def killed(live: FakeSession, number: int, *names: str, kind: str = "step-intent
     chosen = [each for each in NEW if each.name in names]
     plan = add_node.prepare(live, chosen, keep_going=False, progress=lambda _: None).plan
     with pytest.raises(KilledError):
-        live.run(plan, [Killer(kind, number)])
+        host_plans.run(live, plan, [Killer(kind, number)])
     return history.runs("prod")[-1]
 
 
@@ -193,7 +194,7 @@ def broken(there: FakeControlPlane, number: int) -> Run:
     live = there.session()
     plan = add_master.plan_masters(live, there.new, allow_even=False, progress=lambda _: None)
     with pytest.raises(KilledError):
-        live.run(plan, [Killer("step-intent", number)])
+        host_plans.run(live, plan, [Killer("step-intent", number)])
     return history.runs("prod")[-1]
 
 

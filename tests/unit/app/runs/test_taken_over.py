@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from scaler.app import host_plans
 from scaler.app.control_plane import add as add_master
 from scaler.app.control_plane import remove as remove_master
 from scaler.app.control_plane import replace as replace_master
@@ -97,7 +98,7 @@ def resuming(live: FakeSession) -> Plan:
 def killed(live: FakeSession, plan: Plan, step: str, host: str) -> Run:
     live.clock.sleep(1)
     with pytest.raises(KilledError):
-        live.run(plan, [KilledAt(step, host)])
+        host_plans.run(live, plan, [KilledAt(step, host)])
     return history.runs("prod")[-1]
 
 
@@ -105,7 +106,7 @@ def failed(live: FakeSession, plan: Plan, monkeypatch: pytest.MonkeyPatch, step:
     live.clock.sleep(1)
     with monkeypatch.context() as broken:
         break_step(broken, step, host, done=False)
-        return live.run(plan, [])
+        return host_plans.run(live, plan, [])
 
 
 def prepared(live: FakeSession, run: Run) -> PreparedRollback:
@@ -215,7 +216,7 @@ def test_a_resume_that_could_undo_nothing_is_unfinished_like_the_earlier_run(
 
     monkeypatch.setattr("scaler.engine.lease.Lease.must_hold", lost)
     with pytest.raises(StepError, match="the Lease is another's"):
-        live.run(plan, [])
+        host_plans.run(live, plan, [])
     monkeypatch.undo()
     monkeypatch.setenv("SCALER_STATE_DIR", str(there.directory / "state"))
     second = history.runs("prod")[-1]

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.app import host_plans
 from scaler.app.runs import unlock
 from scaler.engine.journal import Journal
 from scaler.engine.lease import Lease
@@ -114,7 +115,7 @@ def test_a_run_does_not_start_while_another_controller_changes_the_cluster(live:
     other(live)
     recorder = Recorder()
     with pytest.raises(LockedError, match="remove-node n9"):
-        live.run(live.fakes.context.plan, [recorder])
+        host_plans.run(live, live.fakes.context.plan, [recorder])
     assert recorder.kinds == []
     runs = live.fakes.context.snapshots.parent / "state" / "prod" / "runs"
     assert list(runs.glob("*")) == []
@@ -124,7 +125,7 @@ def test_a_run_does_not_start_while_another_controller_changes_the_cluster(live:
 def test_a_run_holds_the_lease_and_releases_it(live: FakeSession) -> None:
     seen: list[str] = []
     live.fakes.kube.on_lease.append(lambda written: seen.append(written["spec"].get("holderIdentity", "")))
-    live.run(live.fakes.context.plan, [])
+    host_plans.run(live, live.fakes.context.plan, [])
     assert seen[0].partition("@")[2].startswith(f"{socket.gethostname()}/{os.getpid()}/2")
     assert seen[-1] == ""
     assert lease.inspect(live.fakes.kube) is None
@@ -145,9 +146,9 @@ def test_only_the_lease_of_an_ended_process_of_this_machine_and_state_directory_
     journal = Journal("prod", "run-2")
     other(live, socket.gethostname() if host == "here" else host, pid, run)
     if follows:
-        live.run(live.fakes.context.plan, [])
+        host_plans.run(live, live.fakes.context.plan, [])
         assert unlock.inspect(live).lease is None
     else:
         with pytest.raises(LockedError):
-            live.run(live.fakes.context.plan, [])
+            host_plans.run(live, live.fakes.context.plan, [])
     journal.close()

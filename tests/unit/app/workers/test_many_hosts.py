@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.app import host_plans
 from scaler.app.workers.add import CheckedPlan, prepare
 from scaler.cli.output import outcome
 from scaler.errors import PartialError, PreflightError
@@ -49,7 +50,7 @@ def prepared(live: FakeSession, *, keep_going: bool = True) -> CheckedPlan:
 
 
 def ran(live: FakeSession) -> Outcome:
-    return live.run(prepared(live).plan, [])
+    return host_plans.run(live, prepared(live).plan, [])
 
 
 def opened(live: FakeSession) -> set[str]:
@@ -76,7 +77,7 @@ def test_keep_going_adds_forty_seven_hosts_if_three_are_unreachable(fifty: FakeS
         fifty.fakes.ssh.machines[name].unreachable = True
     wanted = prepared(fifty)
     assert set(wanted.refused) == AWAY
-    run = fifty.run(wanted.plan, [])
+    run = host_plans.run(fifty, wanted.plan, [])
     assert opened(fifty) == {"m1", "w1", *others(fifty, *AWAY)}
     error = outcome.error(run, wanted.refused)
     assert isinstance(error, PartialError)

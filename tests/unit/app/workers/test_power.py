@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 from typer.testing import CliRunner
 
+from scaler.app import host_plans
 from scaler.cli.main import app
 from scaler.engine import history
 from scaler.errors import AbortedError
@@ -146,7 +147,7 @@ def test_volumes_of_a_lost_host_are_released_only_if_it_is_off(site: Site, bmc_r
 
 def test_volumes_stay_if_the_host_was_powered_on_after_the_plan(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     site.lose("n1", running=False)
-    monkeypatch.setattr(site.live, "check", lambda _: vars(site.servers["n1"]).update(running=True))
+    monkeypatch.setattr(host_plans, "check", lambda *_: vars(site.servers["n1"]).update(running=True))
     code, data = scaler("remove-node n1 --dead --yes")
     node = site.live.fakes.kube.of("Node")["n1"]
     assert (code, list(data["failed"])) == (9, ["n1"])

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.app import host_plans
 from scaler.engine import history
 from scaler.engine.events import Event
 from scaler.engine.shared import download, upload
@@ -48,7 +49,7 @@ def finished_runs(machines: Controllers, count: int) -> list[str]:
     for _ in range(count):
         live.clock.sleep(1)
         live.begin_planning()
-        names.append(live.run(context.plan([]), []).run)
+        names.append(host_plans.run(live, context.plan([]), []).run)
     return names
 
 
@@ -232,7 +233,7 @@ def test_init_uploads_once_the_api_answers(machines: Controllers, monkeypatch: p
                 seen[event.step] = bool(machines.kube.requests)
 
     plan = context.plan(live.cluster.masters, *steps, change="init", adds_to="masters", without_api=True)
-    run = live.run(plan, [Observer()]).run
+    run = host_plans.run(live, plan, [Observer()]).run
     assert seen == {step: step == "cluster_objects" for step in steps}
     machines.use("second")
     assert [(each["run"], each["change"], each["status"]) for each in machines.runs()] == [(run, "init", "done")]
@@ -244,7 +245,9 @@ def test_no_variable_key_or_token_is_uploaded(machines: Controllers, monkeypatch
     host = live.cluster.standby[0].model_copy(update={"variables": variables})
     output = "cannot use plain-words or hunter22\nabcdef.0123456789abcdef\n-----BEGIN PRIVATE KEY-----\nMIIE"
     monkeypatch.setattr(type(find_step("worker_installed")), "apply", lambda *_: {"n1": output})
-    run = live.run(context.plan([host], "nodes_registered", "credentials_issued", "worker_installed"), []).run
+    run = host_plans.run(
+        live, context.plan([host], "nodes_registered", "credentials_issued", "worker_installed"), []
+    ).run
     (token,) = [each["stringData"]["token-secret"] for each in machines.kube.ever if "stringData" in each]
     stored = json.dumps([machines.secret(run)["metadata"], machines.events(run)])
     assert "cannot use" in stored
