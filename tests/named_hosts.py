@@ -87,20 +87,20 @@ class NamedHosts:
         self._command: object = None
         self._first_plans: dict[object, set[str]] = {}
         self._running: list[set[str]] = []
-        patched.setattr(Change, "confirm_and_run", self._of_command(Change.confirm_and_run))
-        patched.setattr(Change, "run_round", self._of_command(Change.run_round))
+        for name in ("run", "begin_rounds", "run_round"):
+            patched.setattr(Change, name, self._of_command(getattr(Change, name)))
         for name in ("run", "roll_back"):
             patched.setattr(Engine, name, self._of_run(getattr(Engine, name)))
         for (owner, name), changed in _WAYS.items():
             patched.setattr(owner, name, self._watched(getattr(owner, name), changed))
 
-    def _of_command(self, confirm_and_run: Any) -> Any:
+    def _of_command(self, method: Any) -> Any:
         def observing(change: Change, *more: Any) -> Any:
             self._command = change.report
-            if isinstance(plan := getattr(more[1], "plan", None), CombinedPlan):
+            if isinstance(plan := more[1], CombinedPlan):
                 self._first_plans[self._command] = _named_by(plan, more[0].cluster)
             try:
-                return confirm_and_run(change, *more)
+                return method(change, *more)
             finally:
                 self._command = None
 

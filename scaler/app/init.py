@@ -6,7 +6,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses, host_plans, networks, node_variables, preflight
-from scaler.app.change import Change, Proposal
 from scaler.app.inventory.networks import must_be_supported
 from scaler.app.load_balancers.checks import check_router_id
 from scaler.drivers import cni
@@ -29,8 +28,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
     from scaler.app.session import Session
-    from scaler.engine.events import Observer
-    from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import Plan
     from scaler.preflight import HostFinding
@@ -39,22 +36,6 @@ _NEXT = (
     "nothing was changed. init only builds new clusters: use hosts on which no other cluster runs. "
     "To manage the existing cluster, set admin_kubeconfig to its administrator's kubeconfig, then run: scaler status"
 )
-
-
-def create(change: Change, cluster: Cluster, *, prompts: bool) -> tuple[Plan, Outcome | None]:
-    """Plan and create ``cluster``. It has no Lease yet, so the hosts are checked again if the change ``prompts``."""
-
-    def plan_and_run(session: Session) -> tuple[Plan, Outcome | None]:
-        plan = prepare(session, progress=change.report.say)
-
-        def run(observers: Sequence[Observer]) -> Outcome:
-            if prompts:
-                must_be_new(session, plan, progress=change.report.say)
-            return host_plans.run(session, plan, observers)
-
-        return plan, change.confirm_and_run(session, Proposal(plan, run))
-
-    return change.on_new_cluster(cluster, "init", plan_and_run)
 
 
 def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:

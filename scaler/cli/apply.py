@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from scaler.cli.options import AllowEven, BasicDrainFlags, ChangeFlags
 from scaler.cli.run_change import ChangeCommand, changing
-from scaler.errors import InputError
+from scaler.errors import InputError, ScalerError
 
 if TYPE_CHECKING:
     from scaler.app.session import Session
-    from scaler.maintenance.apply.planning import ApplyOptions
+    from scaler.maintenance.apply.planning import ApplyOptions, RoundPlanner
+    from scaler.maintenance.apply.rounds import Applier, CombinedResult
+    from scaler.plan.plan import CombinedPlan
 
 _EXAMPLES = """Examples:
 
@@ -65,10 +66,16 @@ def apply(
                 "--check runs no plan, so it goes with neither --expect nor --commit", hint="scaler apply --check"
             )
         options = ApplyOptions(prune, allow_even, max_unavailable, drain_flags.to_drain())
-        act = partial(_check, command) if check else partial(_apply, command, options)
         command.change.applies_edits = True
         command.change.options = command.change.options._replace(allow_outdated=allow_outdated)
-        command.change.on_hosts(flags.cluster, "apply", act, must_have_cluster)
+        for attempt in command.attempts():
+            cluster = command.read_cluster()
+            must_have_cluster(cluster)
+            with attempt, command.locked("apply", cluster) as session:
+                if check:
+                    _check(command, session)
+                elif command.recover_api(session, "apply"):
+                    _apply(command, session, options)
 
 
 def _check(command: ChangeCommand, session: Session) -> None:
@@ -79,15 +86,54 @@ def _check(command: ChangeCommand, session: Session) -> None:
     apply_view.report_differences(command.report, session.name, result.reasons, result.unread, result.next_step)
 
 
-def _apply(command: ChangeCommand, options: ApplyOptions, session: Session) -> None:
+def _apply(command: ChangeCommand, session: Session, options: ApplyOptions) -> None:
+    """Plan, confirm and run all rounds, and print the result; an error after a run becomes part of that."""
     from scaler.cli.output import apply_view
-    from scaler.maintenance.apply.rounds import Applier
+    from scaler.maintenance.apply.rounds import Applier, CombinedResult, left_out_of
 
-    if not command.recover_api(session, "apply"):
-        return
-    show = partial(apply_view.show_plan, verbose=command.flags.verbose, plan_only=command.flags.plan)
-    result = Applier(command.change, session, options, show).apply()
+    applier = Applier(command.change, session, options)
+    planner, plan = applier.plan()
+    result = CombinedResult(plan, skipped=dict(plan.skipped))
+    try:
+        _carry_out(command, applier, planner, plan, result)
+        while planner.is_partial and result.runs and not result.has_failed:
+            planner, rest = applier.plan_rest(result)
+            if rest.empty:
+                break
+            _carry_out(command, applier, planner, rest, result)
+    except ScalerError as e:
+        if not result.runs:
+            raise
+        result.error = e
+    if not command.flags.plan:
+        command.report.warn(*left_out_of(result))
     apply_view.report_result(command.report, result, session.cluster, plan_only=command.flags.plan)
+
+
+def _carry_out(
+    command: ChangeCommand, applier: Applier, planner: RoundPlanner, plan: CombinedPlan, result: CombinedResult
+) -> None:
+    """Check and confirm ``plan``, run its rounds, and commit the inventory."""
+    from scaler.cli.output import apply_view
+    from scaler.jobs import limits
+
+    change = command.change
+    session = applier.session
+    limits.must_allow(session, plan)
+    checked = applier.check(planner, plan)
+    proposal = change.propose(session, checked.proposal)
+    if command.must_show(proposal):
+        apply_view.show_plan(
+            checked.plan, checked.clusters, verbose=command.flags.verbose, plan_only=command.flags.plan
+        )
+    if not command.confirm(session, proposal):
+        return
+    with applier.committing(checked, result):
+        for due in applier.due_rounds(checked, result):
+            limited = change.limit(due.plan)
+            limits.must_allow(due.session, limited)
+            outcome = change.run_round(due.session, limited, checked.committer, command.progress_printer())
+            applier.add_run(due.plan, outcome, result)
 
 
 def register(app: typer.Typer) -> None:

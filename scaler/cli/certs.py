@@ -17,7 +17,7 @@ from scaler.cli.run_change import changing
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
-    from scaler.app.session import Session
+    pass
 
 Hosts = Annotated[
     list[str] | None,
@@ -113,16 +113,14 @@ def renew(
             raise InputError(f"--within {within}: more than {_LONGEST_DAYS}d", hint="to renew all, use --all")
         words = [*(hosts or ()), *(["--all"] if everything else ["--within", within]), *["--ca"] * ca]
         command_line = f"scaler certs renew {shlex.join(words)}"
-
-        def act(session: Session) -> None:
-            allowed = session.cluster.hosts() if allow_runtime_restart else ()
-            options = planning.RenewalOptions(
-                timedelta(seconds=seconds), everything, ca, runtime_restarts=allowed, command=command_line
-            )
-            wanted = planning.prepare(session, hosts or (), options, progress=command.report.say)
-            command.carry_out(session, wanted)
-
-        command.change.on_hosts(flags.cluster, " ".join(["certs renew", *(hosts or ())]), act)
+        for attempt in command.attempts():
+            with attempt, command.locked(" ".join(["certs renew", *(hosts or ())])) as session:
+                allowed = session.cluster.hosts() if allow_runtime_restart else ()
+                options = planning.RenewalOptions(
+                    timedelta(seconds=seconds), everything, ca, runtime_restarts=allowed, command=command_line
+                )
+                plan = planning.prepare(session, hosts or (), options, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 @commands.command("approve", epilog="Example:\n\nscaler certs approve --cluster prod")
@@ -145,15 +143,17 @@ def approve_requests(
 
         with opened_with_failover(read_cluster(flags.cluster)) as session:
             command.report.say("reading the certificate requests")
-
-            def check(found: serving.ServingRequests) -> None:
-                # The nodes count, not the names of their requests: a waiting kubelet sends new requests.
-                hosts = tuple(host for name, host in session.cluster.hosts().items() if name in found.matching)
-                wanted = AnyPlan(change="certs approve", cluster=session.name, hosts=hosts, steps=())
-                show = partial(requests_view.show, found, plan_only=True, verbose=verbose)
-                command.change.check_digest(session, Proposal(wanted, None, bool(hosts), custom_printer=show))
-
-            found = serving.approve(session, plan_only=flags.plan, check=check)
+            found = serving.find(session)
+            # The nodes count, not the names of their requests: a waiting kubelet sends new requests.
+            hosts = tuple(host for name, host in session.cluster.hosts().items() if name in found.matching)
+            plan = AnyPlan(change="certs approve", cluster=session.name, hosts=hosts, steps=())
+            proposal = Proposal(plan, needs_confirmation=bool(hosts))
+            command.change.report_digest(session, proposal)
+            if command.report.unexpected_plan and command.must_show(proposal):
+                requests_view.show(found, plan_only=True, verbose=verbose)
+            command.change.must_be_expected(session, proposal)
+            if not flags.plan:
+                serving.approve(session, found)
         command.report.warn(*found.refused)
         show = partial(requests_view.show, found, plan_only=flags.plan, verbose=verbose)
         command.report.result(requests_view.data(found, plan_only=flags.plan), show)

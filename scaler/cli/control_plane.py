@@ -28,10 +28,8 @@ from scaler.cli.server_flags import ServerFlags
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.app.session import Session
     from scaler.engine.run import Outcome
-    from scaler.model.inventory import Cluster, Host
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Cluster
 
 
 _ADD_MASTER = """Examples:
@@ -105,35 +103,28 @@ def add_master(
 
             options = server_flags.to_options(hosts)
             lock_reason = f"add-master {' '.join(hosts)}"
-            command.change_pools(
-                cloud_cluster,
-                lock_reason,
-                lambda session: add_masters(session, hosts, options, allow_even=allow_even),
-            )
+            for attempt in command.attempts():
+                with attempt, command.locked_managed(lock_reason, cloud_cluster) as session:
+                    plan = add_masters(session, hosts, options, allow_even=allow_even)
+                    command.carry_out_managed(session, plan)
 
 
 def _add_master_hosts(
     command: ChangeCommand, hosts: Sequence[str], host_flags: NewHostFlags, drain_flags: DrainFlags, *, allow_even: bool
 ) -> None:
-    """Add masters to a self-managed cluster; ``hosts`` are names in the inventory, or have addresses.
-
-    The hosts are chosen from the inventory first; then the cluster is locked, and the plan is made and run.
-    """
+    """Add masters to a self-managed cluster; ``hosts`` are names in the inventory, or have addresses."""
     from scaler.app.control_plane.add import plan_masters
     from scaler.app.new_hosts import choose, format_names
 
     drain = drain_flags.to_drain()
     given = host_flags.parse_hosts(hosts)
-
-    def choose_hosts(cluster: Cluster) -> Sequence[Host]:
-        return choose(cluster, given, to_be="master")
-
-    def plan_and_run(session: Session, chosen_hosts: Sequence[Host]) -> None:
-        plan = plan_masters(session, chosen_hosts, allow_even=allow_even, progress=command.report.say, drain=drain)
-        command.carry_out(session, plan)
-
-    lock_reason = f"add-master {format_names(given)}"
-    command.change.on_chosen_hosts(command.flags.cluster, lock_reason, choose_hosts, plan_and_run)
+    for attempt in command.attempts():
+        cluster = command.read_cluster()
+        chosen = choose(cluster, given, to_be="master")
+        command.offer_host_keys(cluster, chosen)
+        with attempt, command.locked(f"add-master {format_names(given)}", cluster) as session:
+            plan = plan_masters(session, chosen, allow_even=allow_even, progress=command.report.say, drain=drain)
+            command.carry_out(session, plan)
 
 
 def remove_master(
@@ -155,12 +146,12 @@ def remove_master(
 
     with changing("remove-master", flags) as command:
         drain = drain_flags.to_drain()
-        command.change_hosts(
-            f"remove-master {' '.join(nodes)}",
-            lambda session: use_case.plan_masters(
-                session, nodes, drain=drain, allow_even=allow_even, dead=dead, progress=command.report.say
-            ),
-        )
+        for attempt in command.attempts():
+            with attempt, command.locked(f"remove-master {' '.join(nodes)}") as session:
+                plan = use_case.plan_masters(
+                    session, nodes, drain=drain, allow_even=allow_even, dead=dead, progress=command.report.say
+                )
+                command.carry_out(session, plan)
 
 
 def replace_master(
@@ -189,13 +180,12 @@ def replace_master(
 
     with changing("replace-master", flags) as command:
         drain = drain_flags.to_drain()
-
-        def prepare(session: Session) -> Plan:
-            given = host_flags.parse_hosts([new])
-            chosen = choose(session.cluster, given, to_be="master")
-            return use_case.prepare(session, old, chosen[0], drain=drain, dead=dead, progress=command.report.say)
-
-        command.change_hosts(f"replace-master {old} {new}", prepare)
+        for attempt in command.attempts():
+            with attempt, command.locked(f"replace-master {old} {new}") as session:
+                given = host_flags.parse_hosts([new])
+                chosen = choose(session.cluster, given, to_be="master")
+                plan = use_case.prepare(session, old, chosen[0], drain=drain, dead=dead, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 def add_etcd(
@@ -218,14 +208,13 @@ def add_etcd(
 
     with changing("add-etcd", flags) as command:
         given = host_flags.parse_hosts(hosts)
-        command.change.on_chosen_hosts(
-            flags.cluster,
-            f"add-etcd {format_names(given)}",
-            lambda known: choose(known, given, to_be="etcd member"),
-            lambda session, chosen: command.carry_out(
-                session, use_case.plan_members(session, chosen, allow_even=allow_even, progress=command.report.say)
-            ),
-        )
+        for attempt in command.attempts():
+            cluster = command.read_cluster()
+            chosen = choose(cluster, given, to_be="etcd member")
+            command.offer_host_keys(cluster, chosen)
+            with attempt, command.locked(f"add-etcd {format_names(given)}", cluster) as session:
+                plan = use_case.plan_members(session, chosen, allow_even=allow_even, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 def remove_etcd(
@@ -241,12 +230,12 @@ def remove_etcd(
     from scaler.app.control_plane import remove as use_case
 
     with changing("remove-etcd", flags) as command:
-        command.change_hosts(
-            f"remove-etcd {' '.join(nodes)}",
-            lambda session: use_case.plan_members(
-                session, nodes, allow_even=allow_even, dead=dead, progress=command.report.say
-            ),
-        )
+        for attempt in command.attempts():
+            with attempt, command.locked(f"remove-etcd {' '.join(nodes)}") as session:
+                plan = use_case.plan_members(
+                    session, nodes, allow_even=allow_even, dead=dead, progress=command.report.say
+                )
+                command.carry_out(session, plan)
 
 
 def snapshot(
@@ -296,11 +285,23 @@ def init(flags: Annotated[ChangeFlags, Without("allow_untested", "commit")]) -> 
     """
     with changing("init", flags) as command:
         from scaler.app import init as use_case
+        from scaler.app import locking
+        from scaler.app.change import Proposal
         from scaler.app.session import read_cluster
         from scaler.cli.output import outcome
 
         known = read_cluster(flags.cluster)
-        wanted, run = use_case.create(command.change, known, prompts=not flags.yes)
+        run = None
+        with locking.new_cluster(command.change, known, "init") as session:
+            command.change.warn_of_unfinished(known.name)
+            wanted = use_case.prepare(session, progress=command.report.say)
+            proposal = command.change.propose(session, Proposal(wanted))
+            command.show(session, proposal)
+            if command.confirm(session, proposal):
+                if not flags.yes:
+                    # The cluster has no Lease yet, so nothing has kept others off its hosts during the prompt.
+                    use_case.must_be_new(session, wanted, progress=command.report.say)
+                run = command.change.run(session, proposal, command.progress_printer())
         error = outcome.error(run, {})
         steps = _next_steps(known) if run and not error else []
         data = {

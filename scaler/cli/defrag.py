@@ -26,7 +26,10 @@ def defrag(flags: BasicChangeFlags) -> None:
     with changing("defrag", flags) as command:
         from scaler.maintenance.defrag.planning import prepare
 
-        command.change_hosts("defrag", lambda session: prepare(session, progress=command.report.say))
+        for attempt in command.attempts():
+            with attempt, command.locked("defrag") as session:
+                plan = prepare(session, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 def register(app: typer.Typer) -> None:

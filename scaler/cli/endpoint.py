@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -12,7 +13,9 @@ from scaler.cli.options import InventoryChangeFlags
 from scaler.cli.run_change import changing
 
 if TYPE_CHECKING:
-    from scaler.app.session import Session
+    from scaler.engine.run import Outcome
+    from scaler.model.inventory import Cluster
+    from scaler.plan.plan import Plan
 
 _EXAMPLES = """Examples:
 
@@ -59,21 +62,22 @@ def set_endpoint(
         from scaler.maintenance.endpoint import planning, target
 
         options = target.parse(vip, loadbalancers or (), address)
+        for attempt in command.attempts():
+            with attempt, command.locked("set-endpoint") as session:
+                plan = planning.prepare(
+                    session, options, allow_runtime_restart=allow_runtime_restart, progress=command.report.say
+                )
+                run = command.perform(session, plan)
+                show = partial(_show, session.cluster, plan, run, verbose=flags.verbose)
+                command.report.result(outcome.data(plan, run, {}), show, outcome.error(run, {}))
 
-        def act(session: Session) -> None:
-            wanted = planning.prepare(
-                session, options, allow_runtime_restart=allow_runtime_restart, progress=command.report.say
-            )
-            run = command.change.perform(session, wanted)
 
-            def show() -> None:
-                outcome.show(run, verbose=flags.verbose)
-                if wanted.empty and not wanted.findings:
-                    typer.echo(f"{session.cluster.settings.api_endpoint} is the endpoint already: nothing to do")
+def _show(cluster: Cluster, plan: Plan, run: Outcome | None, *, verbose: bool) -> None:
+    from scaler.cli.output import outcome
 
-            command.report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}))
-
-        command.change.on_hosts(flags.cluster, "set-endpoint", act)
+    outcome.show(run, verbose=verbose)
+    if plan.empty and not plan.findings:
+        typer.echo(f"{cluster.settings.api_endpoint} is the endpoint already: nothing to do")
 
 
 def register(app: typer.Typer) -> None:

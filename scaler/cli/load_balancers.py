@@ -43,14 +43,13 @@ def add_loadbalancer(
         from scaler.app.new_hosts import format_names
 
         given = host_flags.parse_hosts(hosts)
-        command.change.on_chosen_hosts(
-            flags.cluster,
-            f"add-loadbalancer {format_names(given)}",
-            lambda known: checks.choose_hosts(known, given),
-            lambda session, chosen: command.carry_out(
-                session, add.prepare(session, chosen, progress=command.report.say)
-            ),
-        )
+        for attempt in command.attempts():
+            cluster = command.read_cluster()
+            chosen = checks.choose_hosts(cluster, given)
+            command.offer_host_keys(cluster, chosen)
+            with attempt, command.locked(f"add-loadbalancer {format_names(given)}", cluster) as session:
+                plan = add.prepare(session, chosen, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 def remove_loadbalancer(
@@ -72,9 +71,10 @@ def remove_loadbalancer(
         from scaler.app.load_balancers import remove
 
         doing = f"remove-loadbalancer {' '.join(hosts)}"
-        command.change_hosts(
-            doing, lambda session: remove.prepare(session, hosts, dead=dead, progress=command.report.say)
-        )
+        for attempt in command.attempts():
+            with attempt, command.locked(doing) as session:
+                plan = remove.prepare(session, hosts, dead=dead, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 def register(app: typer.Typer) -> None:

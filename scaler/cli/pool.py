@@ -147,11 +147,11 @@ def create(
         from scaler.cloud import pools as use_case
 
         spec = use_case.spec_of(name, size, machine=machine, version=version, image=image)
-        command.change_pools(
-            require_managed(flags.cluster),
-            f"pool create {name}",
-            lambda session: use_case.create(session, spec, like=like, verify=verify),
-        )
+        known = require_managed(flags.cluster)
+        for attempt in command.attempts():
+            with attempt, command.locked_managed(f"pool create {name}", known) as session:
+                plan = use_case.create(session, spec, like=like, verify=verify)
+                command.carry_out_managed(session, plan)
 
 
 @commands.command(epilog=_REPLACE)
@@ -191,11 +191,10 @@ def replace(
         known, spec = require_managed(flags.cluster), spec_of(new, 0, machine=machine, version=version, image=image)
         drain = drain_flags.to_drain()
         how = ReplaceOptions(drain, max_surge, max_unavailable, verify, autoscaler or "")
-        command.change_pools(
-            known,
-            f"pool replace {old} {new}",
-            lambda session: _with_job_warnings(known, use_case.replace_pool(session, old, spec, size, how)),
-        )
+        for attempt in command.attempts():
+            with attempt, command.locked_managed(f"pool replace {old} {new}", known) as session:
+                plan = use_case.replace_pool(session, old, spec, size, how)
+                command.carry_out_managed(session, _with_job_warnings(known, plan))
 
 
 def _pools_of_jobs(cluster: CloudCluster, *, only_enabled: bool) -> dict[str, str]:
@@ -287,11 +286,10 @@ def delete(*, pool: Pool, drain_flags: DrainFlags, flags: BasicChangeFlags) -> N
 
         known = require_managed(flags.cluster)
         drain = drain_flags.to_drain()
-        command.change_pools(
-            known,
-            f"pool delete {pool}",
-            lambda session: _with_job_warnings(known, use_case.delete(session, pool, drain)),
-        )
+        for attempt in command.attempts():
+            with attempt, command.locked_managed(f"pool delete {pool}", known) as session:
+                plan = use_case.delete(session, pool, drain)
+                command.carry_out_managed(session, _with_job_warnings(known, plan))
 
 
 @commands.command(epilog="Example: scaler pool autoscale web --min 2 --max 20 --cluster prod-tke")
@@ -312,8 +310,8 @@ def autoscale(
     with changing("pool autoscale", flags) as command:
         from scaler.cloud import pools as use_case
 
-        command.change_pools(
-            require_managed(flags.cluster),
-            f"pool autoscale {pool}",
-            lambda session: use_case.autoscale(session, pool, low=least, high=most, off=off),
-        )
+        known = require_managed(flags.cluster)
+        for attempt in command.attempts():
+            with attempt, command.locked_managed(f"pool autoscale {pool}", known) as session:
+                plan = use_case.autoscale(session, pool, low=least, high=most, off=off)
+                command.carry_out_managed(session, plan)

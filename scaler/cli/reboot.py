@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Annotated
 
 import typer
@@ -80,7 +79,10 @@ def reboot(
         drain = drain_flags.to_drain()
         request = checks.RebootRequest(tuple(hosts), pool or None, how, drain, if_required, skip_unhealthy)
         doing = f"reboot {' '.join(hosts) or pool or '--all'}"
-        command.change_hosts(doing, lambda session: planning.prepare(session, request, progress=command.report.say))
+        for attempt in command.attempts():
+            with attempt, command.locked(doing) as session:
+                plan = planning.prepare(session, request, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 def repair(
@@ -104,6 +106,7 @@ def repair(
     an operator. 5: too many workers are NotReady. 9: a replacement failed.
     """
     with changing("repair", flags) as command:
+        from scaler.app.workers.rounds import WorkerRounds
         from scaler.jobs import limits
         from scaler.maintenance.reboot.repair import RepairOptions, limit, next_plan
         from scaler.model.durations import of_option
@@ -113,8 +116,18 @@ def repair(
         how = RepairOptions(
             pool or None, of_option("--after", after), max_unhealthy, of_option("--boot-timeout", boot_timeout), drain
         )
-        prepare = partial(next_plan, how=how, must_allow=limits.must_allow, progress=command.report.say)
-        command.change_in_rounds("repair", prepare, how._asdict())
+        command.change.later_options = how._asdict()
+        rounds = WorkerRounds(command.report.say, command.report.warn)
+        while rounds.begin_next():
+            for attempt in command.attempts():
+                with rounds, attempt, command.locked("repair") as session:
+                    plan = next_plan(
+                        session, rounds.plans, how=how, must_allow=limits.must_allow, progress=command.report.say
+                    )
+                    rounds.must_be_new(plan)
+                    run = command.perform(session, plan)
+                    rounds.add(plan, run)
+        command.report_rounds(rounds)
 
 
 def register(app: typer.Typer) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Annotated
 
 import typer
@@ -10,7 +9,7 @@ import typer
 from scaler.cli import names
 from scaler.cli.flag_groups import Without
 from scaler.cli.options import ChangeFlags, Dead, DrainFlags, KeepAutoscaler, VerifyFirst
-from scaler.cli.run_change import changing
+from scaler.cli.run_change import ChangeCommand, changing
 from scaler.errors import InputError
 
 _EXAMPLES = """Examples:
@@ -76,14 +75,11 @@ def replace_node(
             # Accept a label or taint as the plan prints it, too.
             keys = tuple(word.partition("=")[0].partition(":")[0] for word in no_inherit)
             request = replace.WorkerReplacement(old, new, drain, dead, keys, all_taints=True)
+            command.change.later_options = request._asdict()
             if outdated:
-                prepare = partial(
-                    replace.next_outdated, pool=pool or None, request=request, progress=command.report.say
-                )
-                command.change_in_rounds("replace-node --outdated", prepare, request._asdict())
-                return
-            attempt = partial(replace.next_attempt, request=request, progress=command.report.say)
-            command.change_with_spares(f"replace-node {old}", attempt, request._asdict())
+                _replace_outdated(command, pool or None, request)
+            else:
+                _replace_worker(command, request)
             return
         if new or dead or outdated:
             raise InputError(
@@ -91,7 +87,45 @@ def replace_node(
                 hint="the cloud creates the new machine; for another version, use pool replace",
             )
         how = ReplaceOptions(drain, verify=verify, autoscaler=autoscaler or "")
-        command.change_pools(known, f"replace-node {old}", lambda session: use_case.replace_node(session, old, how))
+        for attempt in command.attempts():
+            with attempt, command.locked_managed(f"replace-node {old}", known) as session:
+                plan = use_case.replace_node(session, old, how)
+                command.carry_out_managed(session, plan)
+
+
+def _replace_worker(command: ChangeCommand, request: replace.WorkerReplacement) -> None:
+    """Replace a worker, and try the next host on standby if one fails to join; report all runs as one."""
+    from scaler.app.workers import replace
+    from scaler.app.workers.rounds import SpareRounds
+
+    rounds = SpareRounds(command.report.say, command.report.warn)
+    while rounds.begin_next():
+        for attempt in command.attempts():
+            with rounds, attempt, command.locked(f"replace-node {request.old}") as session:
+                cluster = session.cluster
+                plan = replace.next_attempt(session, rounds.plans, request=request, progress=command.report.say)
+                run = command.perform(session, plan)
+                rounds.add(plan, run)
+    last_plan = rounds.plans[-1].model_copy(update={"candidates": rounds.plans[0].candidates})
+    command.report_run(cluster, last_plan, rounds.outcome, {})
+
+
+def _replace_outdated(command: ChangeCommand, pool: str | None, request: replace.WorkerReplacement) -> None:
+    """Replace the outdated workers, one in each round."""
+    from scaler.app.workers import replace
+    from scaler.app.workers.rounds import WorkerRounds
+
+    rounds = WorkerRounds(command.report.say, command.report.warn)
+    while rounds.begin_next():
+        for attempt in command.attempts():
+            with rounds, attempt, command.locked("replace-node --outdated") as session:
+                plan = replace.next_outdated(
+                    session, rounds.plans, pool=pool, request=request, progress=command.report.say
+                )
+                rounds.must_be_new(plan)
+                run = command.perform(session, plan)
+                rounds.add(plan, run)
+    command.report_rounds(rounds)
 
 
 def register(app: typer.Typer) -> None:

@@ -62,7 +62,10 @@ def restore(
         from scaler.maintenance.restore.planning import RestoreRequest, prepare
 
         request = RestoreRequest(snapshot, list(filter(None, dead)), list(filter(None, standby)))
-        command.change_hosts("restore", lambda session: prepare(session, request, progress=command.report.say))
+        for attempt in command.attempts():
+            with attempt, command.locked("restore") as session:
+                plan = prepare(session, request, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 def register(app: typer.Typer) -> None:

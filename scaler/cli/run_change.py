@@ -1,4 +1,4 @@
-"""Connect a change to the terminal: print its plan, prompt for confirmation, and print its result."""
+"""Provide the stages of a command that changes a cluster: lock, check, show, confirm, run, and print the result."""
 
 from __future__ import annotations
 
@@ -15,17 +15,21 @@ from scaler.errors import AbortedError, GuardError, InputError, PartialError, Pr
 from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
-    from scaler.app.change import Change, Proposal, Round
+    from scaler.app.change import Change, Proposal
+    from scaler.app.locking import Attempt
     from scaler.app.session import Session
+    from scaler.app.workers.next_spare import Round
+    from scaler.app.workers.rounds import WorkerRounds
     from scaler.cli.options import ChangeFlags
+    from scaler.cli.output.progress import ProgressPrinter
     from scaler.cloud.session import CloudSession
     from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
     from scaler.model.clouds import CloudCluster
-    from scaler.model.inventory import Cluster
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.plan import AnyPlan, Plan
     from scaler.plan.pool_plan import PoolPlan
 
 
@@ -37,16 +41,15 @@ def changing(name: str, flags: ChangeFlags) -> Iterator[ChangeCommand]:
         yield ChangeCommand(flags, report)
 
 
-def _current_refusal(session: Session, command: str, *, dead: bool) -> str | None:
-    from scaler.adopt.recheck import current_refusal
-
-    return current_refusal(session, command, dead=dead)
-
-
 class ChangeCommand:
     """A running command that changes a cluster: its options, its output, and its change.
 
-    ``doing`` is always the command as other users see it in the cluster's lock.
+    ``doing`` is always the command as other users see it in the cluster's lock. A command reads::
+
+        for attempt in command.attempts():
+            with attempt, command.locked(doing) as session:
+                plan = prepare(session)
+                command.carry_out(session, plan)
     """
 
     def __init__(self, flags: ChangeFlags, report: Report) -> None:
@@ -55,11 +58,8 @@ class ChangeCommand:
 
     @cached_property
     def change(self) -> Change:
-        """Return the object that locks, checks and runs plans, set up with this command's options and output."""
+        """Return the object that checks and runs plans, set up with this command's options and output."""
         from scaler.app.change import Change, ChangeOptions
-        from scaler.cli import host_keys
-        from scaler.cli.output.progress import ProgressPrinter
-        from scaler.jobs import limits
 
         options = ChangeOptions(
             plan_only=self.flags.plan,
@@ -69,79 +69,117 @@ class ChangeCommand:
             allow_untested=self.flags.allow_untested,
             yes=self.flags.yes,
         )
-        return Change(
-            options,
-            self.report,
-            show=self._print_plan,
-            confirm=partial(confirm, self.report, yes=self.flags.yes),
-            new_observer=partial(ProgressPrinter, self.report),
-            # If a scheduled job runs the command, this refuses a plan that exceeds the job's limits.
-            must_allow=limits.must_allow,
-            current_refusal=_current_refusal,
-            accept_host_keys=None if self.flags.yes else host_keys.prompt_for(self.report),
-        )
+        return Change(options, self.report)
 
-    def change_hosts(self, doing: str, prepare: Callable[[Session], Plan]) -> None:
-        """Plan a change of a self-managed cluster with ``prepare``, and carry it out."""
-        self.change.on_hosts(self.flags.cluster, doing, lambda session: self.carry_out(session, prepare(session)))
+    def attempts(self) -> Iterator[Attempt]:
+        """Return the attempts to plan and run: another one follows if a run has changed the cluster in between."""
+        from scaler.app import locking
 
-    def change_pools(self, cluster: CloudCluster, doing: str, prepare: Callable[[CloudSession], PoolPlan]) -> None:
-        """Plan a change of a managed cluster with ``prepare``, and carry it out."""
-        from scaler.cli.output import outcome, pool_outcome
+        return locking.attempts(self.report)
 
-        def plan_and_run(session: CloudSession) -> None:
-            plan = prepare(session)
-            run = self.change.perform(session, plan)
-            error = None if self.flags.plan else pool_outcome.error_of(plan, run)
-            data = pool_outcome.data(plan, run)
-            data["cloud"] = cluster.settings.model_dump(include={"kind", "region", "cluster_id"})
-            self.report.result(data, partial(outcome.show, run, verbose=self.flags.verbose), error)
+    def read_cluster(self) -> Cluster:
+        """Read the inventory of a self-managed cluster; nothing is contacted."""
+        from scaler.app import session as sessions
 
-        self.change.in_cloud(cluster, doing, plan_and_run)
+        self.report.say(f"reading the inventory of {self.flags.cluster}")
+        return sessions.read_cluster(self.flags.cluster)
 
-    def change_in_rounds(self, doing: str, prepare: Callable[[Session, Sequence[Plan]], Plan], options: object) -> None:
-        """Carry out the plans of ``prepare``, which plans with ``options``, and report all runs as one result."""
-        from scaler.cli.output import outcome
+    def offer_host_keys(self, cluster: Cluster, hosts: Sequence[Host]) -> None:
+        """Prompt for the SSH host keys of those ``hosts`` that have none yet, if somebody can answer."""
+        from scaler.app import trust
+        from scaler.cli import host_keys
 
-        rounds, error = self.change.in_rounds(self.flags.cluster, doing, prepare, options)
-        _, last_run = rounds[-1]
-        error = error or outcome.error(last_run, {})
-        data = _combine_rounds(rounds)
-        for name in data["removed"]:
-            if why := data["failed"].pop(name, ""):
-                self.report.warn(Finding.note("host-replaced", f"{name} is replaced: {why}"))
-        has_run = any(run for _, run in rounds)
-        # The exit code of a refusal would say that nothing was changed.
-        is_refused_late = has_run and isinstance(error, PreflightError | GuardError | InputError)
-        if error and (data["removed"] or data["rebooted"] or is_refused_late) and not isinstance(error, AbortedError):
-            error = error.recast(PartialError)
+        if not self.flags.yes and (prompt := host_keys.prompt_for(self.report)):
+            trust.offer_new_keys(cluster, hosts, prompt)
 
-        def show() -> None:
-            for _, run in rounds:
-                outcome.show(run, verbose=self.flags.verbose)
-            if not data["plan"]["steps"] and not data["plan"]["warnings"]:
-                typer.echo("no worker needs it: nothing to do")
+    @contextmanager
+    def locked(self, doing: str, cluster: Cluster | None = None, *, is_about_runs: bool = False) -> Iterator[Session]:
+        """Lock a self-managed cluster, and provide its session; without ``cluster``, read the inventory first."""
+        from scaler.app import locking
 
-        self.report.result(data, show, error)
+        with locking.self_managed(self.change, cluster or self.read_cluster(), doing) as session:
+            if session.cluster.settings.refused_commands:
+                from scaler.adopt import recheck
 
-    def change_with_spares(
-        self, doing: str, prepare: Callable[[Session, Sequence[Round]], Plan], options: object
-    ) -> None:
-        """Carry out the plan of ``prepare``, and its next plan if a host fails to join; report all runs as one."""
-        inventories: list[Cluster] = []
+                session.recheck_refusals_with(recheck.current_refusal)
+            self._warn_of_other_runs(session, is_about_runs=is_about_runs)
+            yield session
 
-        def next_plan(session: Session, rounds: Sequence[Round]) -> Plan:
-            inventories.append(session.cluster)
-            return prepare(session, rounds)
+    @contextmanager
+    def locked_managed(
+        self, doing: str, cluster: CloudCluster, *, is_about_runs: bool = False
+    ) -> Iterator[CloudSession]:
+        """Lock a managed cluster, and provide its session."""
+        from scaler.app import locking
 
-        plans, run = self.change.with_spares(self.flags.cluster, doing, next_plan, options)
-        last_plan = plans[-1].model_copy(update={"candidates": plans[0].candidates})
-        self._report_run(inventories[-1], last_plan, run, {})
+        with locking.managed(self.change, cluster, doing) as session:
+            self._warn_of_other_runs(session, is_about_runs=is_about_runs)
+            yield session
+
+    def _warn_of_other_runs(self, session: Runner, *, is_about_runs: bool) -> None:
+        """Warn of the runs of other machines, and of unfinished runs unless these are the command's subject."""
+        from scaler.app import locking
+
+        if not is_about_runs:
+            self.change.warn_of_unfinished(session.name)
+        locking.warn_of_other_machines(self.change, session)
 
     def carry_out(self, session: Session, plan: Plan, refused: Mapping[str, str] | None = None) -> None:
         """Perform ``plan``, and report the outcome; ``refused`` has the reason for each host that is left out."""
-        run = self.change.perform(session, plan)
-        self._report_run(session.cluster, plan, run, dict(refused or {}))
+        run = self.perform(session, plan)
+        self.report_run(session.cluster, plan, run, dict(refused or {}))
+
+    def carry_out_managed(self, session: CloudSession, plan: PoolPlan) -> None:
+        """Perform the ``plan`` of a managed cluster, and report the outcome."""
+        from scaler.cli.output import outcome, pool_outcome
+
+        run = self.perform(session, plan)
+        error = None if self.flags.plan else pool_outcome.error_of(plan, run)
+        data = pool_outcome.data(plan, run)
+        data["cloud"] = session.cluster.settings.model_dump(include={"kind", "region", "cluster_id"})
+        self.report.result(data, partial(outcome.show, run, verbose=self.flags.verbose), error)
+
+    def perform(self, session: Runner, plan: AnyPlan) -> Outcome | None:
+        """Check, show, confirm and run a new ``plan``; return None for an empty plan or --plan."""
+        from scaler.jobs import limits
+
+        plan = self.change.limit(plan)
+        # If a scheduled job runs the command, this refuses a plan that exceeds the job's limits.
+        limits.must_allow(session, plan)
+        proposal = self.change.check(session, plan)
+        self.show(session, proposal)
+        if not self.confirm(session, proposal):
+            return None
+        return self.change.run(session, proposal, self.progress_printer())
+
+    def must_show(self, proposal: Proposal) -> bool:
+        """Return whether the output is for people, and they have not confirmed ``proposal`` already."""
+        return self.flags.output is Output.text and not self.change.is_confirmed(proposal)
+
+    def show(self, session: Runner, proposal: Proposal) -> None:
+        """Print the steps of the plan for people."""
+        from scaler.cli.output import plan_view
+
+        if self.must_show(proposal):
+            plan_view.show(proposal.plan, session.cluster, verbose=self.flags.verbose)
+
+    def confirm(self, session: Runner, proposal: Proposal) -> bool:
+        """Raise an error unless --expect and the user accept the plan that was shown; return False with --plan."""
+        from scaler.app.change import user_must_be_able_to_run
+
+        self.change.must_be_expected(session, proposal)
+        if self.change.needs_confirmation(proposal):
+            user_must_be_able_to_run(proposal.plan)
+            confirm(self.report, self.change.findings_of(proposal), yes=self.flags.yes)
+            self.change.set_confirmed(proposal)
+        self.change.report_plan(proposal)
+        return not self.flags.plan
+
+    def progress_printer(self) -> ProgressPrinter:
+        """Return the observer that prints the progress of one run."""
+        from scaler.cli.output.progress import ProgressPrinter
+
+        return ProgressPrinter(self.report)
 
     def recover_api(self, session: Session, change: str) -> bool:
         """Bring the API back if an interrupted run of ``change`` has left it down; return whether to continue.
@@ -157,7 +195,7 @@ class ChangeCommand:
         plan = plan_recovery(session, progress=self.report.say)
         if plan is None:
             return True
-        run = self.change.perform(session, plan)
+        run = self.perform(session, plan)
         if run is None or run.failed:
             self.report.result(outcome.data(plan, run, {}), lambda: outcome.show(run), outcome.error(run, {}))
             return False
@@ -166,20 +204,31 @@ class ChangeCommand:
         session.begin_planning()
         return True
 
-    def _print_plan(self, session: Runner, proposal: Proposal) -> None:
-        """Print the plan for people."""
-        from scaler.cli.output import plan_view
+    def report_rounds(self, rounds: WorkerRounds) -> None:
+        """Print the runs of all ``rounds`` as the command's result."""
+        from scaler.cli.output import outcome
 
-        if self.flags.output is not Output.text:
-            return
-        # A plan without steps of its own, like a rollback, cannot use the default view.
-        custom_printer = proposal.custom_printer
-        if custom_printer:
-            custom_printer()
-        else:
-            plan_view.show(proposal.plan, session.cluster, verbose=self.flags.verbose)
+        _, last_run = rounds.done[-1]
+        error = rounds.error or outcome.error(last_run, {})
+        data = _combine_rounds(rounds.done)
+        for name in data["removed"]:
+            if why := data["failed"].pop(name, ""):
+                self.report.warn(Finding.note("host-replaced", f"{name} is replaced: {why}"))
+        has_run = any(run for _, run in rounds.done)
+        # The exit code of a refusal would say that nothing was changed.
+        is_refused_late = has_run and isinstance(error, PreflightError | GuardError | InputError)
+        if error and (data["removed"] or data["rebooted"] or is_refused_late) and not isinstance(error, AbortedError):
+            error = error.recast(PartialError)
 
-    def _report_run(self, cluster: Cluster, plan: Plan, run: Outcome | None, refused: dict[str, str]) -> None:
+        def show() -> None:
+            for _, run in rounds.done:
+                outcome.show(run, verbose=self.flags.verbose)
+            if not data["plan"]["steps"] and not data["plan"]["warnings"]:
+                typer.echo("no worker needs it: nothing to do")
+
+        self.report.result(data, show, error)
+
+    def report_run(self, cluster: Cluster, plan: Plan, run: Outcome | None, refused: dict[str, str]) -> None:
         """Print the command's result, and the date by which certificates must be renewed, if there is one.
 
         ``run`` is None if nothing was run. ``refused`` has the reason for each host that the plan leaves out.

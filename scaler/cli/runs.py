@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -27,14 +27,11 @@ from scaler.errors import InputError
 from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from scaler.app.session import Session
     from scaler.cli.output.report import Report
     from scaler.cloud.session import CloudSession
     from scaler.engine.run import Outcome
     from scaler.engine.run_summary import Run
-    from scaler.engine.runner import Runner
     from scaler.plan.plan import Plan
     from scaler.plan.pool_plan import PoolPlan
 
@@ -113,7 +110,7 @@ def show(*, run: RunName, html: Html = None, local: Local = False, flags: Cluste
 def _read_runs(report: Report, cluster: str, *, local: bool) -> tuple[str, list[Run]]:
     """Return the name of a cluster and its runs."""
     from scaler.app.any_session import any_opened
-    from scaler.app.change import read_runs
+    from scaler.app.locking import read_runs
     from scaler.app.session import read_any
     from scaler.engine import history
 
@@ -138,16 +135,31 @@ def resume(
     original command.
     """
     with changing("runs resume", flags) as command:
-        command.change.on_runs(flags.cluster, f"runs resume {run}".rstrip(), partial(_resume_run, command, run))
+        for attempt in command.attempts():
+            with attempt, _locked(command, f"runs resume {run}".rstrip()) as session:
+                _resume_run(command, session, run)
 
 
-def _resume_run(command: ChangeCommand, name: str, session: Session | CloudSession, all_runs: Sequence[Run]) -> None:
+def _locked(command: ChangeCommand, doing: str) -> AbstractContextManager[Session | CloudSession]:
+    """Read the inventory of a cluster of any kind, and return what locks it and provides its session."""
+    from scaler.app.session import read_any
+    from scaler.model.clouds import CloudCluster
+
+    cluster = read_any(command.flags.cluster)
+    if isinstance(cluster, CloudCluster):
+        return command.locked_managed(doing, cluster, is_about_runs=True)
+    return command.locked(doing, cluster, is_about_runs=True)
+
+
+def _resume_run(command: ChangeCommand, session: Session | CloudSession, name: str) -> None:
     """Plan the missing steps of run ``name``, or of the unfinished run, and perform them as a new run."""
+    from scaler.app.locking import read_runs
     from scaler.app.runs import resume as host_runs
     from scaler.app.session import Session
     from scaler.cloud import resume as cloud_runs
 
     report = command.report
+    all_runs = read_runs(report, session)
     old_run = host_runs.find_resumable(all_runs, name)
     report.say(f"run {old_run.name}: {old_run.change} {' '.join(old_run.hosts)}, {old_run.status}")
     old_plan = old_run.must_be_understood()
@@ -160,7 +172,11 @@ def _resume_run(command: ChangeCommand, name: str, session: Session | CloudSessi
         plan = cloud_runs.plan_resume(session, old_run, all_runs, progress=report.say)
     allow_untested = command.flags.allow_untested or old_plan.allow_untested
     plan = plan.model_copy(update={"allow_untested": allow_untested})
-    new_run = command.change.resume(session, plan)
+    proposal = command.change.check_resumed(session, plan)
+    command.show(session, proposal)
+    new_run = None
+    if command.confirm(session, proposal):
+        new_run = command.change.run(session, proposal, command.progress_printer())
     if plan.empty:
         report.say(f"nothing of run {old_run.name} is missing")
     if isinstance(session, Session) and session.cluster.listed:
@@ -193,33 +209,49 @@ def rollback(*, run: RunName, flags: InventoryChangeFlags) -> None:
     """
     with changing("runs rollback", flags) as command:
         from scaler.app.inventories import read_managed
+        from scaler.app.session import read_cluster
         from scaler.cloud import rollback as cloud_rollback
 
         doing = f"runs rollback {run}"
-        if managed := read_managed(flags.cluster):
-            command.change_pools(managed, doing, partial(cloud_rollback.prepare, name=run))
-        else:
-            command.change.on_runs(flags.cluster, doing, partial(_roll_back_hosts, command, run))
+        managed = read_managed(flags.cluster)
+        for attempt in command.attempts():
+            if managed:
+                with attempt, command.locked_managed(doing, managed) as cloud_session:
+                    plan = cloud_rollback.prepare(cloud_session, name=run)
+                    command.carry_out_managed(cloud_session, plan)
+            else:
+                with attempt, command.locked(doing, read_cluster(flags.cluster), is_about_runs=True) as session:
+                    _roll_back_hosts(command, session, run)
 
 
-def _roll_back_hosts(command: ChangeCommand, name: str, session: Session, all_runs: Sequence[Run]) -> None:
+def _roll_back_hosts(command: ChangeCommand, session: Session, name: str) -> None:
     """Plan, confirm and perform the rollback of run ``name`` on a self-managed cluster, and print the result."""
     from scaler.app.change import Proposal
-    from scaler.app.runs.rollback import prepare, roll_back
+    from scaler.app.locking import read_runs
+    from scaler.app.runs import rollback as host_rollback
     from scaler.cli.output import plan_view, runs_view
     from scaler.engine import history
 
+    change = command.change
+    all_runs = read_runs(command.report, session)
     old_run = history.find(all_runs, name)
-    prepared = prepare(session, old_run, all_runs, progress=command.report.say)
+    prepared = host_rollback.prepare(session, old_run, all_runs, progress=command.report.say)
+    installer_tracker, committer = change.check_inventory(session, prepared.plan)
     proposal = Proposal(
         prepared.plan,
-        run=partial(roll_back, session, prepared),
         needs_confirmation=bool(prepared.rolled_back),
         actions={"undo": prepared.begun, "keep": set(prepared.keeps)},
-        custom_printer=partial(plan_view.show_rollback, prepared, session.cluster, verbose=command.flags.verbose),
+        installer_tracker=installer_tracker,
+        committer=committer,
     )
-    tracker, committer = command.change.check_inventory(session, prepared.plan)
-    outcome = command.change.confirm_and_run(session, proposal, tracker, committer)
+    proposal = change.propose(session, proposal)
+    if command.must_show(proposal):
+        plan_view.show_rollback(prepared, session.cluster, verbose=command.flags.verbose)
+    outcome = None
+    if command.confirm(session, proposal):
+        with change.recording(session, proposal) as recorders:
+            outcome = host_rollback.roll_back(session, prepared, [*recorders, command.progress_printer()])
+            change.report_run(proposal.plan, outcome)
     error = runs_view.rollback_error(old_run, history.History(all_runs), outcome)
     data = runs_view.rollback_data(prepared, outcome)
     command.report.result(data, partial(runs_view.show_rolled_back, outcome), error)
@@ -260,24 +292,25 @@ def abandon(*, run: RunName, flags: Annotated[BasicChangeFlags, Without("verbose
     """
     with changing("runs abandon", flags) as command:
         from scaler.app.change import Proposal
+        from scaler.app.locking import read_runs
         from scaler.app.runs import abandon as use_case
         from scaler.cli.output import runs_view
         from scaler.engine import history
 
-        def act(session: Runner, all_runs: Sequence[Run]) -> None:
-            ready = use_case.prepare(session, history.find(all_runs, run), all_runs)
-            proposal = Proposal(
-                ready.plan,
-                partial(use_case.abandon, session, ready),
-                actions={"hosts": {each.subject for each in ready.plan.findings}, "cordoned": ready.cordoned},
-                custom_printer=partial(runs_view.show_abandonment, ready),
-            )
-            outcome = command.change.confirm_and_run(session, proposal)
-            command.report.result(
-                runs_view.abandonment_data(ready, outcome), partial(runs_view.show_abandoned, ready, outcome)
-            )
-
-        command.change.on_runs(flags.cluster, f"runs abandon {run}", act)
+        for attempt in command.attempts():
+            with attempt, _locked(command, f"runs abandon {run}") as session:
+                all_runs = read_runs(command.report, session)
+                ready = use_case.prepare(session, history.find(all_runs, run), all_runs)
+                actions = {"hosts": {each.subject for each in ready.plan.findings}, "cordoned": ready.cordoned}
+                proposal = command.change.propose(session, Proposal(ready.plan, actions=actions))
+                if command.must_show(proposal):
+                    runs_view.show_abandonment(ready)
+                outcome = None
+                if command.confirm(session, proposal):
+                    outcome = use_case.abandon(session, ready, [command.progress_printer()])
+                    command.change.report_run(proposal.plan, outcome)
+                show = partial(runs_view.show_abandoned, ready, outcome)
+                command.report.result(runs_view.abandonment_data(ready, outcome), show)
 
 
 @commands.command(epilog="Example: scaler runs prune --cluster prod --older-than 90d --keep 100")

@@ -14,7 +14,7 @@ from scaler.cli.run_change import changing
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
-    from scaler.app.session import Session
+    pass
 
 _EXAMPLES = f"""Examples:
 
@@ -94,12 +94,13 @@ def upgrade(
         )
         if managed := read_managed(flags.cluster):
             checks.must_be_own(managed)
-
-        def act(session: Session) -> None:
-            if command.recover_api(session, "upgrade"):
-                command.carry_out(session, planning.prepare(session, request, progress=command.report.say))
-
-        command.change.on_hosts(flags.cluster, f"upgrade --to {to}", act, check=checks.must_be_own)
+        for attempt in command.attempts():
+            cluster = command.read_cluster()
+            checks.must_be_own(cluster)
+            with attempt, command.locked(f"upgrade --to {to}", cluster) as session:
+                if command.recover_api(session, "upgrade"):
+                    plan = planning.prepare(session, request, progress=command.report.say)
+                    command.carry_out(session, plan)
 
 
 def register(app: typer.Typer) -> None:

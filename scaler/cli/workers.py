@@ -30,13 +30,10 @@ from scaler.model.sizes import SizeRange
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from scaler.app.session import Session
-    from scaler.app.workers.next_spare import Round
     from scaler.cloud.scale import ScaleOptions
     from scaler.model.clouds import CloudCluster
-    from scaler.model.inventory import Cluster, Host
+    from scaler.model.inventory import Host
     from scaler.model.machine_pools import Carried
-    from scaler.plan.plan import Plan
 
 
 _ADD_NODE = """Examples:
@@ -142,12 +139,15 @@ def add_node(
             _refuse(for_sizes, "this command adds existing servers")
             how = server_flags.to_options(hosts)._replace(keep_going=keep_going, verify=verify)
             doing = f"add-node {' '.join(hosts)} --pool {pool}"
-            command.change_pools(managed, doing, lambda session: add_workers(session, pool, hosts, how))
+            for attempt in command.attempts():
+                with attempt, command.locked_managed(doing, managed) as session:
+                    plan = add_workers(session, pool, hosts, how)
+                    command.carry_out_managed(session, plan)
         else:
             from scaler.cloud.scale import ScaleOptions
 
             options = ScaleOptions(autoscaler=autoscaler or "", rollback=rollback, verify=verify)
-            _grow_pool(command, managed, pool, count, options)
+            _scale_pool(command, managed, f"add-node --pool {pool} --count {count}", pool, f"+{count}", options)
 
 
 def _require_hosts(hosts: Sequence[str], pool: str) -> None:
@@ -167,27 +167,13 @@ def _add_hosts(
     from scaler.app.new_hosts import format_names
     from scaler.app.workers import add, named_hosts
 
-    def choose_hosts(cluster: Cluster) -> Sequence[Host]:
-        return named_hosts.choose(cluster, given, pool, marks)
-
-    def plan_and_run(session: Session, chosen_hosts: Sequence[Host]) -> None:
-        prepared = add.prepare(session, chosen_hosts, keep_going=keep_going, progress=command.report.say)
-        command.carry_out(session, prepared.plan, prepared.refused)
-
-    # Read the inventory, choose the hosts, then plan and run under the cluster's lock.
-    lock_description = f"add-node {format_names(given)}"
-    command.change.on_chosen_hosts(command.flags.cluster, lock_description, choose_hosts, plan_and_run)
-
-
-def _grow_pool(command: ChangeCommand, cluster: CloudCluster, pool: str, count: int, options: ScaleOptions) -> None:
-    """Add ``count`` nodes to a pool of a managed cluster."""
-    from scaler.cloud.scale import prepare
-
-    command.change_pools(
-        cluster,
-        f"add-node --pool {pool} --count {count}",
-        lambda session: prepare(session, pool, f"+{count}", options, progress=command.report.say),
-    )
+    for attempt in command.attempts():
+        cluster = command.read_cluster()
+        chosen = named_hosts.choose(cluster, given, pool, marks)
+        command.offer_host_keys(cluster, chosen)
+        with attempt, command.locked(f"add-node {format_names(given)}", cluster) as session:
+            prepared = add.prepare(session, chosen, keep_going=keep_going, progress=command.report.say)
+            command.carry_out(session, prepared.plan, prepared.refused)
 
 
 def remove_node(
@@ -231,34 +217,38 @@ def remove_node(
                 raise InputError(f"{hosts_only[0]} is for hosts of self-managed clusters", hint="leave it out")
             from scaler.cloud import remove_nodes
 
-            command.change_pools(
-                known,
-                f"remove-node {' '.join(nodes)}",
-                lambda session: remove_nodes.prepare(
-                    session,
-                    nodes,
-                    remove_nodes.RemovalOptions(drain, max_unavailable, autoscaler or "", keep=keep),
-                    progress=command.report.say,
-                ),
-            )
+            options = remove_nodes.RemovalOptions(drain, max_unavailable, autoscaler or "", keep=keep)
+            _remove_from_pools(command, known, nodes, options)
             return
         clouds = {"--keep-instances": keep, "--terminate-instances": keep is False}
         _refuse(clouds, f"{flags.cluster} is a self-managed cluster")
         # Code that connects to hosts is only imported if the cluster has hosts of its own.
         from scaler.app.workers import remove as use_case
 
-        command.change_hosts(
-            f"remove-node {' '.join(nodes)}",
-            lambda session: use_case.prepare(
-                session,
-                nodes,
-                drain=drain,
-                max_unavailable=max_unavailable,
-                dead=dead,
-                to_standby=to_standby,
-                progress=command.report.say,
-            ),
-        )
+        for attempt in command.attempts():
+            with attempt, command.locked(f"remove-node {' '.join(nodes)}") as session:
+                plan = use_case.prepare(
+                    session,
+                    nodes,
+                    drain=drain,
+                    max_unavailable=max_unavailable,
+                    dead=dead,
+                    to_standby=to_standby,
+                    progress=command.report.say,
+                )
+                command.carry_out(session, plan)
+
+
+def _remove_from_pools(
+    command: ChangeCommand, cluster: CloudCluster, nodes: Sequence[str], options: remove_nodes.RemovalOptions
+) -> None:
+    """Remove ``nodes`` from a managed cluster."""
+    from scaler.cloud import remove_nodes
+
+    for attempt in command.attempts():
+        with attempt, command.locked_managed(f"remove-node {' '.join(nodes)}", cluster) as session:
+            plan = remove_nodes.prepare(session, nodes, options, progress=command.report.say)
+            command.carry_out_managed(session, plan)
 
 
 def scale(
@@ -316,8 +306,7 @@ def scale(
     """
     with changing("scale", flags) as command:
         from scaler.app.inventories import read_managed
-        from scaler.app.workers import scale as use_case
-        from scaler.cli.output import outcome
+        from scaler.app.workers import scale as worker_scale
         from scaler.cloud import scale as cloud_scale
 
         drain = drain_flags.to_drain()
@@ -331,22 +320,8 @@ def scale(
             _refuse(clouds, f"{flags.cluster} is a self-managed cluster")
             if not allowed.is_set:
                 _require_one_size(pool, to, workers)
-            how = use_case.WorkerScaleOptions(partially, drain, max_unavailable, partial_shrink or partially)
-            failed: dict[str, str] = {}
-
-            def next_plan(session: Session, rounds: Sequence[Round]) -> Plan:
-                if rounds and (last := rounds[-1][1]):
-                    failed.update(last.failed)
-                return use_case.next_plan(session, rounds, failed, pool or None, size, how, progress=command.report.say)
-
-            plans, run = command.change.with_spares(flags.cluster, f"scale {pool or 'workers'} {size}", next_plan, None)
-            wanted = use_case.combine(
-                plans, {name: why for name, why in failed.items() if run and name not in run.failed}
-            )
-            show = partial(outcome.show_sizing, wanted, run, verbose=flags.verbose)
-            command.report.result(
-                outcome.sizing_data(wanted, run), show, None if flags.plan else outcome.sizing_error(wanted, run)
-            )
+            how = worker_scale.WorkerScaleOptions(partially, drain, max_unavailable, partial_shrink or partially)
+            _scale_workers(command, pool or None, size, how)
             return
         _refuse(
             {"--workers": workers, "--partial": partially}, f"cluster {known.name} is of kind {known.settings.kind}"
@@ -368,11 +343,41 @@ def scale(
             partial_shrink=partial_shrink,
             limits=limits,
         )
-        command.change_pools(
-            known,
-            f"scale {pool} {to or allowed.within(limits)}",
-            lambda session: cloud_scale.prepare(session, pool, size, of_pool, progress=command.report.say),
-        )
+        _scale_pool(command, known, f"scale {pool} {to or allowed.within(limits)}", pool, size, of_pool)
+
+
+def _scale_pool(
+    command: ChangeCommand, cluster: CloudCluster, doing: str, pool: str, size: str | SizeRange, options: ScaleOptions
+) -> None:
+    """Scale a pool of a managed cluster."""
+    from scaler.cloud import scale as cloud_scale
+
+    for attempt in command.attempts():
+        with attempt, command.locked_managed(doing, cluster) as session:
+            plan = cloud_scale.prepare(session, pool, size, options, progress=command.report.say)
+            command.carry_out_managed(session, plan)
+
+
+def _scale_workers(
+    command: ChangeCommand, pool: str | None, size: str | SizeRange, how: worker_scale.WorkerScaleOptions
+) -> None:
+    """Scale a self-managed cluster, and replace hosts that fail to join in further rounds; report all as one run."""
+    from scaler.app.workers import scale as worker_scale
+    from scaler.app.workers.rounds import SpareRounds
+    from scaler.cli.output import outcome
+
+    rounds = SpareRounds(command.report.say, command.report.warn)
+    while rounds.begin_next():
+        for attempt in command.attempts():
+            with rounds, attempt, command.locked(f"scale {pool or 'workers'} {size}") as session:
+                plan = worker_scale.next_plan(session, rounds, pool, size, how, progress=command.report.say)
+                run = command.perform(session, plan)
+                rounds.add(plan, run)
+    plan = worker_scale.combine(rounds)
+    run = rounds.outcome
+    error = None if command.flags.plan else outcome.sizing_error(plan, run)
+    show = partial(outcome.show_sizing, plan, run, verbose=command.flags.verbose)
+    command.report.result(outcome.sizing_data(plan, run), show, error)
 
 
 def _check_ranges(size: str, allowed: SizeRange, limits: SizeRange) -> None:
@@ -421,22 +426,19 @@ def prefetch(
         from scaler.app.workers import prefetch as use_case
         from scaler.cli.output import outcome
 
-        def act(session: Session, chosen: Sequence[Host]) -> None:
-            ready = use_case.prepare(session, chosen, progress=command.report.say)
-            run = command.change.perform(session, ready.plan)
-            error = None if flags.plan else outcome.error(run, ready.refused)
-            if error is not None and ready.plan.present:
-                # Some hosts have everything already.
-                error = PartialError(error.message, hint=error.hint)
-            show = partial(outcome.show, run, verbose=flags.verbose)
-            command.report.result(outcome.data(ready.plan, run, ready.refused), show, error)
-
-        command.change.on_chosen_hosts(
-            flags.cluster,
-            " ".join(["prefetch", *hosts]),
-            lambda known: use_case.choose(known, hosts, pool or None),
-            act,
-        )
+        for attempt in command.attempts():
+            cluster = command.read_cluster()
+            chosen = use_case.choose(cluster, hosts, pool or None)
+            command.offer_host_keys(cluster, chosen)
+            with attempt, command.locked(" ".join(["prefetch", *hosts]), cluster) as session:
+                ready = use_case.prepare(session, chosen, progress=command.report.say)
+                run = command.perform(session, ready.plan)
+                error = None if flags.plan else outcome.error(run, ready.refused)
+                if error is not None and ready.plan.present:
+                    # Some hosts have everything already.
+                    error = PartialError(error.message, hint=error.hint)
+                show = partial(outcome.show, run, verbose=flags.verbose)
+                command.report.result(outcome.data(ready.plan, run, ready.refused), show, error)
 
 
 def register(app: typer.Typer) -> None:

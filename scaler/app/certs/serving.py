@@ -9,8 +9,6 @@ from scaler.model.findings import Finding
 from scaler.pki.approval import SERVING_SIGNER, waiting
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from scaler.app.session import Session
 
 
@@ -21,10 +19,8 @@ class ServingRequests(NamedTuple):
     refused: list[Finding]
 
 
-def approve(
-    session: Session, *, plan_only: bool, check: Callable[[ServingRequests], None] = lambda _: None
-) -> ServingRequests:
-    """Approve the newest matching request of each inventory node, unless ``plan_only`` or ``check`` raises."""
+def find(session: Session) -> ServingRequests:
+    """Return the newest matching request of each inventory node; nothing is changed."""
     api, cluster, found = session.kube, session.cluster, ServingRequests({}, [])
     members = {host.name: host for host in (*cluster.masters, *cluster.workers)}
     pending = [csr for csr in kube.csrs(api) if csr.pending and csr.spec.signer == SERVING_SIGNER]
@@ -36,7 +32,9 @@ def approve(
             found.refused.append(Finding.action("serving-request-refused", message, fix=fix, subject=name))
         else:
             found.matching[name] = each.request
-    check(found)
-    if not plan_only:
-        api.approve(found.matching.values())
     return found
+
+
+def approve(session: Session, requests: ServingRequests) -> None:
+    """Approve the matching ``requests``."""
+    session.kube.approve(requests.matching.values())

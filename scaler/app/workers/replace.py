@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
     from scaler.app.session import Session
-    from scaler.app.workers.next_spare import Round
     from scaler.engine.run_summary import Run
     from scaler.model.inventory import Host
     from scaler.model.state import ClusterState, Node
@@ -98,10 +97,10 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
 
 
 def next_attempt(
-    session: Session, rounds: Sequence[Round], *, request: WorkerReplacement, progress: Callable[[str], None]
+    session: Session, done: Sequence[Plan], *, request: WorkerReplacement, progress: Callable[[str], None]
 ) -> Plan:
-    """Return the plan for ``request`` with a host that has not failed to join in ``rounds``."""
-    excluded = excluded_after(session, [plan for plan, _ in rounds])
+    """Return the plan for ``request`` with a host that has not failed to join in the plans ``done``."""
+    excluded = excluded_after(session, done)
     return prepare(session, request._replace(excluded=excluded), progress=progress)
 
 

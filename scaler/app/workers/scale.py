@@ -29,10 +29,10 @@ from scaler.plan.recipes import add_node as recipe
 from scaler.plan.standby import Sizing, StandbyCandidate
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from scaler.app.session import Session
-    from scaler.app.workers.next_spare import Round
+    from scaler.app.workers.rounds import SpareRounds
     from scaler.model.inventory import Cluster, Host
     from scaler.model.machine_pools import MachinePool
     from scaler.model.sizes import SizeRange
@@ -55,8 +55,7 @@ class WorkerScaleOptions(NamedTuple):
 
 def next_plan(
     session: Session,
-    rounds: Sequence[Round],
-    failed: Mapping[str, str],
+    rounds: SpareRounds,
     pool: str | None,
     size: str | SizeRange,
     how: WorkerScaleOptions,
@@ -64,11 +63,11 @@ def next_plan(
     progress: Callable[[str], None],
 ) -> Plan:
     """Plan the scaling to ``size``; after earlier ``rounds``, plan to replace the hosts that failed to join."""
-    if not rounds:
+    if not rounds.done:
         return prepare(session, pool, size, how, progress=progress)
-    _, last_outcome = rounds[-1]
-    reasons = dict.fromkeys(excluded_after(session, [plan for plan, _ in rounds]), "not in the confirmed plan")
-    again = how._replace(partial=True, failed=reasons | dict.fromkeys(failed, "it has just failed to join"))
+    _, last_outcome = rounds.done[-1]
+    reasons = dict.fromkeys(excluded_after(session, rounds.plans), "not in the confirmed plan")
+    again = how._replace(partial=True, failed=reasons | dict.fromkeys(rounds.failures, "it has just failed to join"))
     return prepare(session, pool, f"+{len(next_spare.failed_joins(last_outcome))}", again, progress=progress)
 
 
@@ -230,8 +229,11 @@ def standby_passed_over(name: str, why: str) -> Finding:
     return Finding.action("spare-unusable", f"passed over: {without_name(name, why)}", fix=fix, subject=name)
 
 
-def combine(plans: Sequence[Plan], replaced: dict[str, str]) -> Plan:
-    """Return the plans of all rounds as one, in which the ``replaced`` hosts are passed over."""
+def combine(rounds: SpareRounds) -> Plan:
+    """Return the plans of all rounds as one, in which the hosts that were replaced are passed over."""
+    plans = rounds.plans
+    outcome = rounds.outcome
+    replaced = {name: why for name, why in rounds.failures.items() if outcome and name not in outcome.failed}
     hosts = tuple(host for plan in plans for host in plan.hosts)
     steps = tuple(step for plan in plans for step in plan.steps)
     if sizing := plans[0].sizing:

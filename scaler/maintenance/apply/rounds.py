@@ -1,14 +1,14 @@
-"""Confirm the plan of all rounds once, and run them until one fails."""
+"""Plan and check all rounds as one plan, and hand them out to run until one fails."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from functools import partial
-from typing import TYPE_CHECKING
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.applied import record
 from scaler.app.applied.review import InventoryReview
-from scaler.app.change import CombinedResult, Proposal
+from scaler.app.change import Proposal
 from scaler.app.inventory.groups import cluster_after, names_by_group, with_groups
 from scaler.engine import history
 from scaler.errors import GuardError, PartialError, ScalerError
@@ -25,7 +25,7 @@ from scaler.steps.control_plane.move_endpoint import with_endpoint
 from scaler.steps.control_plane.restart_api_servers import POSTPONED_RESTART
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Iterator, Mapping
 
     from scaler.app.change import Change
     from scaler.app.runs.commit import Committer
@@ -39,42 +39,48 @@ _PLAN_AGAIN = "run the same command again: it plans the rest"
 
 
 @dataclass
+class CombinedResult:
+    """The ``runs`` of a combined ``plan``, the hosts that were ``skipped``, and the ``error`` before a further run."""
+
+    plan: CombinedPlan
+    runs: list[tuple[Plan, Outcome]] = field(default_factory=list)
+    skipped: dict[str, str] = field(default_factory=dict)
+    error: ScalerError | None = None
+
+    @property
+    def has_failed(self) -> bool:
+        """Return whether a round has failed, or could not begin."""
+        return self.error is not None or any(outcome.failed for _, outcome in self.runs)
+
+
+class CheckedRounds(NamedTuple):
+    """A combined ``plan`` with its findings; ``clusters`` has the cluster before each round, and after the last one."""
+
+    planner: RoundPlanner
+    plan: CombinedPlan
+    clusters: list[Cluster]
+    fingerprint: str
+    committer: Committer | None
+
+    @property
+    def proposal(self) -> Proposal:
+        """Return the plan as it is confirmed, together with the files that new nodes get."""
+        return Proposal(self.plan, has_run=False, needs_confirmation=not self.plan.empty, actions=self.fingerprint)
+
+
+@dataclass
 class Applier:
-    """Applies the inventory of ``session``; ``show`` prints a plan, given the cluster before each of its rounds."""
+    """Applies the inventory of ``session``."""
 
     change: Change
     session: Session
     options: ApplyOptions
-    show: Callable[[CombinedPlan, Sequence[Cluster]], None]
     # The run with whose inventory this one was compared.
     _reviewed_run: str = ""
     # The cluster has this inventory already, and the record says so.
     _is_matching: bool = False
 
-    def apply(self) -> CombinedResult:
-        """Plan, confirm and run all rounds; an error is raised only if no run has ended before it."""
-        planner, plan = self._plan()
-        result = CombinedResult(plan)
-        try:
-            self._carry_out(planner, result.plan, result)
-            while planner.is_partial and result.runs and not result.has_failed:
-                self.session.begin_planning()
-                planner, rest = self._plan()
-                result.skipped = dict(rest.skipped)
-                if rest.empty:
-                    self.change.report.warn(*rest.findings)
-                    break
-                self._must_be_able_to_continue(rest, result)
-                self._carry_out(planner, rest, result)
-        except ScalerError as e:
-            if not result.runs:
-                raise
-            result.error = e
-        if not self.change.options.plan_only:
-            self.change.report.warn(*_left_out(result))
-        return result
-
-    def _plan(self) -> tuple[RoundPlanner, CombinedPlan]:
+    def plan(self) -> tuple[RoundPlanner, CombinedPlan]:
         """Plan all rounds; refuse to undo a change that this inventory never had, unless a person reviews that."""
         report = self.change.report
         options = self.change.options
@@ -90,6 +96,17 @@ class Applier:
             record.add_matching(self.session, review.record)
         return planner, review.annotate(plan, is_reviewed=options.is_reviewed)
 
+    def plan_rest(self, result: CombinedResult) -> tuple[RoundPlanner, CombinedPlan]:
+        """Plan what could not be planned before the runs of ``result``; the plan may be empty."""
+        self.session.begin_planning()
+        planner, rest = self.plan()
+        result.skipped = dict(rest.skipped)
+        if rest.empty:
+            self.change.report.warn(*rest.findings)
+        else:
+            self._must_be_able_to_continue(rest, result)
+        return planner, rest
+
     def _must_be_able_to_continue(self, rest: CombinedPlan, result: CombinedResult) -> None:
         """Refuse a second plan that --expect has not covered, or that repeats a run."""
         if self.change.options.expect:
@@ -100,14 +117,12 @@ class Applier:
         if any(plan.steps == rest.rounds[0].steps for plan, _ in result.runs):
             raise PartialError("the last run had no lasting effect", hint="scaler status")
 
-    def _carry_out(self, planner: RoundPlanner, plan: CombinedPlan, result: CombinedResult) -> None:
-        """Check and confirm ``plan``, run its rounds, and commit the inventory."""
+    def check(self, planner: RoundPlanner, plan: CombinedPlan) -> CheckedRounds:
+        """Check the inventory, and each round of ``plan``."""
         change = self.change
         session = self.session
-        result.skipped = dict(plan.skipped)
         # Each combined plan needs its own confirmation.
         change.first_plan = None
-        change.must_allow(session, plan)
         _, committer = change.check_inventory(session, plan)
         clusters = [session.cluster]
         findings = list(plan.warnings)
@@ -116,16 +131,18 @@ class Applier:
             session.planning.record_machine_ids(planned.session.planning.machine_ids)
             clusters.append(cluster_after(clusters[-1], planned.plan))
         plan = plan.model_copy(update={"warnings": tuple(findings)})
-        fingerprint = fingerprint_files(session.cluster, plan)
-        printer = partial(self.show, plan, clusters)
-        proposal = Proposal(
-            plan, run=None, needs_confirmation=not plan.empty, actions=fingerprint, custom_printer=printer
-        )
-        change.confirm_and_run(session, proposal)
-        if change.options.plan_only:
-            return
+        return CheckedRounds(planner, plan, clusters, fingerprint_files(session.cluster, plan), committer)
+
+    @contextmanager
+    def committing(self, checked: CheckedRounds, result: CombinedResult) -> Iterator[None]:
+        """Begin the confirmed rounds, and commit the inventory after the block that runs them."""
+        change = self.change
+        session = self.session
+        plan = checked.plan
+        committer = checked.committer
+        change.begin_rounds(session, plan)
         try:
-            self._run_rounds(planner, plan, fingerprint, result, committer)
+            yield
         finally:
             if committer and (result.runs or plan.empty):
                 change.commit(committer)
@@ -133,14 +150,9 @@ class Applier:
                 if change.report.commit_id and (result.runs or self._is_matching):
                     record.add_matching(session, reviewed=None)
 
-    def _run_rounds(
-        self,
-        planner: RoundPlanner,
-        plan: CombinedPlan,
-        fingerprint: str,
-        result: CombinedResult,
-        committer: Committer | None,
-    ) -> None:
+    def due_rounds(self, checked: CheckedRounds, result: CombinedResult) -> Iterator[PlannedRound]:
+        """Yield each round that has steps, planned for the cluster as it is now; ``add_run`` must follow it."""
+        planner = checked.planner
         for number, confirmed in enumerate(planner.rounds, start=1):
             names = [host.name for host in confirmed.plan.hosts]
             if result.has_failed:
@@ -148,18 +160,21 @@ class Applier:
                 continue
             title = f"round {number} of {len(planner.rounds)}"
             self.change.report.say(f"{title}: {confirmed.plan.change} {shown(host_list(names))}")
-            if fingerprint_files(self.session.cluster, plan) != fingerprint:
+            if fingerprint_files(self.session.cluster, checked.plan) != checked.fingerprint:
                 raise GuardError("a file that new nodes get was changed after the plan", hint=_PLAN_AGAIN)
             current = confirmed if number == 1 else self._plan_again(planner, confirmed, result)
             result.skipped = current.plan.skipped | result.skipped
             if current.plan.empty:
                 self.change.report.warn(*current.plan.findings)
             else:
-                outcome = self.change.run_round(current.session, current.plan, committer)
-                self._retract_finished_restarts(current.plan, outcome)
-                result.runs.append((current.plan, outcome))
-                result.skipped |= still_unhealthy(current.plan, outcome)
+                yield current
             self._update_cluster(current)
+
+    def add_run(self, plan: Plan, outcome: Outcome, result: CombinedResult) -> None:
+        """Add the run of a round to ``result``."""
+        self._retract_finished_restarts(plan, outcome)
+        result.runs.append((plan, outcome))
+        result.skipped |= still_unhealthy(plan, outcome)
 
     def _retract_finished_restarts(self, plan: Plan, outcome: Outcome) -> None:
         """Drop the restarts of API servers that an earlier round has postponed, and that this run has made."""
@@ -216,7 +231,7 @@ def _effects_by_host(planned: PlannedRound) -> dict[str, Mapping[str, object]]:
     }
 
 
-def _left_out(result: CombinedResult) -> list[Finding]:
+def left_out_of(result: CombinedResult) -> list[Finding]:
     """Return the hosts that were left out, with the way out of each unfinished run that holds one."""
     reasons = dict(result.skipped)
     for plan, run in result.runs:

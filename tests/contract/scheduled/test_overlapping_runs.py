@@ -155,7 +155,7 @@ def test_the_renewals_of_a_waiting_run_outdate_no_plan(cloud: CloudCluster) -> N
     slow = waiting_job(cloud)
     with (
         patch("scaler.cli.run_change.confirm", lambda *_, **__: cloud.clock.sleep(130)),
-        patch("scaler.app.change._ATTEMPTS", 1),
+        patch("scaler.app.locking._ATTEMPTS", 1),
     ):
         cloud.scale("--to", "4")
     slow.result()

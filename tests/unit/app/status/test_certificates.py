@@ -85,7 +85,9 @@ def test_only_a_request_with_the_name_and_address_of_the_inventory_is_approved(
     kube.of("Node")["w2"]["status"]["addresses"][0]["address"] = "10.0.0.1"
     for name, address in {"w1": addresses["w1"], "w2": "10.0.0.1", "foreign": "10.0.0.99", "gone": "10.0.0.98"}.items():
         kube.submit(f"of-{name}", **serving_spec(name, address))
-    found = serving.approve(plane.session(), plan_only=plan_only)
+    found = serving.find(plane.session())
+    if not plan_only:
+        serving.approve(plane.session(), found)
     assert (found.matching, {each.subject for each in found.refused}) == ({"w1": "of-w1"}, {"w2", "foreign"})
     signed = [name for name, csr in kube.of("CertificateSigningRequest").items() if csr["status"].get("certificate")]
     assert signed == ([] if plan_only else ["of-w1"])
