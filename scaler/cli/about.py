@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import shlex
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from collections.abc import Mapping
 
 import typer
+lazy from typer.completion import get_completion_script
 
 from scaler import __version__
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+lazy from scaler import commit
 
 
 class Shell(StrEnum):
@@ -55,8 +55,6 @@ def show_help(
 
 def version() -> None:
     """Print the version of scaler, and its git commit."""
-    from scaler import commit
-
     found = commit.find()
     typer.echo(f"scaler {__version__}" + (f" (commit {found})" if found else ""))
 
@@ -66,8 +64,6 @@ def completion(shell: Annotated[Shell, typer.Argument(metavar="SHELL", help="bas
 
     It completes commands, options, and the names of clusters, hosts, pools, jobs and runs.
     """
-    from typer.completion import get_completion_script  # type: ignore[attr-defined]
-
     script = get_completion_script(prog_name="scaler", complete_var="_SCALER_COMPLETE", shell=shell)
     typer.echo(script + (_AUTOLOADED if shell is Shell.zsh else ""))
 

@@ -6,21 +6,26 @@ import shlex
 import sys
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
+lazy from pydantic import SecretStr
 
 from scaler.cli import host_keys, names
 from scaler.cli.options import ClusterFlags, Format, JumpHosts, JumpKey, SshConfig
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError, PreflightError
-
-if TYPE_CHECKING:
-    from pydantic import SecretStr
-
-    from scaler.adopt.hosts import Accept, Login
-    from scaler.adopt.service import Adopted, Choices
-    from scaler.cli.output.report import Report
+lazy from scaler.adopt import files, kubeconfigs, service, team
+lazy from scaler.adopt import refresh as refreshing
+lazy from scaler.adopt.hosts import Accept, Login
+lazy from scaler.adopt.service import Adopted, Choices
+lazy from scaler.app import kubeconfig as app_kubeconfig
+lazy from scaler.app import session as sessions
+lazy from scaler.app import trust as trusting
+lazy from scaler.cli.output import adopt_view
+lazy from scaler.cli.output.report import Report
+lazy from scaler.gateways.inventory.connections import way_fields
+lazy from scaler.gateways.local.ssh_arguments import way_of_options
 
 _TRUST = """Examples:
 
@@ -80,23 +85,20 @@ def trust(
     by fingerprint, or from another known_hosts.
     """
     with reporting("trust", flags.output) as report:
-        from scaler.app import trust as use_case
-        from scaler.app.session import read_cluster
-
         if fingerprint and (known_hosts or not host):
             raise InputError("--fingerprint needs HOST, and goes without --known-hosts")
-        known = read_cluster(flags.cluster)
-        chosen = use_case.targets(known, host, port, ssh_config)
+        known = sessions.read_cluster(flags.cluster)
+        chosen = trusting.targets(known, host, port, ssh_config)
         if known_hosts:
             if not host:
-                chosen += use_case.jump_hosts_in(known_hosts.expanduser(), chosen)
-            keys = use_case.import_keys(known, chosen, known_hosts.expanduser())
+                chosen += trusting.jump_hosts_in(known_hosts.expanduser(), chosen)
+            keys = trusting.import_keys(known, chosen, known_hosts.expanduser())
         elif fingerprint:
-            keys = use_case.trust(known, chosen, fingerprint)
-        elif (prompt := host_keys.prompt_for(report)) and (new := use_case.without_key(known, chosen)):
-            keys = use_case.offer(known, new, prompt)
+            keys = trusting.trust(known, chosen, fingerprint)
+        elif (prompt := host_keys.prompt_for(report)) and (new := trusting.without_key(known, chosen)):
+            keys = trusting.offer(known, new, prompt)
         else:
-            keys = use_case.show(known, chosen)
+            keys = trusting.show(known, chosen)
         listed = [
             {"host": name, "fingerprint": each, "trusted": keys.trusted}
             for name, shown in keys.fingerprints.items()
@@ -133,13 +135,10 @@ def kubeconfig(
     Exit code 0: printed or written. 3: there is no kubeconfig, or the file exists with other content.
     """
     with reporting("kubeconfig", flags.output) as report:
-        from scaler.app import kubeconfig as use_case
-        from scaler.app.session import read_any
-
-        found, warnings = use_case.export(read_any(flags.cluster))
+        found, warnings = app_kubeconfig.export(sessions.read_any(flags.cluster))
         report.warn(*warnings)
         path = None if file is None or file == Path("-") else file.expanduser().absolute()
-        changed = path is not None and use_case.write(found, path)
+        changed = path is not None and app_kubeconfig.write(found, path)
         data: dict[str, object] = {
             "context": found.name,
             "server": found.cluster.get("server"),
@@ -148,7 +147,7 @@ def kubeconfig(
             "kubeconfig": None if path else found.document(),
             "warnings": [],
         }
-        text = use_case.as_text(found)
+        text = app_kubeconfig.as_text(found)
         if path:
             text = f"{path}: {'written' if changed else 'up to date'}\n"
             text += f"next:  export KUBECONFIG={shlex.quote(str(path))}\n"
@@ -266,13 +265,6 @@ def adopt(
     4: differences, or the cluster cannot be adopted.
     """
     with reporting("adopt", output) as report:
-        from scaler.adopt import kubeconfigs, service
-        from scaler.adopt import refresh as refreshing
-        from scaler.adopt.hosts import Login
-        from scaler.cli.output import adopt_view
-        from scaler.gateways.inventory.connections import way_fields
-        from scaler.gateways.local.ssh_arguments import way_of_options
-
         if address and refresh:
             raise InputError("use either ADDRESS or --refresh", hint="ADDRESS is a master of a new cluster")
         choices = service.Choices(
@@ -319,8 +311,6 @@ def _adopt(
     address: str, name: str, directory: Path | None, login: Login, accept: Accept, report: Report, choices: Choices
 ) -> Adopted:
     """Adopt the cluster from the team's inventory if there is one, and else into a new inventory."""
-    from scaler.adopt import files, service, team
-
     options = {each.name: each.value for each in files.login_variables(login)}
     if login.user == "root":
         # Without --user, ansible.cfg decides.
@@ -341,8 +331,6 @@ def _adopt(
 
 def _password(kind: str, option: str) -> SecretStr:
     """Prompt for a password; without a terminal, read one line of standard input."""
-    from pydantic import SecretStr
-
     if sys.stdin.isatty():
         return SecretStr(typer.prompt(f"{kind} password", hide_input=True, err=True))
     if line := sys.stdin.readline().rstrip("\r\n"):

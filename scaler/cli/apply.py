@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from scaler.cli.options import AllowEven, BasicDrainFlags, ChangeFlags
 from scaler.cli.run_change import ChangeCommand, changing
 from scaler.errors import InputError, ScalerError
-
-if TYPE_CHECKING:
-    from scaler.app.session import Session
-    from scaler.maintenance.apply.planning import ApplyOptions, RoundPlanner
-    from scaler.maintenance.apply.rounds import Applier, CombinedResult
-    from scaler.plan.plan import CombinedPlan
+lazy from scaler.app.session import Session
+lazy from scaler.cli.output import apply_view
+lazy from scaler.jobs import limits
+lazy from scaler.maintenance.apply.check import compare
+lazy from scaler.maintenance.apply.inventory import must_have_cluster
+lazy from scaler.maintenance.apply.planning import ApplyOptions, RoundPlanner
+lazy from scaler.maintenance.apply.rounds import Applier, CombinedResult, left_out_of
+lazy from scaler.plan.plan import CombinedPlan
 
 _EXAMPLES = """Examples:
 
@@ -58,9 +60,6 @@ def apply(
     32: --check found a difference.
     """
     with changing("apply", replace(flags, plan=flags.plan or check)) as command:
-        from scaler.maintenance.apply.inventory import must_have_cluster
-        from scaler.maintenance.apply.planning import ApplyOptions
-
         if check and (flags.expect or flags.commit):
             raise InputError(
                 "--check runs no plan, so it goes with neither --expect nor --commit", hint="scaler apply --check"
@@ -79,18 +78,12 @@ def apply(
 
 
 def _check(command: ChangeCommand, session: Session) -> None:
-    from scaler.cli.output import apply_view
-    from scaler.maintenance.apply.check import compare
-
     result = compare(session, command.report)
     apply_view.report_differences(command.report, session.name, result.reasons, result.unread, result.next_step)
 
 
 def _apply(command: ChangeCommand, session: Session, options: ApplyOptions) -> None:
     """Plan, confirm and run all rounds, and print the result; an error after a run becomes part of that."""
-    from scaler.cli.output import apply_view
-    from scaler.maintenance.apply.rounds import Applier, CombinedResult, left_out_of
-
     applier = Applier(command.change, session, options)
     planner, plan = applier.plan()
     result = CombinedResult(plan, skipped=dict(plan.skipped))
@@ -114,9 +107,6 @@ def _carry_out(
     command: ChangeCommand, applier: Applier, planner: RoundPlanner, plan: CombinedPlan, result: CombinedResult
 ) -> None:
     """Check and confirm ``plan``, run its rounds, and commit the inventory."""
-    from scaler.cli.output import apply_view
-    from scaler.jobs import limits
-
     change = command.change
     session = applier.session
     limits.must_allow(session, plan)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from datetime import UTC, datetime
 
 import typer
 
@@ -12,10 +13,12 @@ from scaler.cli.flag_groups import Without
 from scaler.cli.options import AllowUntested, BasicDrainFlags, ClusterFlags, DrainFlags, Format, PlanOnly, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
-
-if TYPE_CHECKING:
-    from scaler.autoscaler.server import ServerOptions
-
+lazy from scaler.app import session as sessions
+lazy from scaler.autoscaler import certificates as autoscaler_certificates
+lazy from scaler.autoscaler import install as autoscaler_install
+lazy from scaler.autoscaler import server
+lazy from scaler.autoscaler.server import ServerOptions
+lazy from scaler.extras import install_command
 
 # The Cluster Autoscaler has drained a node before it is removed, so no pod is left that has to fit elsewhere.
 _DrainFlags = Annotated[BasicDrainFlags, Without("allow_pending", "no_outage", "surge_for_budgets", "ignore_budgets")]
@@ -63,12 +66,9 @@ def serve(
     of the cluster runs on this machine.
     """
     with reporting("autoscaler serve", flags.output) as report:
-        from scaler.app.session import read_cluster
-        from scaler.autoscaler import server as use_case
-
         how = _server_options(server_flags, drain_flags, allow_untested=allow_untested)
-        known = read_cluster(flags.cluster)
-        use_case.serve(flags.cluster, known, how, report.say)
+        known = sessions.read_cluster(flags.cluster)
+        server.serve(flags.cluster, known, how, report.say)
         report.result({"cluster": known.name}, lambda: None)
 
 
@@ -98,21 +98,18 @@ def install(
     Exit code 0: it is written. 3: an option, a certificate or the inventory is wrong.
     """
     with reporting("autoscaler install", flags.output) as report:
-        from scaler.app.session import read_cluster
-        from scaler.autoscaler import install as use_case
-
         how = _server_options(server_flags, drain_flags, allow_untested=allow_untested)
-        unit = use_case.unit(read_cluster(flags.cluster), how, user=user, directory=directory)
+        unit = autoscaler_install.unit(sessions.read_cluster(flags.cluster), how, user=user, directory=directory)
         if not plan:
-            use_case.install(unit, now=now)
+            autoscaler_install.install(unit, now=now)
         data = {
             "unit": str(unit.path),
             "text": unit.text,
-            "cloud_config": use_case.cloud_config(how),
-            "flags": list(use_case.FLAGS),
+            "cloud_config": autoscaler_install.cloud_config(how),
+            "flags": list(autoscaler_install.FLAGS),
             "changed": not plan,
         }
-        steps = use_case.next_steps(unit, how, written=not plan, started=now and not plan)
+        steps = autoscaler_install.next_steps(unit, how, written=not plan, started=now and not plan)
         report.result(data, lambda: typer.echo("\n".join(steps)))
 
 
@@ -129,33 +126,25 @@ def certificates(
     Exit code 0: they are written. 3: the directory, or the CA in it, is wrong.
     """
     with reporting("autoscaler certificates", output) as report:
-        from datetime import UTC, datetime
-
-        from scaler.autoscaler import certificates as use_case
-
-        files = [str(path) for path in use_case.create_certificates(out, host, datetime.now(UTC))]
+        files = [str(path) for path in autoscaler_certificates.create_certificates(out, host, datetime.now(UTC))]
         report.result({"files": files}, lambda: typer.echo("\n".join(files)))
 
 
 def _server_options(flags: _ServerFlags, drain_flags: DrainFlags, *, allow_untested: bool) -> ServerOptions:
     """Return the settings of the server, from the options that serve and install share."""
     _require_grpc()
-    from scaler.autoscaler import server as use_case
-
     drain = drain_flags.to_drain()
-    listen = use_case.parse_endpoint(flags.listen, "--listen")
-    metrics = use_case.parse_endpoint(flags.metrics_listen, "--metrics-listen") if flags.metrics_listen else None
+    listen = server.parse_endpoint(flags.listen, "--listen")
+    metrics = server.parse_endpoint(flags.metrics_listen, "--metrics-listen") if flags.metrics_listen else None
     files = {"--cert": flags.cert, "--key": flags.key, "--client-ca": flags.client_ca}
-    certificates = use_case.certificates(files, listen, insecure_loopback=flags.insecure_loopback)
-    return use_case.ServerOptions(listen, certificates, metrics, drain, allow_untested)
+    certificates = server.certificates(files, listen, insecure_loopback=flags.insecure_loopback)
+    return server.ServerOptions(listen, certificates, metrics, drain, allow_untested)
 
 
 def _require_grpc() -> None:
     try:
-        import grpc  # noqa: F401
+        import grpc  # noqa: F401, PLC0415 - only whether it is installed
     except ImportError as e:
-        from scaler.extras import install_command
-
         raise InputError(
             f"the autoscaler needs a package that is not installed: {e}",
             hint=install_command("autoscaler"),

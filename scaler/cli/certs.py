@@ -5,7 +5,8 @@ from __future__ import annotations
 import shlex
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from datetime import timedelta
 
 import typer
 
@@ -15,9 +16,13 @@ from scaler.cli.options import BasicChangeFlags, ClusterFlags, command_group
 from scaler.cli.output.report import reporting
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
-
-if TYPE_CHECKING:
-    pass
+lazy from scaler.app import session as sessions
+lazy from scaler.app.certs import listing, serving
+lazy from scaler.app.change import Proposal
+lazy from scaler.cli.output import certs_view, requests_view
+lazy from scaler.maintenance.certs import planning
+lazy from scaler.model.durations import of_option
+lazy from scaler.plan.plan import AnyPlan
 
 Hosts = Annotated[
     list[str] | None,
@@ -62,11 +67,7 @@ def list_certificates(
     Exit code 0: none has expired. 4: one has. 2: a host was not read.
     """
     with reporting("certs list", flags.output, verbose=verbose) as report:
-        from scaler.app.certs import listing
-        from scaler.app.session import opened, read_cluster
-        from scaler.cli.output import certs_view
-
-        with opened(read_cluster(flags.cluster)) as session:
+        with sessions.opened(sessions.read_cluster(flags.cluster)) as session:
             found = listing.collect(session, hosts or (), report.say)
         report.warn(*listing.unread_hosts(found))
         report.result(certs_view.data(found), partial(certs_view.show, found, verbose=verbose), listing.error(found))
@@ -101,11 +102,6 @@ def renew(
     was not read.
     """
     with changing("certs renew", flags) as command:
-        from datetime import timedelta
-
-        from scaler.maintenance.certs import planning
-        from scaler.model.durations import of_option
-
         seconds = of_option("--within", within)
         if within.isdigit():
             raise InputError(f"--within {within}: has no unit", hint=f"for days, write {within}d")
@@ -135,13 +131,7 @@ def approve_requests(
     approved only if it comes from a node of the inventory, and has exactly that node's name and address.
     """
     with changing("certs approve", replace(flags, verbose=verbose)) as command:
-        from scaler.app.certs import serving
-        from scaler.app.change import Proposal
-        from scaler.app.session import opened_with_failover, read_cluster
-        from scaler.cli.output import requests_view
-        from scaler.plan.plan import AnyPlan
-
-        with opened_with_failover(read_cluster(flags.cluster)) as session:
+        with sessions.opened_with_failover(sessions.read_cluster(flags.cluster)) as session:
             command.report.say("reading the certificate requests")
             found = serving.find(session)
             # The nodes count, not the names of their requests: a waiting kubelet sends new requests.

@@ -11,6 +11,12 @@ from scaler.cli import names
 from scaler.cli.options import ClusterFlags, Format, duration_parser
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
+lazy from scaler.app import any_session
+lazy from scaler.app import session as sessions
+lazy from scaler.app import verify as verification
+lazy from scaler.cli.output import lint_view, verify_view
+lazy from scaler.gateways.timeouts import Exact
+lazy from scaler.lint import service
 
 _VERIFY = """Examples:
 
@@ -76,22 +82,15 @@ def verify(
     Exit code 0: all checks passed or do not apply. 2: a required check did not run. 4: a check failed.
     """
     with reporting("verify", flags.output) as report:
-        from scaler.app import verify as use_case
-        from scaler.app.any_session import any_opened
-        from scaler.app.session import read_any
-        from scaler.cli.output import verify_view
-
-        wanted = use_case.Wanted(
+        wanted = verification.Wanted(
             nodes, _words(checks), _words(skip), peers, outside, with_load_balancer=with_load_balancer
         )
         if timeout:
-            from scaler.gateways.timeouts import Exact
-
             wanted = wanted._replace(seconds=Exact(timeout))
-        with any_opened(read_any(flags.cluster)) as session:
-            done = use_case.verify(session, wanted, report.say)
+        with any_session.any_opened(sessions.read_any(flags.cluster)) as session:
+            done = verification.verify(session, wanted, report.say)
             report.warn(*done.findings)
-            report.result(verify_view.data(done), lambda: verify_view.show(done), use_case.error(done))
+            report.result(verify_view.data(done), lambda: verify_view.show(done), verification.error(done))
 
 
 def _words(text: str) -> list[str]:
@@ -131,10 +130,6 @@ def lint(
     Exit code 0: no errors. 4: a setting prevents a component from starting, or has no effect. 2: a host was not read.
     """
     with reporting("lint", output) as report:
-        from scaler.app.session import opened, read_cluster
-        from scaler.cli.output import lint_view
-        from scaler.lint import service
-
         service.must_know_target(target)
         if file is not None:
             if hosts:
@@ -143,10 +138,10 @@ def lint(
         else:
             if component or not cluster:
                 raise InputError("use --cluster, or --file", hint="--component goes with --file" if component else "")
-            known = read_cluster(cluster)
+            known = sessions.read_cluster(cluster)
             report.warn(*service.own_findings(known))
             chosen = service.choose(known, hosts or [])
-            with opened(known) as session:
+            with sessions.opened(known) as session:
                 session.require_known_hosts()
                 lint_report = service.inspect(
                     known, session.ssh, chosen, target=target, progress=report.say, kube=lambda: session.kube

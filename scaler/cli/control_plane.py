@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from collections.abc import Sequence
 
 import typer
 
@@ -24,13 +25,19 @@ from scaler.cli.options import (
 from scaler.cli.output.report import reporting
 from scaler.cli.run_change import ChangeCommand, changing
 from scaler.cli.server_flags import ServerFlags
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from scaler.engine.run import Outcome
-    from scaler.model.inventory import Cluster
-
+lazy from scaler.app import init as first_master
+lazy from scaler.app import inventories, locking
+lazy from scaler.app import session as sessions
+lazy from scaler.app import snapshot as snapshots
+lazy from scaler.app.change import Proposal
+lazy from scaler.app.control_plane import add, remove, replace
+lazy from scaler.app.init import later_hosts
+lazy from scaler.app.new_hosts import choose, format_names
+lazy from scaler.cli.output import outcome
+lazy from scaler.cli.output.console import out, paragraph
+lazy from scaler.cloud.servers.planning import add_masters
+lazy from scaler.engine.run import Outcome
+lazy from scaler.model.inventory import Cluster
 
 _ADD_MASTER = """Examples:
 
@@ -90,17 +97,13 @@ def add_master(
 
     Exit code 0: all hosts are masters. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
-    from scaler.app.inventories import read_managed
-
     with changing("add-master", flags) as command:
         # A "managed" cluster is run by a cloud provider; for any other cluster, the result is None.
-        cloud_cluster = read_managed(flags.cluster)
+        cloud_cluster = inventories.read_managed(flags.cluster)
         if cloud_cluster is None:
             server_flags.must_be_unset()
             _add_master_hosts(command, hosts, host_flags, drain_flags, allow_even=allow_even)
         else:
-            from scaler.cloud.servers.planning import add_masters
-
             options = server_flags.to_options(hosts)
             lock_reason = f"add-master {' '.join(hosts)}"
             for attempt in command.attempts():
@@ -113,9 +116,6 @@ def _add_master_hosts(
     command: ChangeCommand, hosts: Sequence[str], host_flags: NewHostFlags, drain_flags: DrainFlags, *, allow_even: bool
 ) -> None:
     """Add masters to a self-managed cluster; ``hosts`` are names in the inventory, or have addresses."""
-    from scaler.app.control_plane.add import plan_masters
-    from scaler.app.new_hosts import choose, format_names
-
     drain = drain_flags.to_drain()
     given = host_flags.parse_hosts(hosts)
     for attempt in command.attempts():
@@ -123,7 +123,7 @@ def _add_master_hosts(
         chosen = choose(cluster, given, to_be="master")
         command.offer_host_keys(cluster, chosen)
         with attempt, command.locked(f"add-master {format_names(given)}", cluster) as session:
-            plan = plan_masters(session, chosen, allow_even=allow_even, progress=command.report.say, drain=drain)
+            plan = add.plan_masters(session, chosen, allow_even=allow_even, progress=command.report.say, drain=drain)
             command.carry_out(session, plan)
 
 
@@ -142,13 +142,11 @@ def remove_master(
 
     Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
     """
-    from scaler.app.control_plane import remove as use_case
-
     with changing("remove-master", flags) as command:
         drain = drain_flags.to_drain()
         for attempt in command.attempts():
             with attempt, command.locked(f"remove-master {' '.join(nodes)}") as session:
-                plan = use_case.plan_masters(
+                plan = remove.plan_masters(
                     session, nodes, drain=drain, allow_even=allow_even, dead=dead, progress=command.report.say
                 )
                 command.carry_out(session, plan)
@@ -175,16 +173,13 @@ def replace_master(
 
     Exit code 0: done. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
-    from scaler.app.control_plane import replace as use_case
-    from scaler.app.new_hosts import choose
-
     with changing("replace-master", flags) as command:
         drain = drain_flags.to_drain()
         for attempt in command.attempts():
             with attempt, command.locked(f"replace-master {old} {new}") as session:
                 given = host_flags.parse_hosts([new])
                 chosen = choose(session.cluster, given, to_be="master")
-                plan = use_case.prepare(session, old, chosen[0], drain=drain, dead=dead, progress=command.report.say)
+                plan = replace.prepare(session, old, chosen[0], drain=drain, dead=dead, progress=command.report.say)
                 command.carry_out(session, plan)
 
 
@@ -203,9 +198,6 @@ def add_etcd(
 
     Exit code 0: all hosts are members. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
-    from scaler.app.control_plane import add as use_case
-    from scaler.app.new_hosts import choose, format_names
-
     with changing("add-etcd", flags) as command:
         given = host_flags.parse_hosts(hosts)
         for attempt in command.attempts():
@@ -213,7 +205,7 @@ def add_etcd(
             chosen = choose(cluster, given, to_be="etcd member")
             command.offer_host_keys(cluster, chosen)
             with attempt, command.locked(f"add-etcd {format_names(given)}", cluster) as session:
-                plan = use_case.plan_members(session, chosen, allow_even=allow_even, progress=command.report.say)
+                plan = add.plan_members(session, chosen, allow_even=allow_even, progress=command.report.say)
                 command.carry_out(session, plan)
 
 
@@ -227,12 +219,10 @@ def remove_etcd(
 
     Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
     """
-    from scaler.app.control_plane import remove as use_case
-
     with changing("remove-etcd", flags) as command:
         for attempt in command.attempts():
             with attempt, command.locked(f"remove-etcd {' '.join(nodes)}") as session:
-                plan = use_case.plan_members(
+                plan = remove.plan_members(
                     session, nodes, allow_even=allow_even, dead=dead, progress=command.report.say
                 )
                 command.carry_out(session, plan)
@@ -255,13 +245,10 @@ def snapshot(
     Exit code 0: saved. 7: no member answers. 8: the copy does not match the original.
     """
     with reporting("snapshot", flags.output) as report:
-        from scaler.app import snapshot as use_case
-        from scaler.app.session import opened, read_cluster
-
-        known = read_cluster(flags.cluster)
-        with opened(known) as session:
+        known = sessions.read_cluster(flags.cluster)
+        with sessions.opened(known) as session:
             session.require_known_hosts()
-            saved = use_case.take(session, directory, keep=keep, progress=report.say)
+            saved = snapshots.take(session, directory, keep=keep, progress=report.say)
         report.warn(*saved.findings)
         data = {
             "snapshot": str(saved.path),
@@ -284,23 +271,17 @@ def init(flags: Annotated[ChangeFlags, Without("allow_untested", "commit")]) -> 
     Afterwards, scaler apply adds the other masters, members and workers that the inventory lists.
     """
     with changing("init", flags) as command:
-        from scaler.app import init as use_case
-        from scaler.app import locking
-        from scaler.app.change import Proposal
-        from scaler.app.session import read_cluster
-        from scaler.cli.output import outcome
-
-        known = read_cluster(flags.cluster)
+        known = sessions.read_cluster(flags.cluster)
         run = None
         with locking.new_cluster(command.change, known, "init") as session:
             command.change.warn_of_unfinished(known.name)
-            wanted = use_case.prepare(session, progress=command.report.say)
+            wanted = first_master.prepare(session, progress=command.report.say)
             proposal = command.change.propose(session, Proposal(wanted))
             command.show(session, proposal)
             if command.confirm(session, proposal):
                 if not flags.yes:
                     # The cluster has no Lease yet, so nothing has kept others off its hosts during the prompt.
-                    use_case.must_be_new(session, wanted, progress=command.report.say)
+                    first_master.must_be_new(session, wanted, progress=command.report.say)
                 run = command.change.run(session, proposal, command.progress_printer())
         error = outcome.error(run, {})
         steps = _next_steps(known) if run and not error else []
@@ -313,8 +294,6 @@ def init(flags: Annotated[ChangeFlags, Without("allow_untested", "commit")]) -> 
 
 
 def _next_steps(known: Cluster) -> list[str]:
-    from scaler.app.init import later_hosts
-
     if later_hosts(known):
         return ["scaler status", "scaler apply"]
     workers = " ".join(host.name for host in known.workers) or "HOST"
@@ -322,9 +301,6 @@ def _next_steps(known: Cluster) -> list[str]:
 
 
 def _show_init(run: Outcome | None, kubeconfig: Path, steps: list[str]) -> None:
-    from scaler.cli.output import outcome
-    from scaler.cli.output.console import out, paragraph
-
     outcome.show(run)
     if steps:
         typer.echo(f"kubeconfig: {kubeconfig}")

@@ -6,6 +6,7 @@ import typer
 
 from scaler.cli.options import BasicChangeFlags
 from scaler.cli.run_change import changing
+lazy from scaler.maintenance.defrag import planning
 
 _EXAMPLES = """Examples:
 
@@ -24,11 +25,9 @@ def defrag(flags: BasicChangeFlags) -> None:
     a disk is too small. 5: etcd's quorum would be lost. 9: a step failed, or etcd is still full.
     """
     with changing("defrag", flags) as command:
-        from scaler.maintenance.defrag.planning import prepare
-
         for attempt in command.attempts():
             with attempt, command.locked("defrag") as session:
-                plan = prepare(session, progress=command.report.say)
+                plan = planning.prepare(session, progress=command.report.say)
                 command.carry_out(session, plan)
 
 

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from scaler.cli import names
 from scaler.cli.options import InventoryChangeFlags
 from scaler.cli.run_change import changing
-
-if TYPE_CHECKING:
-    from scaler.engine.run import Outcome
-    from scaler.model.inventory import Cluster
-    from scaler.plan.plan import Plan
+lazy from scaler.cli.output import outcome
+lazy from scaler.engine.run import Outcome
+lazy from scaler.maintenance.endpoint import planning, target
+lazy from scaler.model.inventory import Cluster
+lazy from scaler.plan.plan import Plan
 
 _EXAMPLES = """Examples:
 
@@ -58,9 +58,6 @@ def set_endpoint(
     Exit code 0: all hosts use the new endpoint. 2: a host or an object was left out; the same command moves it later.
     """
     with changing("set-endpoint", replace(flags, prepare=prepare)) as command:
-        from scaler.cli.output import outcome
-        from scaler.maintenance.endpoint import planning, target
-
         options = target.parse(vip, loadbalancers or (), address)
         for attempt in command.attempts():
             with attempt, command.locked("set-endpoint") as session:
@@ -73,8 +70,6 @@ def set_endpoint(
 
 
 def _show(cluster: Cluster, plan: Plan, run: Outcome | None, *, verbose: bool) -> None:
-    from scaler.cli.output import outcome
-
     outcome.show(run, verbose=verbose)
     if plan.empty and not plan.findings:
         typer.echo(f"{cluster.settings.api_endpoint} is the endpoint already: nothing to do")

@@ -5,7 +5,8 @@ from __future__ import annotations
 import sys
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from collections.abc import Mapping
 
 import typer
 
@@ -25,13 +26,23 @@ from scaler.cli.run_change import confirm
 from scaler.errors import InputError, all_mistakes
 from scaler.model.findings import Finding, FindingKind, of_kind
 from scaler.model.summaries import shown
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from scaler.cli.output.report import Report
-    from scaler.model.clouds import CloudCluster
-    from scaler.model.inventory import Cluster as SelfManaged
+lazy from scaler.app import inventories
+lazy from scaler.app import session as sessions
+lazy from scaler.app.inventory import check as inventory_check
+lazy from scaler.app.inventory import digests as inventory_digests
+lazy from scaler.app.inventory import existing, managed
+lazy from scaler.app.inventory import new as inventory_new
+lazy from scaler.app.inventory import show as inventory_show
+lazy from scaler.cli.output import hints, inventory_view
+lazy from scaler.cli.output.report import Report
+lazy from scaler.gateways import clock as clocks
+lazy from scaler.gateways.local import releases, safe_yaml
+lazy from scaler.jobs import check as jobs
+lazy from scaler.jobs import config_file, readiness
+lazy from scaler.model.clouds import CloudCluster
+lazy from scaler.model.component_versions import DISTRIBUTION, VARIABLES, choose
+lazy from scaler.model.inventory import Cluster as SelfManaged
+lazy from scaler.model.versions import facts, newest_row
 
 commands = command_group("inventory", "Create, show and check the inventory of a cluster.")
 
@@ -100,12 +111,9 @@ def new(
     Without options, the hosts are prompted for. No host is contacted.
     """
     with reporting("inventory new", output) as report:
-        from scaler.app.inventory import existing
-        from scaler.app.inventory import new as use_case
-
-        directory = use_case.place(name)
+        directory = inventory_new.place(name)
         own = _variables(variables) | ({"vip": vip} if vip else {})
-        way = use_case.way_variables(own, ssh_config, jump, jump_key)
+        way = inventory_new.way_variables(own, ssh_config, jump, jump_key)
         own |= way
         of_cloud = {"kind": kind.lower(), "region": region, "cluster_id": cluster_id, "project": project}
         of_cloud |= {"subscription": subscription, "resource_group": resource_group}
@@ -114,14 +122,14 @@ def new(
             has_hosts = any((masters, workers, standby, loadbalancers, etcd, vip, node_ip, from_kubeconfig, way))
             _new_managed(report, name, directory, own, has_hosts=has_hosts)
             return
-        node_ips = use_case.node_ips(node_ip)
+        node_ips = inventory_new.node_ips(node_ip)
         asks = sys.stdin.isatty() and output is Output.text
         if not masters and from_kubeconfig is None and asks:
             masters, loadbalancers, workers = map(_prompt, ("masters", "loadbalancers", "workers"))
-            several = len(use_case.hosts({"masters": masters}).get("masters", ())) > 1
+            several = len(inventory_new.hosts({"masters": masters}).get("masters", ())) > 1
             if several and not any(loadbalancers) and not own.keys() & {"vip", "api_endpoint"}:
                 own |= _prompt_for_endpoint()
-        given = use_case.hosts(
+        given = inventory_new.hosts(
             {
                 "masters": masters,
                 "etcd": etcd,
@@ -131,18 +139,18 @@ def new(
             }
         )
         if from_kubeconfig is None:
-            draft = use_case.of_new_cluster(given, node_ips, own)
+            draft = inventory_new.of_new_cluster(given, node_ips, own)
         else:
             report.say(f"querying the cluster of {from_kubeconfig}")
-            draft = use_case.of_existing_cluster(given, node_ips, existing.read(from_kubeconfig.expanduser()), own)
+            draft = inventory_new.of_existing_cluster(given, node_ips, existing.read(from_kubeconfig.expanduser()), own)
         versions = _versions(draft.variables, dns=from_kubeconfig is None)
         chosen = sorted(versions.keys() - draft.variables.keys())
         draft = draft.with_variables(versions)
         if asks:
             answers = {each: typer.prompt(f"{each} (not reported by the API)") for each in draft.missing}
             draft = draft.with_variables(answers)
-        report.warn(*use_case.warnings(use_case.write(directory, draft), draft, given))
-        steps = [f"scaler {step}" for step in use_case.next_steps(draft, given, name)]
+        report.warn(*inventory_new.warnings(inventory_new.write(directory, draft), draft, given))
+        steps = [f"scaler {step}" for step in inventory_new.next_steps(draft, given, name)]
         data = {
             "directory": str(directory),
             "groups": draft.groups,
@@ -169,8 +177,6 @@ def new(
 def _new_managed(
     report: Report, name: str, directory: Path, variables: Mapping[str, object], *, has_hosts: bool
 ) -> None:
-    from scaler.app.inventory import managed
-
     if "kind" not in variables:
         raise InputError("these options are for a managed cluster", hint="add --kind with ack, aks, eks, gke or tke")
     if has_hosts:
@@ -205,8 +211,6 @@ def _prompt_for_endpoint() -> dict[str, object]:
 
 def _variables(words: list[str]) -> dict[str, object]:
     """Return the variables of --set: lists, maps, integers and booleans as in YAML, everything else as text."""
-    from scaler.gateways.local import safe_yaml
-
     found = dict[str, object]()
     for name, text in assignments(words).items():
         try:
@@ -224,9 +228,6 @@ def _variables(words: list[str]) -> dict[str, object]:
 
 def _versions(known: Mapping[str, object], *, dns: bool) -> dict[str, object]:
     """Return the versions of all components: the ``known`` ones, and others that match them; with ``dns``, CoreDNS."""
-    from scaler.model.component_versions import DISTRIBUTION, VARIABLES, choose
-    from scaler.model.versions import facts, newest_row
-
     given = {name: str(known[variable]) for name, variable in VARIABLES.items() if variable in known}
     source = known.get("runtime_source", "store")
     found = choose({"containerd": DISTRIBUTION, **given} if source == DISTRIBUTION else given)
@@ -245,18 +246,13 @@ def show(flags: ClusterFlags) -> None:
     Inventories of other tools, like kubespray, are shown as they are.
     """
     with reporting("inventory show", flags.output) as report:
-        from scaler.app.inventories import read_managed
-        from scaler.app.inventory import show as use_case
-        from scaler.app.inventory.check import inspect
-        from scaler.cli.output import inventory_view
-
-        if managed := read_managed(flags.cluster):
-            data = use_case.managed_variables(managed)
+        if managed := inventories.read_managed(flags.cluster):
+            data = inventory_show.managed_variables(managed)
             report.result(data, partial(inventory_view.show, data, managed.settings))
             return
-        found = inspect(flags.cluster)
-        report.warn(*use_case.findings(found))
-        data, settings = use_case.data(found), found.cluster.settings if found.cluster else None
+        found = inventory_check.inspect(flags.cluster)
+        report.warn(*inventory_show.findings(found))
+        data, settings = inventory_show.data(found), found.cluster.settings if found.cluster else None
         error = all_mistakes(found.mistakes) if found.mistakes else None
         report.result(data, partial(inventory_view.show, data, settings), error)
 
@@ -286,11 +282,9 @@ def check(
     Exit code 0: no mistakes. 3: mistakes. 4: with --offline, something is missing or a host cannot be read.
     """
     with reporting("inventory check", flags.output) as report:
-        from scaler.app.inventory import check as use_case
-
         if skip_image and not offline:
             raise InputError("--skip-image goes with --offline", hint="add --offline")
-        checked = use_case.check(flags.cluster, _check_jobs, offline=offline, skip_images=skip_image or ())
+        checked = inventory_check.check(flags.cluster, _check_jobs, offline=offline, skip_images=skip_image or ())
         report.warn(*checked.warnings)
         incomplete = checked.offline.error if offline and checked.offline else None
         error = checked.error or incomplete
@@ -322,18 +316,12 @@ def check(
 
 
 def _not_checked(cluster: SelfManaged | CloudCluster) -> list[str]:
-    from scaler.cli.output import hints
-    from scaler.jobs import config_file, readiness
-
     note = hints.add_cluster_option(str(readiness.offline_note(cluster)))
     return [note] if config_file.find(cluster.directory) else []
 
 
 def _check_jobs(cluster: SelfManaged | CloudCluster) -> tuple[list[InputError], list[Finding]]:
-    from scaler.gateways.clock import SystemClock
-    from scaler.jobs import check as jobs
-
-    return jobs.check(cluster, SystemClock().now())
+    return jobs.check(cluster, clocks.SystemClock().now())
 
 
 @commands.command("digests", epilog="Example: scaler inventory digests --cluster prod")
@@ -343,22 +331,18 @@ def digests(*, plan: PlanOnly = False, yes: Yes = False, flags: ClusterFlags) ->
     They come from dl.k8s.io and the projects' releases on GitHub, for the versions in the inventory.
     """
     with reporting("inventory digests", flags.output) as report:
-        from scaler.app.inventory import digests as use_case
-        from scaler.app.session import read_cluster
-        from scaler.gateways.local import releases
-
-        known = read_cluster(flags.cluster)
-        wanted = use_case.find_missing(known)
+        known = sessions.read_cluster(flags.cluster)
+        wanted = inventory_digests.find_missing(known)
         if flags.output is Output.text:
             typer.echo(f"{wanted.manifest}: {wanted.present} digests present, {len(wanted.published)} missing")
             for component, binaries in wanted.components():
                 names = ", ".join(binary.name for binary in binaries)
-                typer.echo(f"  {component}: {names}, from {use_case.source(binaries)}")
-        added = use_case.Added({}, {})
+                typer.echo(f"  {component}: {names}, from {inventory_digests.source(binaries)}")
+        added = inventory_digests.Added({}, {})
         if wanted.published and not plan:
             releases.must_be_online(_OFFLINE)
             confirm(report, yes=yes)
-            added = use_case.add(known.settings, wanted, progress=report.say)
+            added = inventory_digests.add(known.settings, wanted, progress=report.say)
         data = {
             "manifest": str(wanted.manifest),
             "present": wanted.present,

@@ -6,7 +6,8 @@ from contextlib import suppress
 from enum import StrEnum
 from itertools import islice
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from collections.abc import Sequence
 
 import typer
 
@@ -15,16 +16,24 @@ from scaler.cli.options import ClusterFlags, Commit, PlanOnly, Verbose, command_
 from scaler.cli.output.report import reporting
 from scaler.errors import InputError, ScalerError, UnreachableError
 from scaler.model.findings import Finding, FindingKind
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from scaler.app.service_user import ServiceUser
-    from scaler.cli.output.report import Report
-    from scaler.gateways.local.units import SystemdManager
-    from scaler.jobs.cronjob import CronJobOptions
-    from scaler.jobs.readiness.result import JobCheck
-    from scaler.jobs.service import ClusterJobs
+lazy from scaler.app import session as sessions
+lazy from scaler.app.inventories import directory_of
+lazy from scaler.app.service_user import ServiceUser, find_user
+lazy from scaler.cli.output import jobs_view, week_view
+lazy from scaler.cli.output.report import Report
+lazy from scaler.gateways import clock as clocks
+lazy from scaler.gateways.local import units
+lazy from scaler.gateways.local.scaler_process import Commands
+lazy from scaler.gateways.local.units import SystemdManager
+lazy from scaler.jobs import cronjob, due, readiness, service, week
+lazy from scaler.jobs import history as job_history
+lazy from scaler.jobs.cronjob import CronJobOptions
+lazy from scaler.jobs.readiness import result
+lazy from scaler.jobs.readiness.result import JobCheck, error_of, findings_of
+lazy from scaler.jobs.running import preview
+lazy from scaler.jobs.service import ClusterJobs
+lazy from scaler.jobs.timers import calendars, compare, installed, probe
+lazy from scaler.jobs.timers import install as job_install
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the job in jobs.yaml.", autocompletion=names.jobs)]
 OneOrAll = Annotated[
@@ -98,12 +107,7 @@ def list_jobs(*, directory: Directory = None, flags: ClusterFlags) -> None:
     Nothing is contacted.
     """
     with reporting("job list", flags.output) as report:
-        from scaler.cli.output import jobs_view
-        from scaler.gateways.clock import SystemClock
-        from scaler.jobs import service
-        from scaler.jobs.timers import calendars, compare
-
-        known, now = service.read(flags.cluster), SystemClock().now()
+        known, now = service.read(flags.cluster), clocks.SystemClock().now()
         due = calendars.next_times_of(known, known.enabled, now, 1)
         timers = compare.states(known, now, directory)
         rows = [
@@ -121,11 +125,7 @@ def show(*, name: Name, flags: ClusterFlags) -> None:
     Nothing is contacted.
     """
     with reporting("job show", flags.output) as report:
-        from scaler.cli.output import jobs_view
-        from scaler.gateways.clock import SystemClock
-        from scaler.jobs import service
-
-        known, now = service.read(flags.cluster, [name]), SystemClock().now()
+        known, now = service.read(flags.cluster, [name]), clocks.SystemClock().now()
         report.warn(*known.findings)
         data = jobs_view.details(known, known.find(name), now)
         report.result(data, lambda: jobs_view.show(data))
@@ -151,14 +151,7 @@ def run(
     Exit code 0: done. 5: a guard refused. 30: the cluster was not free in time. 31: not now. Others: the action's own.
     """
     with reporting("job run", flags.output, verbose=verbose) as report:
-        from scaler.cli.output import jobs_view
-        from scaler.gateways.clock import SystemClock
-        from scaler.gateways.local.scaler_process import Commands
-        from scaler.jobs import service
-        from scaler.jobs.readiness.result import findings_of
-        from scaler.jobs.running import preview
-
-        clock = SystemClock()
+        clock = clocks.SystemClock()
         if plan:
             known = service.read(flags.cluster, [name])
             named = known.find(name)
@@ -197,13 +190,7 @@ def check(
     Exit code 0: no job is known to fail. 4: one would fail. 7: the cluster does not answer.
     """
     with reporting("job check", flags.output) as report:
-        from scaler.cli.output import jobs_view
-        from scaler.gateways.clock import SystemClock
-        from scaler.jobs import readiness, service
-        from scaler.jobs.readiness import result
-        from scaler.jobs.timers import probe
-
-        known, now = service.read(flags.cluster, chosen or ()), SystemClock().now()
+        known, now = service.read(flags.cluster, chosen or ()), clocks.SystemClock().now()
         report.warn(*known.findings)
         jobs = [known.find(name) for name in chosen] if chosen else known.enabled
         if offline:
@@ -227,12 +214,8 @@ def notify(*, name: OneOrAll = "", flags: ClusterFlags) -> None:
     Exit code 0: all targets accepted it. 1: one did not. 3: there is no target.
     """
     with reporting("job notify", flags.output) as report:
-        from scaler.cli.output import jobs_view
-        from scaler.gateways.clock import SystemClock
-        from scaler.jobs import service
-
         known = service.read(flags.cluster)
-        errors = service.send_test(known, name, SystemClock())
+        errors = service.send_test(known, name, clocks.SystemClock())
         failed = sum(map(bool, errors.values()))
         error = ScalerError(
             f"{failed} of {len(errors)} targets were not notified", hint=f"check notify in {known.path}"
@@ -253,12 +236,7 @@ def next_times(
     the jobs that collide. Nothing is contacted.
     """
     with reporting("job next", flags.output) as report:
-        from scaler.cli.output import jobs_view, week_view
-        from scaler.gateways.clock import SystemClock
-        from scaler.jobs import readiness, service, week
-        from scaler.jobs.timers import calendars
-
-        known, now = service.read(flags.cluster), SystemClock().now()
+        known, now = service.read(flags.cluster), clocks.SystemClock().now()
         chosen = [known.find(name)] if name else known.enabled
         due = calendars.next_times_of(known, chosen, now, count)
         data = jobs_view.times_data(due)
@@ -286,12 +264,7 @@ def history(
 ) -> None:
     """Show how runs of jobs ended, the newest first. Nothing is contacted."""
     with reporting("job history", flags.output) as report:
-        from scaler.app.session import read_any
-        from scaler.cli.output import jobs_view
-        from scaler.jobs import history as job_history
-        from scaler.jobs import service
-
-        known = read_any(flags.cluster).name
+        known = sessions.read_any(flags.cluster).name
         names = job_history.jobs(known)
         if name and name not in names:
             service.read(flags.cluster).find(name)
@@ -336,14 +309,9 @@ def install(
     units under the same cluster_name. 4: a job would fail.
     """
     with reporting("job install", flags.output, verbose=verbose) as report:
-        from scaler.app.service_user import find_user
-        from scaler.jobs import service
-
         known = service.read(flags.cluster)
         for_pods = any((image, namespace, repository, remote, host_network))
         if printed in {Printed.cronjob, Printed.rbac}:
-            from scaler.jobs.cronjob import CronJobOptions
-
             if user or directory or run_as:
                 raise InputError("--user, --directory and --as USER are for systemd timers", hint="leave them out")
             _print_manifest(report, known, CronJobOptions(image, namespace, repository, remote, host_network), printed)
@@ -370,12 +338,7 @@ def _install_units(
     plan: bool,
     skip_checks: bool,
 ) -> None:
-    from scaler.cli.output import jobs_view
-    from scaler.gateways.clock import SystemClock
-    from scaler.jobs.timers import calendars, probe
-    from scaler.jobs.timers import install as job_install
-
-    now = SystemClock().now()
+    now = clocks.SystemClock().now()
     place, manager = _unit_directory(directory, user=account.own_manager)
     if manager:
         job_install.check_credentials(known, account)
@@ -396,21 +359,15 @@ def _install_units(
 
 
 def _print_crontab(report: Report, known: ClusterJobs, account: ServiceUser, *, skip_checks: bool) -> None:
-    from scaler.gateways.clock import SystemClock
-    from scaler.jobs.timers import install as job_install
-    from scaler.jobs.timers import probe
-
     lines = job_install.crontab(known, account)
     if not skip_checks:
-        _must_pass(report, probe.of_crontab(known, account, SystemClock().now()))
+        _must_pass(report, probe.of_crontab(known, account, clocks.SystemClock().now()))
     _say_next_times(report, known)
     report.file_result({"crontab": lines}, lines)
 
 
 def _must_pass(report: Report, checks: Sequence[JobCheck]) -> None:
     """Report the findings of ``checks``; raises PreflightError if a job would fail."""
-    from scaler.jobs.readiness.result import error_of, findings_of
-
     report.warn(*findings_of(checks, FindingKind.action, FindingKind.note))
     if error := error_of(checks):
         error.hint = f"{error.hint}\nnothing was installed; to install the jobs anyway, add --skip-checks".lstrip()
@@ -419,22 +376,15 @@ def _must_pass(report: Report, checks: Sequence[JobCheck]) -> None:
 
 def _say_next_times(report: Report, known: ClusterJobs) -> None:
     """Print the next times beside a file on standard output; this needs no systemd."""
-    from scaler.cli.output import jobs_view
-    from scaler.gateways.clock import SystemClock
-    from scaler.jobs import due
-
-    now = SystemClock().now()
+    now = clocks.SystemClock().now()
     times = {named.name: list(islice(due.times(named, now), _NEXT_TIMES)) for named in known.enabled}
     for line in jobs_view.next_lines(known.enabled, times):
         report.say(line)
 
 
 def _print_manifest(report: Report, known: ClusterJobs, options: CronJobOptions, printed: Printed) -> None:
-    from scaler.app.session import read_any
-    from scaler.jobs import cronjob
-
     build = cronjob.access if printed is Printed.rbac else cronjob.cronjobs
-    manifest = build(known, read_any(known.given), options)
+    manifest = build(known, sessions.read_any(known.given), options)
 
     report.warn(*manifest.findings)
     if printed is Printed.cronjob:
@@ -463,13 +413,7 @@ def uninstall(
     Exit code 0: the timers are removed. 3: you may not write there.
     """
     with reporting("job uninstall", flags.output) as report:
-        from scaler.app.inventories import directory_of
-        from scaler.app.session import read_any
-        from scaler.cli.output import jobs_view
-        from scaler.jobs.timers import install as job_install
-        from scaler.jobs.timers import installed
-
-        known = read_any(flags.cluster).name
+        known = sessions.read_any(flags.cluster).name
         place, manager = _unit_directory(directory, user=user)
         todo = job_install.removals(installed.own_files(known, directory_of(flags.cluster), place, moved_from))
         if not plan:
@@ -479,8 +423,6 @@ def uninstall(
 
 def _unit_directory(directory: Path | None, *, user: bool) -> tuple[Path, SystemdManager | None]:
     """Return the directory of the units, and the systemd that runs them; None if they are only written."""
-    from scaler.gateways.local import units
-
     if directory:
         return directory.absolute(), None
     return (units.own_directory() if user else units.SYSTEM), units.SystemdManager(user)

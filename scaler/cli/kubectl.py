@@ -9,20 +9,20 @@ import typer
 
 from scaler.cli.options import Cluster
 from scaler.cli.output.report import Output, reporting
+lazy from scaler.app import kubectl as kubectl_process
+lazy from scaler.app import session as sessions
+lazy from scaler.app.kubeconfig import path_of
+lazy from scaler.app.kubectl import binary_of
+lazy from scaler.gateways.kube import kubeconfig
 
 
 def kubectl(context: typer.Context, cluster: Cluster) -> None:
     """Run kubectl as the cluster's administrator."""
     with reporting("kubectl", Output.text):
-        from scaler.app.kubeconfig import path_of
-        from scaler.app.kubectl import binary_of, run
-        from scaler.app.session import read_any
-        from scaler.gateways.kube import kubeconfig
-
-        known = read_any(cluster)
+        known = sessions.read_any(cluster)
         if expired := kubeconfig.expiry_message(path_of(known)):
             _warn(expired)
-        status = run(known, binary_of(known), context.args, _warn)
+        status = kubectl_process.run(known, binary_of(known), context.args, _warn)
     if status < 0:
         # End by the same signal as kubectl. SIGKILL has no handler to reset.
         with suppress(OSError):

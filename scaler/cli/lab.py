@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import re
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from collections.abc import Mapping
 
 import typer
 
@@ -14,12 +15,17 @@ from scaler.cli.output.report import Output, reporting
 from scaler.lab.layouts import LabChoices, LabLayout, LabProxyMode, LabRuntime
 from scaler.lab.networks import LabNetwork
 from scaler.lab.roles import LabBalancer
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from scaler.cli.output.report import Report
-    from scaler.lab.machine import LabMachine
+lazy from scaler.cli.output.report import Report
+lazy from scaler.errors import InputError
+lazy from scaler.gateways.local.store import cache_dir
+lazy from scaler.lab import inventory, kinds, lab, pythons, record, roles
+lazy from scaler.lab.components import store as component_store
+lazy from scaler.lab.components.versions import table
+lazy from scaler.lab.layout import HostKind, Lab
+lazy from scaler.lab.layouts import build, combinations, docker
+lazy from scaler.lab.machine import LabMachine
+lazy from scaler.lab.pythons import installed
+lazy from scaler.model.component_versions import parse_requested
 
 Name = Annotated[
     str,
@@ -44,22 +50,16 @@ def _verbs() -> list[str]:
 
 def _kubernetes_versions() -> list[str]:
     """Return the releases that a lab can run, for shell completion."""
-    from scaler.lab.components.versions import table
-
     return [version.rpartition(".")[0] for version in table().newest["kubernetes"]]
 
 
 def _pythons() -> list[str]:
     """Return the releases of Python that a lab's hosts can get, for shell completion."""
-    from scaler.lab.pythons import installed
-
     return list(installed())
 
 
 def _kinds() -> list[str]:
     """Return the kinds of host, for shell completion."""
-    from scaler.lab.layout import HostKind
-
     return list(HostKind)
 
 
@@ -181,14 +181,6 @@ def up(
     minutes the first time. scaler's cache keeps them.
     """
     with reporting("lab up", output) as report:
-        from scaler.errors import InputError
-        from scaler.gateways.local.store import cache_dir
-        from scaler.lab import inventory, kinds, lab, pythons, roles
-        from scaler.lab.components import store as component_store
-        from scaler.lab.layout import Lab
-        from scaler.lab.layouts import build, combinations, docker
-        from scaler.model.component_versions import parse_requested
-
         with_components = parse_requested(components or ())
         installer = build.choose_layout(
             Lab(name),
@@ -261,9 +253,6 @@ def up(
 
 def _report_hosts(report: Report, name: str, data: Mapping[str, object], lines: list[str]) -> None:
     """Report ``data`` or ``lines``, with the address that the lab has for a VIP."""
-    from scaler.lab import record
-    from scaler.lab.layout import Lab
-
     vip = known.vip_address if (known := record.load(Lab(name))) else ""
     text = "\n".join([*lines, f"address for a VIP: {vip}"] if vip else lines)
     report.result({**data, "vip_address": vip or None}, lambda: typer.echo(text))
@@ -273,8 +262,6 @@ def _report_hosts(report: Report, name: str, data: Mapping[str, object], lines: 
 def status(name: Name = "lab", output: Format = Output.text) -> None:
     """Show the lab's hosts: address, running, answering on SSH."""
     with reporting("lab status", output) as report:
-        from scaler.lab import lab
-
         value = lab.status(name)
         hosts = {
             host.name: {"address": str(host.address), "running": host.running, "ssh": host.ssh} for host in value.hosts
@@ -294,8 +281,6 @@ def ssh(context: typer.Context, host: HostName, name: Name = "lab") -> None:
     Example: scaler lab ssh n1 -- uptime
     """
     with reporting("lab ssh", Output.text):
-        from scaler.lab import lab
-
         argv = [*_host(lab.find_hosts(name), host).ssh_command, *context.args]
         os.execvp("ssh", argv)  # noqa: S606 - the terminal becomes ssh's own
 
@@ -304,8 +289,6 @@ def ssh(context: typer.Context, host: HostName, name: Name = "lab") -> None:
 def down(name: Name = "lab", output: Format = Output.text) -> None:
     """Delete a lab with all its hosts, and forget their unfinished runs. The cache stays."""
     with reporting("lab down", output) as report:
-        from scaler.lab import lab
-
         existed = lab.down(name, report.say)
         message = f"lab {name} removed" if existed else f"lab {name} does not exist; nothing to remove"
         report.result({"name": name}, lambda: typer.echo(message))
@@ -328,9 +311,6 @@ def do(
 ) -> None:
     """Simulate a fault on a host, or repair it."""
     with reporting("lab do", output) as report:
-        from scaler.errors import InputError
-        from scaler.lab import lab
-
         found = _host(lab.find_hosts(name), host)
         verbs = {
             "on": found.power_on,
@@ -355,8 +335,6 @@ def do(
 
 
 def _host(hosts: tuple[LabMachine, ...], name: str) -> LabMachine:
-    from scaler.errors import InputError
-
     found = next((host for host in hosts if host.name == name), None)
     if found is None:
         raise InputError(f"the lab has no host {name}", hint=f"it has {', '.join(host.name for host in hosts)}")

@@ -10,6 +10,8 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import Hosts, InventoryChangeFlags, NewHostFlags
 from scaler.cli.run_change import changing
+lazy from scaler.app.load_balancers import add, checks, remove
+lazy from scaler.app.new_hosts import format_names
 
 _ADD = """Examples:
 
@@ -39,9 +41,6 @@ def add_loadbalancer(
     Exit code 0: all hosts serve. 4: a host failed preflight. 5: no client would use it. 9: a step failed.
     """
     with changing("add-loadbalancer", replace(flags, prepare=prepare)) as command:
-        from scaler.app.load_balancers import add, checks
-        from scaler.app.new_hosts import format_names
-
         given = host_flags.parse_hosts(hosts)
         for attempt in command.attempts():
             cluster = command.read_cluster()
@@ -68,8 +67,6 @@ def remove_loadbalancer(
     Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
     """
     with changing("remove-loadbalancer", flags) as command:
-        from scaler.app.load_balancers import remove
-
         doing = f"remove-loadbalancer {' '.join(hosts)}"
         for attempt in command.attempts():
             with attempt, command.locked(doing) as session:

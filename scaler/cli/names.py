@@ -10,12 +10,13 @@ import os
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from collections.abc import Callable, Iterable, Iterator
 
 import typer
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+lazy from scaler.engine.journal import journal_paths
+lazy from scaler.gateways.local import safe_yaml, text
 
 _HOSTS = "hosts.yml"
 _VARIABLES = "group_vars/all.yml"
@@ -154,15 +155,12 @@ def _jobs(directory: Path) -> Iterable[str]:
 
 def _runs(directory: Path) -> Iterable[str]:
     """Return the names of the runs of the inventory in ``directory``, the newest first."""
-    from scaler.engine.journal import journal_paths
-
     cluster = _read(directory / _VARIABLES)["cluster_name"]
     return sorted({path.stem for path in journal_paths(cluster)}, reverse=True)
 
 
 def _read(path: Path) -> dict[str, Any]:
     """Return the content of a YAML file."""
-    from scaler.gateways.local import safe_yaml, text
 
     class Loader(safe_yaml.Loader):
         """Reads values with a tag, like ``!vault``, as nothing."""

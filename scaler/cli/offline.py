@@ -12,6 +12,11 @@ import typer
 from scaler import assets
 from scaler.cli.options import ClusterFlags, command_group
 from scaler.cli.output.report import reporting
+lazy from scaler.app import session as sessions
+lazy from scaler.app.offline import exporting, importing, needs, without_vault
+lazy from scaler.maintenance.upgrade.offline import predict
+lazy from scaler.model import imported_images
+lazy from scaler.model.component_versions import parse_requested
 
 commands = command_group("offline", "Carry binaries and images to a site without internet.")
 
@@ -67,10 +72,6 @@ def export(
     Exit code 0: written. 3: wrong input. 7: a download failed. 8: a digest differs.
     """
     with reporting("offline export", flags.output) as report:
-        from scaler.app.offline import exporting, needs, without_vault
-        from scaler.maintenance.upgrade.offline import predict
-        from scaler.model.component_versions import parse_requested
-
         cluster, warnings = without_vault.read_cluster(flags.cluster)
         upgrades = predict(cluster, to or (), parse_requested(others or ()))
         needed = needs.find(cluster, [stage.settings for stage in upgrades], image or (), map(str, arch or ()))
@@ -123,11 +124,7 @@ def import_archive(
     Exit code 0: imported. 3: wrong input, or no room. 8: the archive is refused.
     """
     with reporting("offline import", flags.output) as report:
-        from scaler.app.offline import importing
-        from scaler.app.session import read_cluster
-        from scaler.model import imported_images
-
-        settings = read_cluster(flags.cluster).settings
+        settings = sessions.read_cluster(flags.cluster).settings
         done = importing.import_archive(settings, file, sha256, report.say)
         data = done._asdict() | {"store": str(done.store), "manifest": str(settings.binaries_manifest)}
 

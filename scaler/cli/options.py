@@ -6,7 +6,8 @@ import re
 from contextlib import suppress
 from dataclasses import dataclass, make_dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import Annotated, Literal
+lazy from collections.abc import Callable, Sequence
 
 import typer
 
@@ -16,17 +17,17 @@ from scaler.cli.flag_groups import Without
 from scaler.cli.output.report import Output
 from scaler.errors import InputError
 from scaler.model import drain
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from scaler.model.inventory import Host
+lazy from scaler.gateways.ansible_reader.client import READERS
+lazy from scaler.gateways.inventory.hosts import validate
+lazy from scaler.gateways.local.ssh_arguments import way_of_options
+lazy from scaler.model import durations
+lazy from scaler.model.inventory import Host
+lazy from scaler.model.names import canonical, is_address
+lazy from scaler.plan.digest import LENGTH
 
 
 def _parse_digest(text: str) -> str:
     """Return the value of --expect in lower case; raises BadParameter if it cannot be the digest of a plan."""
-    from scaler.plan.digest import LENGTH
-
     digest = text.strip().lower()
     if len(digest) != LENGTH or not re.fullmatch("[0-9a-f]+", digest):
         raise typer.BadParameter(f"must be the {LENGTH} hexadecimal digits that --plan prints.")
@@ -36,8 +37,6 @@ def _parse_digest(text: str) -> str:
 def _start_ansible(context: typer.Context, cluster: str) -> str:
     """Let Ansible load beside scaler's own modules, since the command will read an inventory."""
     if not context.resilient_parsing:
-        from scaler.gateways.ansible_reader.client import READERS
-
         READERS.start()
     return cluster
 
@@ -152,8 +151,6 @@ class DrainFlags(make_dataclass("DrainFields", map(_drain_field, drain.OPTIONS),
 
     def to_drain(self) -> drain.Drain:
         """Return the options as a plan holds them; raises InputError for a wrong value."""
-        from scaler.model import durations
-
         values = dict(vars(self))
         for option in drain.OPTIONS:
             if option.is_duration:
@@ -222,8 +219,6 @@ class NewHostFlags:
 
     def _parse_word(self, word: str) -> str | Host:
         """Return the host of NAME=ADDRESS, or else ``word`` as a name."""
-        from scaler.model.names import is_address
-
         if "=" not in word:
             if is_address(word):
                 raise InputError(f"{word} is an address, the node needs a name", hint=f"write NAME={word}")
@@ -241,16 +236,11 @@ class NewHostFlags:
 
     def _build_host(self, name: str, address: str, source: str, address_label: str) -> Host:
         """Return a host that passes the checks for the inventory; errors name ``source`` and ``address_label``."""
-        from scaler.gateways.inventory.hosts import validate
-        from scaler.model.names import canonical
-
         fields = {"name": canonical(name), "connection": self._connection_to(address), "node_ip": self.node_ip or None}
         return validate(source, fields, {"address": address_label, "node_ip": "--node-ip"})
 
     def _connection_to(self, address: str) -> dict[str, object]:
         """Return the fields of the SSH connection that the options set; the inventory supplies the other fields."""
-        from scaler.gateways.local.ssh_arguments import way_of_options
-
         connection: dict[str, object] = {"address": address}
         if way := way_of_options(self.ssh_config):
             connection["way"] = way
@@ -273,8 +263,6 @@ def duration_parser(least: int) -> Callable[[str], float]:
     """
 
     def parse(text: str) -> float:
-        from scaler.model import durations
-
         with suppress(ValueError):
             seconds = durations.parse(str(text)) or float(text)
             if seconds >= least:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from contextlib import suppress
 from itertools import chain
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from collections.abc import Iterator, Sequence
 
 import typer
 
@@ -24,17 +25,31 @@ from scaler.cli.output.report import reporting
 from scaler.cli.run_change import changing, require_managed
 from scaler.errors import InputError, ScalerError
 from scaler.model.findings import Finding
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from scaler.cli.output.report import Report
-    from scaler.cloud.check import AccessCheck
-    from scaler.cloud.session import CloudSession
-    from scaler.model.clouds import CloudCluster
-    from scaler.model.machine_pools import PoolStatus
-    from scaler.model.pools import Pool as CloudPool
-    from scaler.plan.pool_plan import PoolPlan
+lazy from scaler.app import inventories
+lazy from scaler.app import session as sessions
+lazy from scaler.app.status import pools
+lazy from scaler.cli.output import machine_pools_view, pool_check_view, pool_outcome
+lazy from scaler.cli.output.pool_check_view import of_job
+lazy from scaler.cli.output.report import Report
+lazy from scaler.cloud import check as cloud_check
+lazy from scaler.cloud import cluster_autoscaler
+lazy from scaler.cloud import pools as cloud_pools
+lazy from scaler.cloud import session as cloud_sessions
+lazy from scaler.cloud.check import AccessCheck
+lazy from scaler.cloud.pools import spec_of
+lazy from scaler.cloud.replace import runs as replacements
+lazy from scaler.cloud.replace.recipe import ReplaceOptions
+lazy from scaler.cloud.session import CloudSession
+lazy from scaler.gateways import kube
+lazy from scaler.jobs import config_file, readiness, service
+lazy from scaler.jobs.actions import Scale
+lazy from scaler.jobs.readiness import files
+lazy from scaler.jobs.readiness.pools import ManagedPools
+lazy from scaler.jobs.timers import probe
+lazy from scaler.model.clouds import CloudCluster
+lazy from scaler.model.machine_pools import PoolStatus
+lazy from scaler.model.pools import Pool as CloudPool
+lazy from scaler.plan.pool_plan import PoolPlan
 
 Pool = Annotated[str, typer.Argument(metavar="POOL", help="The pool: its name or ID.", autocompletion=names.pools)]
 Machine = Annotated[str, typer.Option(metavar="TYPE", help="Another machine type, as the cloud names it.")]
@@ -57,16 +72,12 @@ def list_pools(flags: ClusterFlags) -> None:
     Those of a managed cluster are as the cloud reports them, others are as in the inventory.
     """
     with reporting("pool list", flags.output) as report:
-        from scaler.app.inventories import read_managed
-        from scaler.cli.output import machine_pools_view, pool_outcome
-        from scaler.cloud.session import CloudSession
-
-        known = read_managed(flags.cluster)
+        known = inventories.read_managed(flags.cluster)
         if known is None:
             own = _own_pools(report, flags.cluster)
             report.result({"pools": list(map(machine_pools_view.row, own))}, lambda: machine_pools_view.show_pools(own))
             return
-        session = CloudSession(known)
+        session = cloud_sessions.CloudSession(known)
         pools = _with_cluster_autoscaler(report, session, session.cloud.pools())
         data = {"pools": [pool_outcome.row(pool) for pool in pools]}
         report.result(data, lambda: pool_outcome.show_pools(pools))
@@ -79,21 +90,16 @@ def show(*, pool: Pool, flags: ClusterFlags) -> None:
     That includes machines that never became nodes, with the reason, and those on standby.
     """
     with reporting("pool show", flags.output) as report:
-        from scaler.app.inventories import read_managed
-        from scaler.cli.output import machine_pools_view, pool_outcome
-        from scaler.cloud import pools as use_case
-        from scaler.cloud.session import CloudSession
-
-        known = read_managed(flags.cluster)
+        known = inventories.read_managed(flags.cluster)
         if known is None:
             (own,) = _own_pools(report, flags.cluster, pool)
             report.result(machine_pools_view.details(own), lambda: machine_pools_view.show_pool(own))
             return
-        session = CloudSession(known)
+        session = cloud_sessions.CloudSession(known)
         found = session.find(pool)
         machines = session.cloud.instances(found)
         try:
-            machines = use_case.with_node_names(session, found, machines)
+            machines = cloud_pools.with_node_names(session, found, machines)
         except ScalerError as e:
             message = f"cannot read the names of the Nodes: {e.message}"
             report.warn(Finding.action("nodes-unread", message, fix="scaler pool check"))
@@ -104,8 +110,6 @@ def show(*, pool: Pool, flags: ClusterFlags) -> None:
 
 def _with_cluster_autoscaler(report: Report, session: CloudSession, pools: Sequence[CloudPool]) -> list[CloudPool]:
     """Return ``pools`` to be shown: those of a Cluster Autoscaler are autoscaled too."""
-    from scaler.cloud import cluster_autoscaler
-
     managed, unknown = cluster_autoscaler.managed_pools(session, pools)
     if unknown:
         report.warn(unknown)
@@ -114,10 +118,7 @@ def _with_cluster_autoscaler(report: Report, session: CloudSession, pools: Seque
 
 def _own_pools(report: Report, cluster: str, name: str | None = None) -> tuple[PoolStatus, ...]:
     """Return the pools of a self-managed cluster: all, or the one called ``name``."""
-    from scaler.app.session import opened_with_failover, read_cluster
-    from scaler.app.status import pools
-
-    with opened_with_failover(read_cluster(cluster)) as session:
+    with sessions.opened_with_failover(sessions.read_cluster(cluster)) as session:
         found = pools.inspect(session) if name is None else (pools.find(session, name),)
     for machine in chain.from_iterable(pool.machines for pool in found):
         if (power := machine.power) and power.why:
@@ -144,13 +145,11 @@ def create(
     The command waits until its machines run and their nodes are Ready.
     """
     with changing("pool create", flags) as command:
-        from scaler.cloud import pools as use_case
-
-        spec = use_case.spec_of(name, size, machine=machine, version=version, image=image)
+        spec = cloud_pools.spec_of(name, size, machine=machine, version=version, image=image)
         known = require_managed(flags.cluster)
         for attempt in command.attempts():
             with attempt, command.locked_managed(f"pool create {name}", known) as session:
-                plan = use_case.create(session, spec, like=like, verify=verify)
+                plan = cloud_pools.create(session, spec, like=like, verify=verify)
                 command.carry_out_managed(session, plan)
 
 
@@ -184,24 +183,17 @@ def replace(
     could not be drained. 13 to 21: errors of the cloud.
     """
     with changing("pool replace", flags) as command:
-        from scaler.cloud.pools import spec_of
-        from scaler.cloud.replace import runs as use_case
-        from scaler.cloud.replace.recipe import ReplaceOptions
-
         known, spec = require_managed(flags.cluster), spec_of(new, 0, machine=machine, version=version, image=image)
         drain = drain_flags.to_drain()
         how = ReplaceOptions(drain, max_surge, max_unavailable, verify, autoscaler or "")
         for attempt in command.attempts():
             with attempt, command.locked_managed(f"pool replace {old} {new}", known) as session:
-                plan = use_case.replace_pool(session, old, spec, size, how)
+                plan = replacements.replace_pool(session, old, spec, size, how)
                 command.carry_out_managed(session, _with_job_warnings(known, plan))
 
 
 def _pools_of_jobs(cluster: CloudCluster, *, only_enabled: bool) -> dict[str, str]:
     """Return the pool of each job that scales one."""
-    from scaler.jobs import config_file
-    from scaler.jobs.actions import Scale
-
     if not config_file.find(cluster.directory):
         return {}
     pools = {}
@@ -213,8 +205,6 @@ def _pools_of_jobs(cluster: CloudCluster, *, only_enabled: bool) -> dict[str, st
 
 def _with_job_warnings(cluster: CloudCluster, plan: PoolPlan) -> PoolPlan:
     """Return ``plan`` with an action for each job that scales the pool which the plan deletes."""
-    from scaler.jobs import config_file
-
     names = {name for host in plan.hosts if host.id == plan.wants.pool for name in (host.name, host.id)}
     fix = f"edit {config_file.find(cluster.directory)}"
     try:
@@ -239,28 +229,17 @@ def check(flags: ClusterFlags) -> None:
     Exit code 0: nothing is known to be missing. 4: something is. 14: the credentials are not accepted.
     """
     with reporting("pool check", flags.output) as report:
-        from scaler.cli.output import pool_check_view
-        from scaler.cloud.check import collect
-        from scaler.cloud.session import CloudSession
-
         known, pools_of_jobs = require_managed(flags.cluster), {}
         # The check of the jobs reports a broken file.
         with suppress(InputError):
             pools_of_jobs = _pools_of_jobs(known, only_enabled=True)
-        session = CloudSession(known)
-        found = collect(session, pools_of_jobs, lambda: _check_jobs(session))
+        session = cloud_sessions.CloudSession(known)
+        found = cloud_check.collect(session, pools_of_jobs, lambda: _check_jobs(session))
         report.result(pool_check_view.data(found), lambda: pool_check_view.show(found), found.error)
 
 
 def _check_jobs(session: CloudSession) -> Iterator[AccessCheck]:
     """Yield whether the jobs can run at their times; a broken file of jobs is a failure."""
-    from scaler.cli.output.pool_check_view import of_job
-    from scaler.gateways import kube
-    from scaler.jobs import config_file, readiness, service
-    from scaler.jobs.readiness import files
-    from scaler.jobs.readiness.pools import ManagedPools
-    from scaler.jobs.timers import probe
-
     if not config_file.find(session.cluster.directory):
         return
     now = session.clock.now()
@@ -282,13 +261,11 @@ def delete(*, pool: Pool, drain_flags: DrainFlags, flags: BasicChangeFlags) -> N
     All its nodes are cordoned and drained first.
     """
     with changing("pool delete", flags) as command:
-        from scaler.cloud import pools as use_case
-
         known = require_managed(flags.cluster)
         drain = drain_flags.to_drain()
         for attempt in command.attempts():
             with attempt, command.locked_managed(f"pool delete {pool}", known) as session:
-                plan = use_case.delete(session, pool, drain)
+                plan = cloud_pools.delete(session, pool, drain)
                 command.carry_out_managed(session, _with_job_warnings(known, plan))
 
 
@@ -308,10 +285,8 @@ def autoscale(
     Limits that would change the size now are refused: set those with scaler scale --min and --max.
     """
     with changing("pool autoscale", flags) as command:
-        from scaler.cloud import pools as use_case
-
         known = require_managed(flags.cluster)
         for attempt in command.attempts():
             with attempt, command.locked_managed(f"pool autoscale {pool}", known) as session:
-                plan = use_case.autoscale(session, pool, low=least, high=most, off=off)
+                plan = cloud_pools.autoscale(session, pool, low=least, high=most, off=off)
                 command.carry_out_managed(session, plan)

@@ -11,6 +11,14 @@ from scaler.cli.flag_groups import Without
 from scaler.cli.options import BasicDrainFlags, ChangeFlags
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
+lazy from scaler.app.workers.rounds import WorkerRounds
+lazy from scaler.jobs import limits
+lazy from scaler.maintenance.reboot import checks, planning
+lazy from scaler.maintenance.reboot.repair import RepairOptions, limit, next_plan
+lazy from scaler.model.durations import of_option
+lazy from scaler.model.redaction import SECRETS
+lazy from scaler.model.redaction.commands import words_of
+lazy from scaler.plan.plan import Reboots
 
 _REBOOT = """Examples:
 
@@ -61,12 +69,6 @@ def reboot(
     first host failed.
     """
     with changing("reboot", flags) as command:
-        from scaler.maintenance.reboot import checks, planning
-        from scaler.model.durations import of_option
-        from scaler.model.redaction import SECRETS
-        from scaler.model.redaction.commands import words_of
-        from scaler.plan.plan import Reboots
-
         if bool(hosts) + bool(pool) + everything != 1:
             raise InputError("specify either hosts, or --pool, or --all", hint="scaler reboot --all --plan")
         SECRETS.learn_command(words_of(run))
@@ -106,11 +108,6 @@ def repair(
     an operator. 5: too many workers are NotReady. 9: a replacement failed.
     """
     with changing("repair", flags) as command:
-        from scaler.app.workers.rounds import WorkerRounds
-        from scaler.jobs import limits
-        from scaler.maintenance.reboot.repair import RepairOptions, limit, next_plan
-        from scaler.model.durations import of_option
-
         limit(max_unhealthy, 0)
         drain = drain_flags.to_drain()
         how = RepairOptions(

@@ -11,6 +11,11 @@ from scaler.cli.flag_groups import Without
 from scaler.cli.options import ChangeFlags, Dead, DrainFlags, KeepAutoscaler, VerifyFirst
 from scaler.cli.run_change import ChangeCommand, changing
 from scaler.errors import InputError
+lazy from scaler.app import inventories
+lazy from scaler.app.workers import replace
+lazy from scaler.app.workers.rounds import SpareRounds, WorkerRounds
+lazy from scaler.cloud.replace import runs as replacements
+lazy from scaler.cloud.replace.recipe import ReplaceOptions
 
 _EXAMPLES = """Examples:
 
@@ -59,17 +64,11 @@ def replace_node(
     failed. 13 to 21: errors of the cloud.
     """
     with changing("replace-node", flags) as command:
-        from scaler.app.inventories import read_managed
-        from scaler.cloud.replace import runs as use_case
-        from scaler.cloud.replace.recipe import ReplaceOptions
-
         drain = drain_flags.to_drain()
-        known = read_managed(flags.cluster)
+        known = inventories.read_managed(flags.cluster)
         if bool(old) == outdated or (pool and old) or (dead and outdated):
             raise InputError("specify either OLD [NEW] [--dead], or --outdated [--pool POOL]", hint="see --help")
         if known is None:
-            from scaler.app.workers import replace
-
             if autoscaler:
                 raise InputError("--autoscaler is for managed clusters", hint="leave it out")
             # Accept a label or taint as the plan prints it, too.
@@ -89,15 +88,12 @@ def replace_node(
         how = ReplaceOptions(drain, verify=verify, autoscaler=autoscaler or "")
         for attempt in command.attempts():
             with attempt, command.locked_managed(f"replace-node {old}", known) as session:
-                plan = use_case.replace_node(session, old, how)
+                plan = replacements.replace_node(session, old, how)
                 command.carry_out_managed(session, plan)
 
 
 def _replace_worker(command: ChangeCommand, request: replace.WorkerReplacement) -> None:
     """Replace a worker, and try the next host on standby if one fails to join; report all runs as one."""
-    from scaler.app.workers import replace
-    from scaler.app.workers.rounds import SpareRounds
-
     rounds = SpareRounds(command.report.say, command.report.warn)
     while rounds.begin_next():
         for attempt in command.attempts():
@@ -112,9 +108,6 @@ def _replace_worker(command: ChangeCommand, request: replace.WorkerReplacement) 
 
 def _replace_outdated(command: ChangeCommand, pool: str | None, request: replace.WorkerReplacement) -> None:
     """Replace the outdated workers, one in each round."""
-    from scaler.app.workers import replace
-    from scaler.app.workers.rounds import WorkerRounds
-
     rounds = WorkerRounds(command.report.say, command.report.warn)
     while rounds.begin_next():
         for attempt in command.attempts():

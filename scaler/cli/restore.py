@@ -10,6 +10,8 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import BasicChangeFlags
 from scaler.cli.run_change import changing
+lazy from scaler.maintenance.restore import planning
+lazy from scaler.maintenance.restore.planning import RestoreRequest
 
 _EXAMPLES = """Examples:
 
@@ -59,12 +61,10 @@ def restore(
     the data. 5: etcd has quorum, and no snapshot is named. 8: the snapshot is damaged. 9: a step failed.
     """
     with changing("restore", flags) as command:
-        from scaler.maintenance.restore.planning import RestoreRequest, prepare
-
         request = RestoreRequest(snapshot, list(filter(None, dead)), list(filter(None, standby)))
         for attempt in command.attempts():
             with attempt, command.locked("restore") as session:
-                plan = prepare(session, request, progress=command.report.say)
+                plan = planning.prepare(session, request, progress=command.report.say)
                 command.carry_out(session, plan)
 
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 import sys
 from contextlib import contextmanager
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from collections.abc import Iterator, Mapping, Sequence
+lazy from pkgutil import resolve_name
 
 import typer
 
@@ -13,24 +15,29 @@ from scaler.cli.output import streams
 from scaler.cli.output.report import Output, Report, reporting
 from scaler.errors import AbortedError, GuardError, InputError, PartialError, PreflightError
 from scaler.model.findings import Finding
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from scaler.app.change import Change, Proposal
-    from scaler.app.locking import Attempt
-    from scaler.app.session import Session
-    from scaler.app.workers.next_spare import Round
-    from scaler.app.workers.rounds import WorkerRounds
-    from scaler.cli.options import ChangeFlags
-    from scaler.cli.output.progress import ProgressPrinter
-    from scaler.cloud.session import CloudSession
-    from scaler.engine.run import Outcome
-    from scaler.engine.runner import Runner
-    from scaler.model.clouds import CloudCluster
-    from scaler.model.inventory import Cluster, Host
-    from scaler.plan.plan import AnyPlan, Plan
-    from scaler.plan.pool_plan import PoolPlan
+lazy from scaler.adopt import recheck
+lazy from scaler.app import inventories, locking, trust
+lazy from scaler.app import session as sessions
+lazy from scaler.app.change import Change, ChangeOptions, Proposal, user_must_be_able_to_run
+lazy from scaler.app.locking import Attempt
+lazy from scaler.app.session import Session
+lazy from scaler.app.workers import next_spare
+lazy from scaler.app.workers.next_spare import Round
+lazy from scaler.app.workers.rounds import WorkerRounds
+lazy from scaler.cli import host_keys
+lazy from scaler.cli.options import ChangeFlags
+lazy from scaler.cli.output import outcome, plan_view, pool_outcome, renewal_notice
+lazy from scaler.cli.output.progress import ProgressPrinter
+lazy from scaler.cloud.session import CloudSession
+lazy from scaler.engine.run import Outcome
+lazy from scaler.engine.runner import Runner
+lazy from scaler.jobs import limits
+lazy from scaler.model.clouds import CloudCluster
+lazy from scaler.model.inventory import Cluster, Host
+lazy from scaler.plan.catalog.changes import HOST_CHANGES
+lazy from scaler.plan.plan import AnyPlan, Plan
+lazy from scaler.plan.pool_plan import PoolPlan
+lazy from scaler.plan.standby import FAILED_JOINS
 
 
 @contextmanager
@@ -59,8 +66,6 @@ class ChangeCommand:
     @cached_property
     def change(self) -> Change:
         """Return the object that checks and runs plans, set up with this command's options and output."""
-        from scaler.app.change import Change, ChangeOptions
-
         options = ChangeOptions(
             plan_only=self.flags.plan,
             expect=self.flags.expect,
@@ -73,34 +78,23 @@ class ChangeCommand:
 
     def attempts(self) -> Iterator[Attempt]:
         """Return the attempts to plan and run: another one follows if a run has changed the cluster in between."""
-        from scaler.app import locking
-
         return locking.attempts(self.report)
 
     def read_cluster(self) -> Cluster:
         """Read the inventory of a self-managed cluster; nothing is contacted."""
-        from scaler.app import session as sessions
-
         self.report.say(f"reading the inventory of {self.flags.cluster}")
         return sessions.read_cluster(self.flags.cluster)
 
     def offer_host_keys(self, cluster: Cluster, hosts: Sequence[Host]) -> None:
         """Prompt for the SSH host keys of those ``hosts`` that have none yet, if somebody can answer."""
-        from scaler.app import trust
-        from scaler.cli import host_keys
-
         if not self.flags.yes and (prompt := host_keys.prompt_for(self.report)):
             trust.offer_new_keys(cluster, hosts, prompt)
 
     @contextmanager
     def locked(self, doing: str, cluster: Cluster | None = None, *, is_about_runs: bool = False) -> Iterator[Session]:
         """Lock a self-managed cluster, and provide its session; without ``cluster``, read the inventory first."""
-        from scaler.app import locking
-
         with locking.self_managed(self.change, cluster or self.read_cluster(), doing) as session:
             if session.cluster.settings.refused_commands:
-                from scaler.adopt import recheck
-
                 session.recheck_refusals_with(recheck.current_refusal)
             self._warn_of_other_runs(session, is_about_runs=is_about_runs)
             yield session
@@ -110,16 +104,12 @@ class ChangeCommand:
         self, doing: str, cluster: CloudCluster, *, is_about_runs: bool = False
     ) -> Iterator[CloudSession]:
         """Lock a managed cluster, and provide its session."""
-        from scaler.app import locking
-
         with locking.managed(self.change, cluster, doing) as session:
             self._warn_of_other_runs(session, is_about_runs=is_about_runs)
             yield session
 
     def _warn_of_other_runs(self, session: Runner, *, is_about_runs: bool) -> None:
         """Warn of the runs of other machines, and of unfinished runs unless these are the command's subject."""
-        from scaler.app import locking
-
         if not is_about_runs:
             self.change.warn_of_unfinished(session.name)
         locking.warn_of_other_machines(self.change, session)
@@ -131,8 +121,6 @@ class ChangeCommand:
 
     def carry_out_managed(self, session: CloudSession, plan: PoolPlan) -> None:
         """Perform the ``plan`` of a managed cluster, and report the outcome."""
-        from scaler.cli.output import outcome, pool_outcome
-
         run = self.perform(session, plan)
         error = None if self.flags.plan else pool_outcome.error_of(plan, run)
         data = pool_outcome.data(plan, run)
@@ -141,8 +129,6 @@ class ChangeCommand:
 
     def perform(self, session: Runner, plan: AnyPlan) -> Outcome | None:
         """Check, show, confirm and run a new ``plan``; return None for an empty plan or --plan."""
-        from scaler.jobs import limits
-
         plan = self.change.limit(plan)
         # If a scheduled job runs the command, this refuses a plan that exceeds the job's limits.
         limits.must_allow(session, plan)
@@ -158,15 +144,11 @@ class ChangeCommand:
 
     def show(self, session: Runner, proposal: Proposal) -> None:
         """Print the steps of the plan for people."""
-        from scaler.cli.output import plan_view
-
         if self.must_show(proposal):
             plan_view.show(proposal.plan, session.cluster, verbose=self.flags.verbose)
 
     def confirm(self, session: Runner, proposal: Proposal) -> bool:
         """Raise an error unless --expect and the user accept the plan that was shown; return False with --plan."""
-        from scaler.app.change import user_must_be_able_to_run
-
         self.change.must_be_expected(session, proposal)
         if self.change.needs_confirmation(proposal):
             user_must_be_able_to_run(proposal.plan)
@@ -177,8 +159,6 @@ class ChangeCommand:
 
     def progress_printer(self) -> ProgressPrinter:
         """Return the observer that prints the progress of one run."""
-        from scaler.cli.output.progress import ProgressPrinter
-
         return ProgressPrinter(self.report)
 
     def recover_api(self, session: Session, change: str) -> bool:
@@ -186,11 +166,6 @@ class ChangeCommand:
 
         Otherwise the recovery is reported as the command's result.
         """
-        from pkgutil import resolve_name
-
-        from scaler.cli.output import outcome
-        from scaler.plan.catalog.changes import HOST_CHANGES
-
         plan_recovery = resolve_name(f"scaler.{HOST_CHANGES[change].recovers_api}")
         plan = plan_recovery(session, progress=self.report.say)
         if plan is None:
@@ -206,8 +181,6 @@ class ChangeCommand:
 
     def report_rounds(self, rounds: WorkerRounds) -> None:
         """Print the runs of all ``rounds`` as the command's result."""
-        from scaler.cli.output import outcome
-
         _, last_run = rounds.done[-1]
         error = rounds.error or outcome.error(last_run, {})
         data = _combine_rounds(rounds.done)
@@ -233,8 +206,6 @@ class ChangeCommand:
 
         ``run`` is None if nothing was run. ``refused`` has the reason for each host that the plan leaves out.
         """
-        from scaler.cli.output import outcome, renewal_notice
-
         plan_only = self.flags.plan
         error = None if plan_only else outcome.error(run, refused)
         earliest_expiry = renewal_notice.earliest_expiry(cluster, run)
@@ -256,12 +227,9 @@ def hosts_lost_in_maintenance(plan: Plan) -> list[str]:
 
 def require_managed(cluster: str) -> CloudCluster:
     """Return the managed cluster of that name; raises InputError where it is a self-managed one."""
-    from scaler.app.inventories import read_managed
-    from scaler.app.session import read_cluster
-
-    if managed := read_managed(cluster):
+    if managed := inventories.read_managed(cluster):
         return managed
-    known = read_cluster(cluster)
+    known = sessions.read_cluster(cluster)
     raise InputError(
         f"cluster {known.name} is of kind binary: its pools are defined in its inventory",
         hint=f"write 'pools' in {known.directory}/group_vars/all.yml; set the size of one: "
@@ -284,10 +252,6 @@ def confirm(report: Report, planned: Sequence[Finding] = (), *, yes: bool) -> No
 
 def _combine_rounds(rounds: Sequence[Round]) -> dict[str, Any]:
     """Return one result for programs: that of the last run, with the hosts of all runs."""
-    from scaler.app.workers import next_spare
-    from scaler.cli.output import outcome
-    from scaler.plan.standby import FAILED_JOINS
-
     first_plan, _ = rounds[0]
     results = [outcome.data(plan, run, {}) for plan, run in rounds if run]
     data = _merge_results(results or [outcome.data(first_plan, None, {})])

@@ -6,7 +6,7 @@ from contextlib import AbstractContextManager, nullcontext
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -25,15 +25,31 @@ from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import ChangeCommand, changing, confirm, hosts_lost_in_maintenance
 from scaler.errors import InputError
 from scaler.model.findings import Finding
-
-if TYPE_CHECKING:
-    from scaler.app.session import Session
-    from scaler.cli.output.report import Report
-    from scaler.cloud.session import CloudSession
-    from scaler.engine.run import Outcome
-    from scaler.engine.run_summary import Run
-    from scaler.plan.plan import Plan
-    from scaler.plan.pool_plan import PoolPlan
+lazy from scaler.app import any_session, inventories
+lazy from scaler.app import session as sessions
+lazy from scaler.app.change import Proposal
+lazy from scaler.app.locking import read_runs
+lazy from scaler.app.runs import abandon as abandoning
+lazy from scaler.app.runs import resume as host_runs
+lazy from scaler.app.runs import rollback as host_rollback
+lazy from scaler.app.runs import stop as stopping
+lazy from scaler.app.runs import unlock as unlocking
+lazy from scaler.app.session import Session
+lazy from scaler.cli.output import hints, outcome, plan_view, pool_outcome, run_report, runs_view
+lazy from scaler.cli.output.report import Report
+lazy from scaler.cloud import resume as cloud_runs
+lazy from scaler.cloud import rollback as cloud_rollback
+lazy from scaler.cloud.session import CloudSession
+lazy from scaler.engine import history, lock
+lazy from scaler.engine import prune as engine_prune
+lazy from scaler.engine.journal import state_dir
+lazy from scaler.engine.lock import locked
+lazy from scaler.engine.run import Outcome
+lazy from scaler.engine.run_summary import Run
+lazy from scaler.model import durations
+lazy from scaler.model.clouds import CloudCluster
+lazy from scaler.plan.plan import Plan
+lazy from scaler.plan.pool_plan import PoolPlan
 
 RunName = Annotated[
     str, typer.Argument(metavar="RUN", help="A run's name, or a unique prefix of it.", autocompletion=names.runs)
@@ -70,9 +86,6 @@ def list_runs(
     knows.
     """
     with reporting("runs list", flags.output) as report:
-        from scaler.cli.output import runs_view
-        from scaler.engine import history
-
         name, all_runs = _read_runs(report, flags.cluster, local=local)
         known = history.History(all_runs)
         matching = (known.unfinished() if unfinished else all_runs)[::-1]
@@ -91,16 +104,11 @@ def show(*, run: RunName, html: Html = None, local: Local = False, flags: Cluste
     The run of another machine is read from the cluster's API.
     """
     with reporting("runs show", flags.output) as report:
-        from scaler.cli.output import runs_view
-        from scaler.engine import history
-
         name, all_runs = _read_runs(report, flags.cluster, local=local)
         found, known = history.find(all_runs, run), history.History(all_runs)
         runs_view.learn_secrets(found)
         data = {} if flags.output is Output.text else runs_view.details(found, known)
         if html:
-            from scaler.cli.output import run_report
-
             run_report.write(html, name, found, known)
             report.result({**data, "html": str(html)}, lambda: report.say(f"report of run {found.name}: {html}"))
         else:
@@ -109,15 +117,10 @@ def show(*, run: RunName, html: Html = None, local: Local = False, flags: Cluste
 
 def _read_runs(report: Report, cluster: str, *, local: bool) -> tuple[str, list[Run]]:
     """Return the name of a cluster and its runs."""
-    from scaler.app.any_session import any_opened
-    from scaler.app.locking import read_runs
-    from scaler.app.session import read_any
-    from scaler.engine import history
-
-    known = read_any(cluster)
+    known = sessions.read_any(cluster)
     if local:
         return known.name, history.runs(known.name)
-    with any_opened(known) as session:
+    with any_session.any_opened(known) as session:
         return known.name, read_runs(report, session)
 
 
@@ -142,10 +145,7 @@ def resume(
 
 def _locked(command: ChangeCommand, doing: str) -> AbstractContextManager[Session | CloudSession]:
     """Read the inventory of a cluster of any kind, and return what locks it and provides its session."""
-    from scaler.app.session import read_any
-    from scaler.model.clouds import CloudCluster
-
-    cluster = read_any(command.flags.cluster)
+    cluster = sessions.read_any(command.flags.cluster)
     if isinstance(cluster, CloudCluster):
         return command.locked_managed(doing, cluster, is_about_runs=True)
     return command.locked(doing, cluster, is_about_runs=True)
@@ -153,11 +153,6 @@ def _locked(command: ChangeCommand, doing: str) -> AbstractContextManager[Sessio
 
 def _resume_run(command: ChangeCommand, session: Session | CloudSession, name: str) -> None:
     """Plan the missing steps of run ``name``, or of the unfinished run, and perform them as a new run."""
-    from scaler.app.locking import read_runs
-    from scaler.app.runs import resume as host_runs
-    from scaler.app.session import Session
-    from scaler.cloud import resume as cloud_runs
-
     report = command.report
     all_runs = read_runs(report, session)
     old_run = host_runs.find_resumable(all_runs, name)
@@ -187,9 +182,6 @@ def _resume_run(command: ChangeCommand, session: Session | CloudSession, name: s
 
 def _report_resumed(report: Report, plan: Plan | PoolPlan, run: Outcome | None) -> None:
     """Print the result of a resumed change of hosts, or of pools."""
-    from scaler.cli.output import outcome, pool_outcome
-    from scaler.plan.plan import Plan
-
     lost = hosts_lost_in_maintenance(plan) if isinstance(plan, Plan) else []
     show = partial(outcome.show, run, lost=lost)
     if isinstance(plan, Plan):
@@ -208,30 +200,23 @@ def rollback(*, run: RunName, flags: InventoryChangeFlags) -> None:
     Exit code 0: everything is rolled back. 2: some hosts are not. 9: none is.
     """
     with changing("runs rollback", flags) as command:
-        from scaler.app.inventories import read_managed
-        from scaler.app.session import read_cluster
-        from scaler.cloud import rollback as cloud_rollback
-
         doing = f"runs rollback {run}"
-        managed = read_managed(flags.cluster)
+        managed = inventories.read_managed(flags.cluster)
         for attempt in command.attempts():
             if managed:
                 with attempt, command.locked_managed(doing, managed) as cloud_session:
                     plan = cloud_rollback.prepare(cloud_session, name=run)
                     command.carry_out_managed(cloud_session, plan)
             else:
-                with attempt, command.locked(doing, read_cluster(flags.cluster), is_about_runs=True) as session:
+                with (
+                    attempt,
+                    command.locked(doing, sessions.read_cluster(flags.cluster), is_about_runs=True) as session,
+                ):
                     _roll_back_hosts(command, session, run)
 
 
 def _roll_back_hosts(command: ChangeCommand, session: Session, name: str) -> None:
     """Plan, confirm and perform the rollback of run ``name`` on a self-managed cluster, and print the result."""
-    from scaler.app.change import Proposal
-    from scaler.app.locking import read_runs
-    from scaler.app.runs import rollback as host_rollback
-    from scaler.cli.output import plan_view, runs_view
-    from scaler.engine import history
-
     change = command.change
     all_runs = read_runs(command.report, session)
     old_run = history.find(all_runs, name)
@@ -267,15 +252,10 @@ def stop(*, run: RunName, flags: ClusterFlags) -> None:
     Exit code 0: the run has ended. 3: it is not running. 6: it has not ended within five minutes.
     """
     with reporting("runs stop", flags.output) as report:
-        from scaler.app.any_session import any_opened
-        from scaler.app.runs import stop as use_case
-        from scaler.app.session import read_any
-        from scaler.cli.output import hints
-
-        with any_opened(read_any(flags.cluster)) as session:
-            holder = use_case.find(session, run)
+        with any_session.any_opened(sessions.read_any(flags.cluster)) as session:
+            holder = stopping.find(session, run)
             report.say(f"stopping {holder.sentence}")
-            use_case.stop(session, holder)
+            stopping.stop(session, holder)
         message = f"run {holder.run} has ended; see what is left to do: scaler runs show {holder.run}"
         data = {"run": holder.run, "holder": holder.model_dump(mode="json")}
         report.result(data, lambda: typer.echo(hints.add_cluster_option(message)))
@@ -291,23 +271,17 @@ def abandon(*, run: RunName, flags: Annotated[BasicChangeFlags, Without("verbose
     Exit code 0: the run is given up. 3: it is not unfinished. 5: it would leave an etcd member behind.
     """
     with changing("runs abandon", flags) as command:
-        from scaler.app.change import Proposal
-        from scaler.app.locking import read_runs
-        from scaler.app.runs import abandon as use_case
-        from scaler.cli.output import runs_view
-        from scaler.engine import history
-
         for attempt in command.attempts():
             with attempt, _locked(command, f"runs abandon {run}") as session:
                 all_runs = read_runs(command.report, session)
-                ready = use_case.prepare(session, history.find(all_runs, run), all_runs)
+                ready = abandoning.prepare(session, history.find(all_runs, run), all_runs)
                 actions = {"hosts": {each.subject for each in ready.plan.findings}, "cordoned": ready.cordoned}
                 proposal = command.change.propose(session, Proposal(ready.plan, actions=actions))
                 if command.must_show(proposal):
                     runs_view.show_abandonment(ready)
                 outcome = None
                 if command.confirm(session, proposal):
-                    outcome = use_case.abandon(session, ready, [command.progress_printer()])
+                    outcome = abandoning.abandon(session, ready, [command.progress_printer()])
                     command.change.report_run(proposal.plan, outcome)
                 show = partial(runs_view.show_abandoned, ready, outcome)
                 command.report.result(runs_view.abandonment_data(ready, outcome), show)
@@ -330,12 +304,6 @@ def prune(
     runs that a remaining run needs for a resume or a rollback are always kept. Nothing is contacted.
     """
     with reporting("runs prune", flags.output) as report:
-        from scaler.app.session import read_any
-        from scaler.cli.output import runs_view
-        from scaler.engine import history, lock
-        from scaler.engine import prune as engine_prune
-        from scaler.model import durations
-
         if older_than is None and keep is None:
             raise InputError(
                 "--older-than or --keep is required", hint="for example: scaler runs prune --older-than 90d --plan"
@@ -346,7 +314,7 @@ def prune(
                 raise InputError(f"--older-than {older_than}: has no unit", hint=f"for days, write {older_than}d")
             now = datetime.now(UTC)
             before = now - timedelta(seconds=min(durations.of_option("--older-than", older_than), now.timestamp()))
-        name = read_any(flags.cluster).name
+        name = sessions.read_any(flags.cluster).name
         with nullcontext() if plan else lock.locked(name, "runs prune"):
             pruning = engine_prune.choose(history.runs(name), ended_before=before, keep=keep or 0)
             if flags.output is Output.text:
@@ -374,19 +342,13 @@ def unlock(
     A lease that is still renewed is never released. An expired one is watched for its whole duration first.
     """
     with reporting("unlock", flags.output) as report:
-        from scaler.app.any_session import any_opened
-        from scaler.app.runs import unlock as use_case
-        from scaler.app.session import read_any
-        from scaler.engine.journal import state_dir
-        from scaler.engine.lock import locked
-
-        known = read_any(flags.cluster)
-        with any_opened(known) as session:
-            found = use_case.inspect(session)
+        known = sessions.read_any(flags.cluster)
+        with any_session.any_opened(known) as session:
+            found = unlocking.inspect(session)
             removed = bool(i_checked and found.lease)
             if i_checked and found.lease:
                 with locked(known.name, "unlock"):
-                    use_case.remove(session, found.lease, report.say)
+                    unlocking.remove(session, found.lease, report.say)
             now = session.clock.now()
             lock = found.lock.sentence if found.lock else f"none in {state_dir() / known.name}"
             lease = found.lease.describe(now) if found.lease else "none"

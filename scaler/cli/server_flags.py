@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from collections.abc import Sequence
 
 import typer
+lazy from pydantic import SecretStr
 
 from scaler.errors import InputError
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from pydantic import SecretStr
-
-    from scaler.cloud.servers.planning import AddServerOptions
+lazy from scaler.cloud.servers.planning import AddServerOptions
+lazy from scaler.gateways.local import user_files
+lazy from scaler.model.redaction import SECRETS
+lazy from scaler.model.servers import ServerSetup
 
 
 @dataclass(frozen=True)
@@ -47,9 +46,6 @@ class ServerFlags:
 
     def to_options(self, servers: Sequence[str]) -> AddServerOptions:
         """Return the options for ``servers``; raises InputError for those that no cloud accepts."""
-        from scaler.cloud.servers.planning import AddServerOptions
-        from scaler.model.servers import ServerSetup
-
         hostnames = self.hostname or []
         for names in (servers, hostnames):
             if twice := [name for name in names if names.count(name) > 1]:
@@ -73,11 +69,6 @@ class ServerFlags:
 
 
 def _read_password(path: Path) -> SecretStr:
-    from pydantic import SecretStr
-
-    from scaler.gateways.local import user_files
-    from scaler.model.redaction import SECRETS
-
     try:
         password = user_files.read_text(path.expanduser()).strip()
     except OSError as e:

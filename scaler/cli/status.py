@@ -6,27 +6,36 @@ import math
 import sys
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Annotated, NamedTuple
+from typing import Annotated, NamedTuple
+lazy from collections.abc import Callable, Iterator, Sequence
+lazy from typing import Any
 
 import typer
+lazy from rich.console import RenderableType
+lazy from rich.live import Live
 
 from scaler.cli.options import ClusterFlags, duration_parser
 from scaler.cli.output import streams
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 from scaler.model.findings import Finding, FindingKind, of_kind
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-    from typing import Any
-
-    from rich.console import RenderableType
-
-    from scaler.cli.output.report import Report
-    from scaler.errors import ScalerError
-    from scaler.gateways.clock import Clock
-    from scaler.model.base import Value
-    from scaler.model.clouds import CloudCluster
+lazy from scaler.app import inventories
+lazy from scaler.app import session as sessions
+lazy from scaler.app import status as host_status
+lazy from scaler.app.status import has_changed
+lazy from scaler.cli.output import pool_outcome, status_view
+lazy from scaler.cli.output.console import out, text
+lazy from scaler.cli.output.report import Report
+lazy from scaler.cli.output.status_view import mismatches
+lazy from scaler.cloud import session as cloud_sessions
+lazy from scaler.cloud import status as cloud_status
+lazy from scaler.errors import ScalerError
+lazy from scaler.gateways.clock import Clock, wait_while
+lazy from scaler.gateways.timeouts import Exact
+lazy from scaler.model.base import Value
+lazy from scaler.model.clouds import CloudCluster
+lazy from scaler.model.durations import as_text, of_option
+lazy from scaler.plan import health
 
 _EPILOG = """Examples:
 
@@ -76,13 +85,10 @@ def status(
     Exit code 0: healthy, perhaps with warnings. 4: unhealthy, or partly unknown. 7: no answer.
     """
     with reporting("status", flags.output) as report:
-        from scaler.app.inventories import read_managed
-        from scaler.model.durations import of_option
-
         if watch and wait is not None:
             raise InputError("use either --watch or --wait", hint="--wait ends when the cluster is healthy")
         seconds = 0 if wait is None else of_option("--wait", wait)
-        managed = read_managed(flags.cluster)
+        managed = inventories.read_managed(flags.cluster)
         with _pools(managed) if managed else _hosts(report, flags.cluster) as source:
             if watch:
                 _watch(report, _snapshots(source, every))
@@ -95,16 +101,12 @@ def status(
 @contextmanager
 def _pools(known: CloudCluster) -> Iterator[_Source]:
     """Connect to a managed cluster."""
-    from scaler.cli.output.pool_outcome import view
-    from scaler.cloud.session import CloudSession
-    from scaler.cloud.status import collect, error, problems
-
-    session = CloudSession(known)
+    session = cloud_sessions.CloudSession(known)
 
     def read() -> StatusView:
-        seen = collect(session)
-        found = problems(seen)
-        return StatusView(partial(view, seen), _data(seen, found), error(seen, found), found)
+        seen = cloud_status.collect(session)
+        found = cloud_status.problems(seen)
+        return StatusView(partial(pool_outcome.view, seen), _data(seen, found), cloud_status.error(seen, found), found)
 
     yield _Source(read, session.clock)
 
@@ -112,20 +114,20 @@ def _pools(known: CloudCluster) -> Iterator[_Source]:
 @contextmanager
 def _hosts(report: Report, cluster: str) -> Iterator[_Source]:
     """Connect to a self-managed cluster; its inventory is read again when it has changed."""
-    from scaler.app.session import opened, read_cluster
-    from scaler.app.status import collect, error, has_changed
-    from scaler.cli.output.status_view import mismatches, view
-    from scaler.plan.health import problems
-
-    with opened(read_cluster(cluster)) as session:
+    with sessions.opened(sessions.read_cluster(cluster)) as session:
         report.warn(*session.warnings)
 
         def read() -> StatusView:
             if has_changed(session.cluster):
-                session.load(read_cluster(cluster))
-            seen = collect(session)
-            found = problems(seen)
-            return StatusView(partial(view, seen), _data(seen, found) | mismatches(seen), error(seen, found), found)
+                session.load(sessions.read_cluster(cluster))
+            seen = host_status.collect(session)
+            found = health.problems(seen)
+            return StatusView(
+                partial(status_view.view, seen),
+                _data(seen, found) | mismatches(seen),
+                host_status.error(seen, found),
+                found,
+            )
 
         yield _Source(read, session.clock)
 
@@ -138,10 +140,6 @@ def _snapshots(source: _Source, every: float) -> Iterator[StatusView]:
 
 def _wait(report: Report, source: _Source, seconds: int, every: float) -> StatusView:
     """Return the first healthy snapshot, or the last one after ``seconds``; report each change of what is awaited."""
-    from scaler.gateways.clock import wait_while
-    from scaler.gateways.timeouts import Exact
-    from scaler.model.durations import as_text
-
     began = source.clock.monotonic()
     snapshot: StatusView
     reported = ""
@@ -197,10 +195,6 @@ def _watch(report: Report, snapshots: Iterator[StatusView]) -> None:
 
 
 def _redraw(snapshots: Iterator[StatusView]) -> None:
-    from rich.live import Live
-
-    from scaler.cli.output.console import out
-
     console = out(soft_wrap=False)
     with Live(console=console, auto_refresh=False, vertical_overflow="visible") as live:
         for snapshot in snapshots:
@@ -211,15 +205,11 @@ def _redraw(snapshots: Iterator[StatusView]) -> None:
 
 
 def _show(snapshot: StatusView) -> None:
-    from scaler.cli.output.console import out
-
     # The report prints the actions, last.
     out().print(snapshot.screen([each for each in snapshot.problems if each.kind is not FindingKind.action]))
 
 
 def _print(report: Report, snapshot: StatusView) -> None:
-    from scaler.cli.output.console import text
-
     if report.output is Output.text:
         sys.stdout.write(text(snapshot.screen(snapshot.problems)))
         sys.stdout.flush()

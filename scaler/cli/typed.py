@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import math
 import re
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from collections.abc import Iterator, Mapping, Sequence
 
 from typer.core import TyperArgument, TyperOption
+lazy from typer._click import Context
 
 from scaler.errors import InputError
 from scaler.model.findings import Finding
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from typer._click import Context
+lazy from scaler.gateways.inventory import host_lists
 
 # The key in Context.meta for the words after the command's name.
 COMMAND_LINE_KEY = "scaler.words"
@@ -37,8 +35,6 @@ def expand_hosts(ctx: Context) -> None:
         words = ctx.params.get(param.name) or ()
         if not any(_SEVERAL_HOSTS.search(word) for word in words):
             continue
-        from scaler.gateways.inventory import host_lists
-
         try:
             ctx.params[param.name] = host_lists.split(words)
         except InputError as e:

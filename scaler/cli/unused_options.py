@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+lazy from collections.abc import Iterator
+
+lazy from typer._click import Context
 
 from scaler.model import drain
 from scaler.model.findings import Finding
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from typer._click import Context
+lazy from scaler.app import inventories
 
 # Counts as an option if the command line describes a new host, also with --name.
 _NEW_HOST = "NAME=ADDRESS"
@@ -84,12 +83,10 @@ def warnings(command: str, context: Context) -> list[Finding]:
     # The inventory is read only if the kind of cluster matters.
     if not self_managed_warnings and not managed_warnings:
         return []
-    from scaler.app.inventories import read_managed
-
     # A command that has no --cluster gets the rules for self-managed clusters.
     if "cluster" not in context.params:
         return self_managed_warnings
-    managed_cluster = read_managed(context.params["cluster"])
+    managed_cluster = inventories.read_managed(context.params["cluster"])
     return managed_warnings if managed_cluster else self_managed_warnings
 
 

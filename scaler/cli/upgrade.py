@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -12,9 +12,10 @@ from scaler.cli.flag_groups import Without
 from scaler.cli.options import BasicDrainFlags, ChangeFlags
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
-
-if TYPE_CHECKING:
-    pass
+lazy from scaler.app import inventories
+lazy from scaler.maintenance.upgrade import checks, planning
+lazy from scaler.maintenance.upgrade.versions import parse_dns_request, parse_request
+lazy from scaler.model.component_versions import parse_requested, table
 
 _EXAMPLES = f"""Examples:
 
@@ -29,8 +30,6 @@ To upgrade scaler itself: {assets.page("how-to/install-and-upgrade.md")}"""
 
 def _releases() -> list[str]:
     """Return the newest patch of each release of Kubernetes, for shell completion."""
-    from scaler.model.component_versions import table
-
     return list(table().newest["kubernetes"])
 
 
@@ -74,11 +73,6 @@ def upgrade(
     member is down. 9: a step failed before any host was finished.
     """
     with changing("upgrade", flags) as command:
-        from scaler.app.inventories import read_managed
-        from scaler.maintenance.upgrade import checks, planning
-        from scaler.maintenance.upgrade.versions import parse_dns_request, parse_request
-        from scaler.model.component_versions import parse_requested
-
         if pool and control_plane_only:
             raise InputError("--pool and --control-plane-only exclude each other", hint="leave one of them out")
         requested = parse_requested(others or ())
@@ -92,7 +86,7 @@ def upgrade(
             allow_removed_apis,
             parse_dns_request(requested),
         )
-        if managed := read_managed(flags.cluster):
+        if managed := inventories.read_managed(flags.cluster):
             checks.must_be_own(managed)
         for attempt in command.attempts():
             cluster = command.read_cluster()

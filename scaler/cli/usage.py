@@ -5,19 +5,18 @@ from __future__ import annotations
 import inspect
 import os
 import re
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import textwrap
 
 import typer
 from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
+lazy from typer._click import Command, Context, HelpFormatter
 
 from scaler.cli.about import rejoin_words
 from scaler.cli.flag_groups import ExpandedCommand
 from scaler.cli.lazy import LazyCommands
 from scaler.cli.output import hints
 from scaler.cli.typed import COMMAND_LINE_KEY, expand_hosts
-
-if TYPE_CHECKING:
-    from typer._click import Command, Context, HelpFormatter
 
 # Options of other tools, and the ones that do the same here.
 _SYNONYMS = {
@@ -257,8 +256,6 @@ def _default(param: TyperArgument | TyperOption, ctx: Context) -> str:
 
 def _wrapped(text: str, width: int) -> list[str]:
     """Return ``text`` as lines; a word stays whole, also one with hyphens, like an option."""
-    import textwrap
-
     return textwrap.wrap(" ".join(text.split()), max(width, 20), break_long_words=False, break_on_hyphens=False)
 
 

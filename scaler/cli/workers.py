@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import shlex
 from functools import partial
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from collections.abc import Mapping, Sequence
 
 import typer
 
@@ -26,15 +27,19 @@ from scaler.cli.run_change import ChangeCommand, changing
 from scaler.cli.server_flags import ServerFlags
 from scaler.errors import InputError, PartialError
 from scaler.model.sizes import SizeRange
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from scaler.cloud.scale import ScaleOptions
-    from scaler.model.clouds import CloudCluster
-    from scaler.model.inventory import Host
-    from scaler.model.machine_pools import Carried
-
+lazy from scaler.app import inventories
+lazy from scaler.app.new_hosts import format_names
+lazy from scaler.app.workers import add, named_hosts, remove
+lazy from scaler.app.workers import prefetch as prefetching
+lazy from scaler.app.workers import scale as worker_scale
+lazy from scaler.app.workers.rounds import SpareRounds
+lazy from scaler.cli.output import outcome
+lazy from scaler.cloud import remove_nodes
+lazy from scaler.cloud import scale as cloud_scale
+lazy from scaler.cloud.servers.planning import add_workers
+lazy from scaler.model.clouds import CloudCluster
+lazy from scaler.model.inventory import Host
+lazy from scaler.model.machine_pools import Carried
 
 _ADD_NODE = """Examples:
 
@@ -111,16 +116,12 @@ def add_node(
     Exit code 0: all nodes joined. 2: some did. 4: a host failed preflight, nothing was changed.
     """
     with changing("add-node", flags) as command:
-        from scaler.app.inventories import read_managed
-
-        managed = read_managed(flags.cluster)
+        managed = inventories.read_managed(flags.cluster)
         if managed is None or not hosts:
             server_flags.must_be_unset()
         if managed is None:
-            from scaler.app.workers.named_hosts import parse_marks
-
             _require_hosts(hosts, pool)
-            marks = parse_marks(label, taint)
+            marks = named_hosts.parse_marks(label, taint)
             _add_hosts(command, host_flags.parse_hosts(hosts), pool or None, marks, keep_going=keep_going)
         elif label or taint:
             raise InputError(
@@ -133,8 +134,6 @@ def add_node(
                 hint="list the pools: scaler pool list; for a new machine: scaler scale --pool POOL --to +1",
             )
         elif hosts:
-            from scaler.cloud.servers.planning import add_workers
-
             for_sizes = {"--count": count != 1, "--autoscaler": autoscaler, "--rollback": rollback}
             _refuse(for_sizes, "this command adds existing servers")
             how = server_flags.to_options(hosts)._replace(keep_going=keep_going, verify=verify)
@@ -144,9 +143,7 @@ def add_node(
                     plan = add_workers(session, pool, hosts, how)
                     command.carry_out_managed(session, plan)
         else:
-            from scaler.cloud.scale import ScaleOptions
-
-            options = ScaleOptions(autoscaler=autoscaler or "", rollback=rollback, verify=verify)
+            options = cloud_scale.ScaleOptions(autoscaler=autoscaler or "", rollback=rollback, verify=verify)
             _scale_pool(command, managed, f"add-node --pool {pool} --count {count}", pool, f"+{count}", options)
 
 
@@ -164,9 +161,6 @@ def _add_hosts(
     command: ChangeCommand, given: Sequence[str | Host], pool: str | None, marks: Carried | None, *, keep_going: bool
 ) -> None:
     """Add workers to a self-managed cluster; each of ``given`` is a name in the inventory, or a new host."""
-    from scaler.app.new_hosts import format_names
-    from scaler.app.workers import add, named_hosts
-
     for attempt in command.attempts():
         cluster = command.read_cluster()
         chosen = named_hosts.choose(cluster, given, pool, marks)
@@ -206,28 +200,21 @@ def remove_node(
 
     Exit code 0: all are removed. 2: some are. 4: a check failed, nothing was changed.
     """
-    from scaler.app.inventories import read_managed
-
     with changing("remove-node", flags) as command:
         drain = drain_flags.to_drain()
-        known = read_managed(flags.cluster)
+        known = inventories.read_managed(flags.cluster)
         if known is not None:
             hosts_only = [option for option, given in (("--keep-binaries", to_standby), ("--dead", dead)) if given]
             if hosts_only:
                 raise InputError(f"{hosts_only[0]} is for hosts of self-managed clusters", hint="leave it out")
-            from scaler.cloud import remove_nodes
-
             options = remove_nodes.RemovalOptions(drain, max_unavailable, autoscaler or "", keep=keep)
             _remove_from_pools(command, known, nodes, options)
             return
         clouds = {"--keep-instances": keep, "--terminate-instances": keep is False}
         _refuse(clouds, f"{flags.cluster} is a self-managed cluster")
-        # Code that connects to hosts is only imported if the cluster has hosts of its own.
-        from scaler.app.workers import remove as use_case
-
         for attempt in command.attempts():
             with attempt, command.locked(f"remove-node {' '.join(nodes)}") as session:
-                plan = use_case.prepare(
+                plan = remove.prepare(
                     session,
                     nodes,
                     drain=drain,
@@ -243,8 +230,6 @@ def _remove_from_pools(
     command: ChangeCommand, cluster: CloudCluster, nodes: Sequence[str], options: remove_nodes.RemovalOptions
 ) -> None:
     """Remove ``nodes`` from a managed cluster."""
-    from scaler.cloud import remove_nodes
-
     for attempt in command.attempts():
         with attempt, command.locked_managed(f"remove-node {' '.join(nodes)}", cluster) as session:
             plan = remove_nodes.prepare(session, nodes, options, progress=command.report.say)
@@ -305,15 +290,11 @@ def scale(
     too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
     """
     with changing("scale", flags) as command:
-        from scaler.app.inventories import read_managed
-        from scaler.app.workers import scale as worker_scale
-        from scaler.cloud import scale as cloud_scale
-
         drain = drain_flags.to_drain()
         allowed, limits = SizeRange(at_least, at_most), SizeRange(least, most)
         _check_ranges(to or workers, allowed, limits)
         size = to or workers or allowed
-        known = read_managed(flags.cluster)
+        known = inventories.read_managed(flags.cluster)
         if known is None:
             clouds = {"--autoscaler": autoscaler, "--rollback": rollback, "--verify": verify}
             clouds |= {"--provider-picks": provider_picks, "--min": least is not None, "--max": most is not None}
@@ -347,11 +328,14 @@ def scale(
 
 
 def _scale_pool(
-    command: ChangeCommand, cluster: CloudCluster, doing: str, pool: str, size: str | SizeRange, options: ScaleOptions
+    command: ChangeCommand,
+    cluster: CloudCluster,
+    doing: str,
+    pool: str,
+    size: str | SizeRange,
+    options: cloud_scale.ScaleOptions,
 ) -> None:
     """Scale a pool of a managed cluster."""
-    from scaler.cloud import scale as cloud_scale
-
     for attempt in command.attempts():
         with attempt, command.locked_managed(doing, cluster) as session:
             plan = cloud_scale.prepare(session, pool, size, options, progress=command.report.say)
@@ -362,10 +346,6 @@ def _scale_workers(
     command: ChangeCommand, pool: str | None, size: str | SizeRange, how: worker_scale.WorkerScaleOptions
 ) -> None:
     """Scale a self-managed cluster, and replace hosts that fail to join in further rounds; report all as one run."""
-    from scaler.app.workers import scale as worker_scale
-    from scaler.app.workers.rounds import SpareRounds
-    from scaler.cli.output import outcome
-
     rounds = SpareRounds(command.report.say, command.report.warn)
     while rounds.begin_next():
         for attempt in command.attempts():
@@ -423,15 +403,12 @@ def prefetch(
     Exit code 0: all hosts have them. 2: some do. 4: no host could be reached.
     """
     with changing("prefetch", flags) as command:
-        from scaler.app.workers import prefetch as use_case
-        from scaler.cli.output import outcome
-
         for attempt in command.attempts():
             cluster = command.read_cluster()
-            chosen = use_case.choose(cluster, hosts, pool or None)
+            chosen = prefetching.choose(cluster, hosts, pool or None)
             command.offer_host_keys(cluster, chosen)
             with attempt, command.locked(" ".join(["prefetch", *hosts]), cluster) as session:
-                ready = use_case.prepare(session, chosen, progress=command.report.say)
+                ready = prefetching.prepare(session, chosen, progress=command.report.say)
                 run = command.perform(session, ready.plan)
                 error = None if flags.plan else outcome.error(run, ready.refused)
                 if error is not None and ready.plan.present:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 from itertools import chain
-from typing import TYPE_CHECKING
 
 from scaler.app.certs import last_seen
 from scaler.gateways.kube import kubeconfig
@@ -12,10 +11,9 @@ from scaler.gateways.local.places import own_file
 from scaler.install.workers import CERTIFICATES_END
 from scaler.model.findings import Finding
 from scaler.pki import bundles
-
-if TYPE_CHECKING:
-    from scaler.engine.run import Outcome
-    from scaler.model.inventory import Cluster
+lazy from scaler.engine.run import Outcome
+lazy from scaler.jobs.certificates import are_renewed
+lazy from scaler.model.inventory import Cluster
 
 
 def earliest_expiry(cluster: Cluster, outcome: Outcome | None) -> datetime | None:
@@ -43,9 +41,6 @@ def _has_renewal_job(cluster: Cluster) -> bool:
     """Return whether a job of the cluster renews its certificates."""
     if not any(chain(cluster.directory.glob("jobs.y*ml"), cluster.directory.glob(".scaler/jobs.y*ml"))):
         return False
-    # Imported late, to save the import time for clusters without jobs.
-    from scaler.jobs.certificates import are_renewed
-
     return are_renewed(cluster)
 
 

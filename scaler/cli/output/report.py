@@ -12,10 +12,12 @@ import sys
 import traceback
 from contextlib import contextmanager
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from collections.abc import Callable, Collection, Iterator, Sequence
 
 import typer
 from typer._click.globals import get_current_context
+lazy from rich.console import Console
 
 from scaler.cli import typed, unused_options
 from scaler.cli.output import findings_view, hints, streams
@@ -24,15 +26,12 @@ from scaler.gateways import pins
 from scaler.model.findings import Finding, FindingKind, as_error, later_of, of_kind, warnings_of
 from scaler.model.redaction import SECRETS
 from scaler.model.summaries import shown
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
-
-    from rich.console import Console
-
-    from scaler.app.change import PlanDigest
-    from scaler.drivers.installer.update import Update
-    from scaler.plan.plan import AnyPlan
+lazy from scaler.app.change import PlanDigest
+lazy from scaler.cli.output.console import err
+lazy from scaler.drivers.installer.update import Update
+lazy from scaler.gateways.local import user_files
+lazy from scaler.model.base import Detail, Gauge
+lazy from scaler.plan.plan import AnyPlan
 
 SCHEMA = "scaler/v1"
 _CLEAR_TO_END_OF_LINE = "\x1b[K"
@@ -76,8 +75,6 @@ class Report:
     def err(self) -> Console:
         """Return the console on standard error, which is only created when needed (rich takes time to import)."""
         if self._console is None:
-            from scaler.cli.output.console import err
-
             self._console = err()
         return self._console
 
@@ -87,8 +84,6 @@ class Report:
         In text output, two subclasses of str are special: a ``Gauge`` overwrites the current line, and a ``Detail``
         is printed only with --verbose.
         """
-        from scaler.model.base import Detail, Gauge
-
         if self.output is Output.jsonl:
             self.line({"kind": "progress", "message": hints.add_cluster_option(message)})
         elif self.output is Output.text:
@@ -257,8 +252,6 @@ class Report:
 @contextmanager
 def reporting(command: str, output: Output, *, verbose: bool = False, reports_commit: bool = False) -> Iterator[Report]:
     """Provide the output of ``command``; an exception is printed and becomes the exit code."""
-    from scaler.gateways.local import user_files
-
     report = Report(command, output, verbose=verbose, reports_commit=reports_commit)
     user_files.forget()
     with streams.guarded(), _printing_errors(report):

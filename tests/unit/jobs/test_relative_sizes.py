@@ -72,7 +72,7 @@ def job(machines: Controllers) -> Job:
 @pytest.fixture
 def managed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Managed:
     found = Managed(tmp_path, monkeypatch)
-    monkeypatch.setattr("scaler.app.session.CloudSession", lambda _: found)
+    monkeypatch.setattr("scaler.cloud.session.CloudSession", lambda _: found)
     found.cloud.add("web", 5)
     return found
 

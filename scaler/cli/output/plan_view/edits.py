@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+lazy from collections.abc import Iterable, Iterator, Sequence
 
 from scaler.app.change_view import view_of
 from scaler.host.static_routes import UNIT_PATH
 from scaler.model.summaries import host_list
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from scaler.app.change_view import PlannedEdit
-    from scaler.model.inventory import Cluster, Host
-    from scaler.plan.plan import Plan, StepSpec
+lazy from scaler.app.change_view import PlannedEdit
+lazy from scaler.drivers import lb
+lazy from scaler.install import installer
+lazy from scaler.model.inventory import Cluster, Host
+lazy from scaler.plan.plan import Plan, StepSpec
+lazy from scaler.steps.host_identity import is_detached
 
 
 def planned_edits(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> list[PlannedEdit]:
@@ -64,8 +63,6 @@ def _staying_masters(plan: Plan, cluster: Cluster) -> list[str]:
 
 def _running_balancers(plan: Plan, cluster: Cluster) -> list[str]:
     """Return the names of the load balancers that are neither lost nor left out of the plan."""
-    from scaler.drivers import lb
-
     driver = lb.driver_for(cluster.settings.loadbalancer)
     down = {*plan.dead, *plan.skipped}
     return [balancer.name for balancer in driver.balancers(cluster) if balancer.name not in down]
@@ -88,8 +85,6 @@ def _backend_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
 
 def _describe_new_backends(plan: Plan, cluster: Cluster) -> str:
     """Return the text for setting the backends, with the load balancer's configuration files if they are known."""
-    from scaler.drivers import lb
-
     # Prefer the files that planning found on existing load balancers; otherwise use the driver's fixed path, if any.
     config_paths = ", ".join(plan.balancer_files)
     if not config_paths:
@@ -236,9 +231,6 @@ def _reset_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
 
 def _describe_reset(plan: Plan, name: str, cluster: Cluster) -> str:
     """Return what the reset of the host called ``name`` deletes and keeps."""
-    from scaler.install import installer
-    from scaler.steps.host_identity import is_detached
-
     if name in plan.dead:
         return "not contacted; its credentials stay valid, so keep it off the network or reinstall it"
     if is_detached(installer.choose(cluster.settings).workers, plan, name):
