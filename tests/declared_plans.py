@@ -1,4 +1,4 @@
-"""A property of every test that runs a recipe's plan in the test's process: the catalogs declare all of the run."""
+"""A property of every test that runs a recipe's plan in the test's process: its change declares all of the run."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.engine.runner import Runner
-from scaler.plan.catalog.changes import UNKNOWN
 from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS
+from scaler.plan.changes import UNKNOWN
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -31,7 +31,7 @@ ADD_NODE_STEPS = [
 
 
 def undeclared_parts(plan: AnyPlan) -> set[str]:
-    """Return the steps and fields of ``plan`` that its entry in the catalog of changes lacks."""
+    """Return the steps and fields of ``plan`` that its change does not declare."""
     if plan.kind is UNKNOWN:
         return {f"the change {plan.change}"}
     keys = {*SHARED_KEYS["plan"], *LOCAL_KEYS["plan"], *plan.kind.fields}
@@ -57,4 +57,4 @@ def undeclared() -> Iterator[Undeclared]:
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(Runner, "run_with_journal", checking)
         yield found
-    assert not found, f"not declared in scaler/plan/catalog: {sorted(found)}"
+    assert not found, f"not declared by its change, or as a shared key: {sorted(found)}"

@@ -41,6 +41,7 @@ from scaler.model.clouds import CloudCluster
 from scaler.model.findings import Finding, FindingKind, of_kind, refuse
 from scaler.plan.digest import digest_of
 from scaler.plan.plan import AnyPlan, CombinedPlan, Plan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -261,7 +262,7 @@ class Change:
                 plan = rounds[-1][0]
                 if (
                     outcome.failed
-                    and not plan.has_step("reboots")
+                    and not plan.has_step(Tag.REBOOTS)
                     and not next_spare.is_needed(rounds, self.report.warn)
                 ):
                     break

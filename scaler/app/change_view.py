@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any
 
 from scaler.model.summaries import host_list, shown
@@ -23,7 +22,7 @@ NO_ROLLBACK = "none; after a failure, run the same command again"
 
 
 class ChangeView:
-    """The view of most changes; the catalog of changes names a subclass for the others.
+    """The view of most changes; the others name a subclass in their ``ChangeKind``.
 
     The methods are in the order of the printed plan. Where one returns None, the text is derived from the steps.
     """
@@ -103,9 +102,7 @@ class ChangeView:
 
 def view_of(plan: AnyPlan, *, verbose: bool = False) -> ChangeView:
     """Return the view of ``plan``; each kind of change names the class of its view."""
-    relative_class_path = plan.kind.view
-    class_path = f"scaler.{relative_class_path}"
-    view_class: type[ChangeView] = resolve_name(class_path)
+    view_class: type[ChangeView] = plan.kind.view() if plan.kind.view else ChangeView
     return view_class(plan, verbose=verbose)
 
 

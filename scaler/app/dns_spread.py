@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.gateways.kube import ForbiddenError
 from scaler.model import coredns
 from scaler.plan.recipes import dns
+from scaler.plan.step import Tag
 from scaler.verify import dns_placement
 
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ def add_to_join_plan(session: Session, plan: Plan) -> Plan:
     if placement is None:
         return plan
     # A worker that becomes a master is drained first, and loses its DNS pods.
-    drained_nodes = set(plan.hosts_of("drains"))
+    drained_nodes = set(plan.hosts_of(Tag.DRAINS))
     nodes_keeping_dns = placement.nodes - drained_nodes
     if len(nodes_keeping_dns) > 1:
         return plan
@@ -44,7 +45,7 @@ def add_to_join_plan(session: Session, plan: Plan) -> Plan:
 
 def add_to_maintenance(session: Session, state: ClusterState, plan: Plan) -> Plan:
     """Return ``plan`` with a step that spreads scaler's own CoreDNS again, if a drain leaves it only one node."""
-    drained = plan.batches("awaits-evicted-pods")
+    drained = plan.batches(Tag.AWAITS_EVICTED_PODS)
     placement = (
         _read_placement(session) if drained and len(state.nodes) > 1 and _scaler_installed_dns(session) else None
     )

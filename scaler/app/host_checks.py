@@ -14,7 +14,6 @@ from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.model.facts import SystemFacts
-from scaler.plan.recipes import prepare_hosts
 from scaler.preflight import (
     HostFinding,
     components,
@@ -24,6 +23,7 @@ from scaler.preflight import (
     selinux,
     system,
 )
+from scaler.steps.workers.prepare_hosts import planned_preparations
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
@@ -70,7 +70,7 @@ def check_and_find_edited_balancers(ssh: Ssh, cluster: Cluster, plan: Plan, chec
     Returns the names of the hosts whose load balancer files may have been edited by hand.
     """
     hosts = [host for host in affected_hosts(cluster, plan) if host.name not in checked]
-    hosts_to_prepare = prepare_hosts.planned_preparations(plan)
+    hosts_to_prepare = planned_preparations(plan)
     result_or_error_by_host = on_each(
         hosts, lambda host: _check_host(ssh, cluster, plan, host, prepare=host.name in hosts_to_prepare)
     )

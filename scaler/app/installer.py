@@ -12,8 +12,10 @@ from scaler.drivers.installer.update import Update, manual_edit_message, usual_l
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
 from scaler.model.findings import Finding
-from scaler.plan.catalog.steps import STEPS, has_tag
+from scaler.plan import known_steps
+from scaler.plan.known_steps import step_matches
 from scaler.plan.plan import Plan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -60,7 +62,7 @@ class Tracker:
 
     def on_event(self, event: Event) -> None:
         """Record the steps that succeed, and edit the file before hooks, which may run the installer."""
-        if event.kind == "step-intent" and has_tag(event.step, "runs-hooks"):
+        if event.kind == "step-intent" and step_matches(event.step, Tag.RUNS_HOOKS):
             # A failure is reported at the end, after another attempt.
             self.finish()
         if event.kind == "step-done":
@@ -186,7 +188,7 @@ class Tracker:
     def _is_in_inventory(self, change: RoleChange) -> bool:
         """Return whether scaler's inventory has ``change``: this run wrote it, or it was there before the run."""
         completed_steps = self._completed.get(change.host.name, ())
-        if any(has_tag(step, "adds-to-inventory", "removes-from-inventory") for step in completed_steps):
+        if any(step_matches(step, Tag.ADDS_TO_INVENTORY, Tag.REMOVES_FROM_INVENTORY) for step in completed_steps):
             return True
         main_group = getattr(self._cluster, change.roles[0])
         is_listed = any(host.name == change.host.name for host in main_group)
@@ -278,8 +280,8 @@ class Tracker:
         """Return the roles that a host which joins ``group`` has after ``completed_steps``."""
         joined_groups: set[str] = set()
         for step in completed_steps:
-            if step in STEPS:
-                joined_groups.update(STEPS[step].completes_join)
+            if known := known_steps.get(step):
+                joined_groups.update(known.completes_join)
         if group in joined_groups:
             return _roles_of(self._cluster, group)
         # An unfinished master can be a voting member of etcd already.
@@ -287,7 +289,7 @@ class Tracker:
 
     def _lost_roles(self, host: Host, group: str, completed_steps: Collection[str]) -> list[str]:
         """Return the roles that ``host``, which leaves ``group``, has lost after ``completed_steps``."""
-        if not any(has_tag(step, "ends-membership") for step in completed_steps):
+        if not any(step_matches(step, Tag.ENDS_MEMBERSHIP) for step in completed_steps):
             return []
         roles = _roles_of(self._cluster, group)
         if group == "masters":
@@ -317,7 +319,7 @@ class Tracker:
             dead=host.name in plan.dead,
             member=member_name,
             user=user,
-            new_kubelet=host.name in plan.hosts_of("adds-node"),
+            new_kubelet=host.name in plan.hosts_of(Tag.ADDS_NODE),
         )
 
 

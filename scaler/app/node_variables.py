@@ -13,6 +13,7 @@ from scaler.install import settings_record
 from scaler.migrations import node_variables as migration
 from scaler.model import node_features, profiles
 from scaler.model.findings import Finding
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
@@ -64,7 +65,7 @@ def _take(session: Session, reading: migration.NodeReading) -> None:
 def must_be_known(session: Session, plan: Plan) -> None:
     """Raise GuardError if ``plan`` installs a host, and no node has shown a variable that is not set."""
     names, errors = _unset(session.cluster.settings), session.node_reading.errors
-    installs = plan.has_step("installs-member", "installs-worker")
+    installs = plan.has_step(Tag.INSTALLS_MEMBER, Tag.INSTALLS_WORKER)
     # Only joins are refused: a new cluster has no nodes, and a restore may have lost them all.
     if names and errors and installs and plan.kind.effect == "membership":
         raise GuardError(

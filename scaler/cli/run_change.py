@@ -148,13 +148,11 @@ class ChangeCommand:
 
         Otherwise the recovery is reported as the command's result.
         """
-        from pkgutil import resolve_name
-
         from scaler.cli.output import outcome
-        from scaler.plan.catalog.changes import HOST_CHANGES
+        from scaler.plan.changes import find_change
 
-        plan_recovery = resolve_name(f"scaler.{HOST_CHANGES[change].recovers_api}")
-        plan = plan_recovery(session, progress=self.report.say)
+        find_recovery = find_change(change, of_pools=False).recovers_api
+        plan = find_recovery()(session, progress=self.report.say) if find_recovery else None
         if plan is None:
             return True
         run = self.change.perform(session, plan)

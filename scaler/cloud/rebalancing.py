@@ -11,6 +11,7 @@ from scaler.engine import history
 from scaler.migrations.rebalancing import read_changes
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -46,7 +47,7 @@ def of_uneven_zones(session: _Session, pool: Pool, crowded: Sequence[str], drain
 def with_steps(session: _Session, plan: PoolPlan, pools: Iterable[Pool]) -> PoolPlan:
     """Return ``plan`` with the step before its first cordon, if the cloud may rebalance one of ``pools``."""
     rebalances = isinstance(session.cloud, Rebalancing) and any(len(pool.zones) > 1 for pool in pools)
-    return recipes.suspend_rebalancing(plan) if rebalances and plan.has_step("terminates") else plan
+    return recipes.suspend_rebalancing(plan) if rebalances and plan.has_step(Tag.TERMINATES) else plan
 
 
 def left_suspended(session: _Session) -> list[str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pkgutil import resolve_name
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import pools, rebalancing, recipes, remove_nodes, scale
@@ -15,8 +14,9 @@ from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import NodesReported, OperationStarted, facts_of_type
 from scaler.model.sizes import SizeRange
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan.known_steps import step_matches
 from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Sequence
@@ -49,7 +49,8 @@ def plan_resume(
     if not intended.wants.replacement and others and set(others) >= {host.name for host in intended.hosts}:
         later = ", ".join(sorted(set(others.values())))
         raise InputError(f"run {run.name} was taken over by {later}", hint=f"see scaler runs show {later}")
-    rest = resolve_name(f"scaler.{intended.kind.replan}")(session, intended, ResumedRun(run, all_runs, progress))
+    replan = intended.kind.replan()
+    rest = replan(session, intended, ResumedRun(run, all_runs, progress))
     return rebalancing.with_warning(session, rest.model_copy(update={"resumes": run.name}))
 
 
@@ -89,10 +90,10 @@ def replan_removal(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -
     names = [host.name for host in plan.hosts if host.name not in others]
     options = remove_nodes.RemovalOptions(
         plan.drain or Drain(),
-        max_unavailable=max(map(len, plan.batches("drains")), default=1),
+        max_unavailable=max(map(len, plan.batches(Tag.DRAINS)), default=1),
         autoscaler=plan.wants.autoscaler,
         limits=plan.wants.limits,
-        give_up_missing=plan.has_step("withdraws-requests"),
+        give_up_missing=plan.has_step(Tag.WITHDRAWS_REQUESTS),
         keep=plan.wants.keep,
     )
     known = _known_machines(session, plan, resumed)
@@ -118,7 +119,7 @@ def _known_machines(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) 
     machines = {}
     for name, machine in plan.wants.machines.items():
         # A run that was killed may not have recorded the response.
-        begun = any(has_tag(step, "terminates") for step in run.begun.get(name, ())) and name not in run.undone
+        begun = any(step_matches(step, Tag.TERMINATES) for step in run.begun.get(name, ())) and name not in run.undone
         may_be_requested = begun or machine.terminating
         terminating = machine.instance in in_progress or (may_be_requested and machine.pool in changing)
         machines[name] = machine.model_copy(update={"terminating": terminating})

@@ -6,10 +6,11 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from scaler import steps
 from scaler.engine.open_runs import open_runs_by_host, with_same_goal
 from scaler.errors import InputError
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan import known_steps
+from scaler.plan.known_steps import step_matches
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -65,7 +66,7 @@ class EarlierRuns:
             if why := run.why_undeclared(host):
                 return why
         for name in self.begun(host):
-            step = steps.find(name)
+            step = known_steps.find(name)
             if step.commits and name in self.completed(host):
                 return step.commits
             if step.commits:
@@ -84,7 +85,7 @@ class EarlierRuns:
             started |= run.steps_to_undo(host)
         unplanned = started - set(self.planned[host])
         # A host is not powered on again, nor are its files moved aside again, so the lack of these steps means nothing.
-        return any(not has_tag(step, "powers-on", "moves-aside") for step in unplanned)
+        return any(not step_matches(step, Tag.POWERS_ON, Tag.MOVES_ASIDE) for step in unplanned)
 
     def copy_names_and_facts_to(self, context: RunContext) -> None:
         """Give the new run's ``context`` the names of the runs that it continues, and the facts that they recorded."""

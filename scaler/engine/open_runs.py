@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from scaler.engine.run_summary import Run
-    from scaler.plan.catalog.changes import ChangeEntry
+    from scaler.plan.changes import ChangeKind
     from scaler.plan.plan import AnyPlan
 
 
@@ -165,7 +165,7 @@ def _remove_rolled_back_runs(open_runs: list[Run], rollback: Run, host: str) -> 
             del open_runs[-len(undone_runs) :]
 
 
-def _remove_completed_runs(open_runs: list[Run], change: ChangeEntry) -> None:
+def _remove_completed_runs(open_runs: list[Run], change: ChangeKind) -> None:
     """Remove from ``open_runs``, a host's incomplete runs, the runs that a finished run of kind ``change`` completes.
 
     Maintenance, like a reboot, completes only the latest runs of the same kind. Any other change completes all runs.

@@ -12,7 +12,8 @@ from scaler.engine.lease import LeaseLostError
 from scaler.errors import AbortedError, LockedError, ScalerError
 from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.timeouts import Exact
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan.known_steps import step_matches
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -95,10 +96,10 @@ class RunPause:
 
     def _needs_capacity(self) -> bool:
         """Return whether the rest of the plan relies on the nodes that the other pools had at planning."""
-        if self.plan.wants.replacement or self.plan.wants.provider_picks or self.plan.has_step("deletes-pool"):
+        if self.plan.wants.replacement or self.plan.wants.provider_picks or self.plan.has_step(Tag.DELETES_POOL):
             return True
-        to_drain = set(self.plan.hosts_of("drains"))
+        to_drain = set(self.plan.hosts_of(Tag.DRAINS))
         for event in self.events:
-            if event.kind == "step-intent" and has_tag(event.step, "drains"):
+            if event.kind == "step-intent" and step_matches(event.step, Tag.DRAINS):
                 to_drain.difference_update(event.hosts)
         return bool(to_drain)

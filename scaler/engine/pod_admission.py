@@ -11,6 +11,7 @@ from scaler.model.findings import Finding
 from scaler.model.state import Taint
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.step import Tag
 from scaler.steps.workers import startup_taint
 from scaler.verify import admission
 from scaler.verify.manifests import CORDON
@@ -152,8 +153,8 @@ def _preflight_error(error: RefusedError, way_out: str = "") -> PreflightError:
 
 def _joins_before_drain(plan: AnyPlan) -> bool:
     """Return whether the plan tests a new node before it prepares its first drain."""
-    first = next(spec for spec in plan.steps if spec.has("smoke-tests", "checks-pod-start"))
-    return first.has("smoke-tests")
+    first = next(spec for spec in plan.steps if spec.matches(Tag.SMOKE_TESTS, Tag.CHECKS_POD_START))
+    return first.matches(Tag.SMOKE_TESTS)
 
 
 def _needed_pods(session: Connected, plan: AnyPlan) -> admission.Needed | None:
@@ -162,7 +163,7 @@ def _needed_pods(session: Connected, plan: AnyPlan) -> admission.Needed | None:
         return None
     settings = session.cluster.settings
     # Before a drain, a step with this tag checks that the cluster can start a pod.
-    drain_needs_pod = any(spec.has("checks-pod-start") for spec in plan.steps)
+    drain_needs_pod = any(spec.matches(Tag.CHECKS_POD_START) for spec in plan.steps)
     taints_per_new_node: list[tuple[Taint, ...]] = []
     if isinstance(plan, Plan):
         taints_per_new_node = _taints_of_joining_nodes(session, plan)
@@ -190,7 +191,7 @@ def _count_pool_nodes_to_test(plan: PoolPlan) -> int:
 def _taints_of_joining_nodes(session: Connected, plan: Plan) -> list[tuple[Taint, ...]]:
     """Return the taints that each node of the plan's largest batch has during its smoke tests."""
     # A batch is the nodes that are tested together, so the largest one needs the most pods at once.
-    largest_batch = max(plan.batches("smoke-tests"), key=len, default=())
+    largest_batch = max(plan.batches(Tag.SMOKE_TESTS), key=len, default=())
     nodes_with_startup_taint = startup_taint.choose_nodes(session.kube, plan)
     taints_per_node = []
     for name in largest_batch:

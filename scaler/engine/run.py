@@ -7,7 +7,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from scaler import steps
 from scaler.engine.earlier_runs import EarlierRuns, merge_steps
 from scaler.engine.events import ANNOUNCED, CHANGED, Event
 from scaler.engine.interrupts import EndOfRun, Interrupts
@@ -16,7 +15,9 @@ from scaler.engine.undo import commit_reason, has_undo, undo
 from scaler.errors import AbortedError, ScalerError
 from scaler.model import roster
 from scaler.model.findings import Finding, later_of
+from scaler.plan import known_steps
 from scaler.plan.plan import StepSpec
+from scaler.plan.step import Tag
 from scaler.steps.context import UntestedError
 from scaler.steps.drain import drained
 from scaler.steps.drain.waiting_nodes import taint_silent_nodes
@@ -27,7 +28,8 @@ if TYPE_CHECKING:
     from scaler.engine.events import Kind, Observer
     from scaler.model.inventory import Subject
     from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import Failures, RunContext
+    from scaler.plan.step import Failures
+    from scaler.steps.context import RunContext
 
 # The same limit as for hosts in preflight; an NTP client that slews the clock stays far below it.
 JUMP_SECONDS = 2.0
@@ -240,10 +242,10 @@ class Engine:
 
     def _keep_drained(self, plan: AnyPlan, spec: StepSpec) -> bool:
         """Drain the nodes of a step again while they change; return whether the run continues."""
-        while spec.has("needs-drain") and (changes := drained.changes(self._context, self._active_hosts(spec))):
+        while spec.matches(Tag.NEEDS_DRAIN) and (changes := drained.changes(self._context, self._active_hosts(spec))):
             for name, why in changes.items():
                 self._send("notice", message=f"{name} is drained again: {why}")
-            drain = next(each for each in self._begun_steps if each.has("drains"))
+            drain = next(each for each in self._begun_steps if each.matches(Tag.DRAINS))
             if not self._run_step(plan, StepSpec(step=drain.step, hosts=tuple(changes))):
                 return False
         return True
@@ -290,7 +292,7 @@ class Engine:
         result_message = self._context.step_result
         # The journal records the roster (the cluster's members) whenever it changes.
         data = self._take_roster_update()
-        other_hosts = changed_hosts if spec.has("acts-elsewhere") else changed_hosts.difference(spec.hosts)
+        other_hosts = changed_hosts if spec.matches(Tag.ACTS_ELSEWHERE) else changed_hosts.difference(spec.hosts)
         if other_hosts:
             data[CHANGED] = sorted(other_hosts)
         self._send("step-done", spec.step, succeeded, message=result_message, data=data)
@@ -302,7 +304,7 @@ class Engine:
             self._failed_hosts[name] = reason
             self._send("host-failed", step, [name], reason)
         # ``commits`` is the reason why a step cannot be undone; it is empty for other steps.
-        if why_irreversible := steps.find(step).commits:
+        if why_irreversible := known_steps.find(step).commits:
             self._why_irreversible_by_host |= dict.fromkeys(succeeded, why_irreversible)
             self._newly_irreversible_hosts.update(succeeded)
 
@@ -372,9 +374,9 @@ class Engine:
     def _apply(self, spec: StepSpec, hosts: Sequence[Subject]) -> Failures:
         """Apply the step, and return its failures; an error that it raises is the failure of all ``hosts``."""
         try:
-            if spec.has("drains", "restarts-dns"):
+            if spec.matches(Tag.DRAINS, Tag.RESTARTS_DNS):
                 taint_silent_nodes(self._context)
-            return steps.find(spec.step).apply(self._context, hosts)
+            return known_steps.find(spec.step).apply(self._context, hosts)
         except ScalerError as e:
             self._errors_by_host |= {host.name: e for host in hosts}
             # ``with_hint`` is the error's message followed by its hint.

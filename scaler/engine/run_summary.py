@@ -15,9 +15,11 @@ from scaler.engine.journal import VERSION, Reader, facts_in
 from scaler.engine.undo import has_undo
 from scaler.errors import InputError
 from scaler.gateways.kube import journals
-from scaler.plan.catalog.changes import UNKNOWN, ChangeEntry, find_change
-from scaler.plan.catalog.steps import STEPS, has_tag
+from scaler.plan import known_steps
+from scaler.plan.changes import UNKNOWN, ChangeKind, find_change
+from scaler.plan.known_steps import step_matches
 from scaler.plan.pool_plan import read_plan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -51,7 +53,7 @@ class Run:
     is_finished_by_later_run: bool = False
     count: int = 0
     change: str = "?"
-    kind: ChangeEntry = UNKNOWN
+    kind: ChangeKind = UNKNOWN
     plan: AnyPlan | None = None
     first: Event | None = None
     recorded_continues: dict[str, tuple[str, ...]] | None = None
@@ -92,7 +94,7 @@ class Run:
                 self.undone.update(event.hosts)
 
     def _extract_plan(self, first_event: Event) -> Event:
-        """Store the plan of the journal's first event, with the name and the catalog entry of its change.
+        """Store the plan of the journal's first event, with the name and the kind of its change.
 
         Returns the event without the plan. Sets ``problem`` if the event is not the start of a run.
         """
@@ -252,16 +254,16 @@ class Run:
         stopped_between_steps = self.kind.may_stop_between_steps and self.begun[name] == self.completed.get(name)
         if not (name in self.failed or stopped_between_steps) or name in self.not_undone:
             return False
-        known_steps = [step for step in self.begun[name] if step in STEPS]
-        return not has_undo(known_steps)
+        known = [step for step in self.begun[name] if known_steps.get(step)]
+        return not has_undo(known)
 
     def has_changed(self, host: str) -> bool:
         """Return whether the run began a step on ``host`` that does more than copy binaries to it."""
-        return any(not has_tag(step, "stages-binaries") for step in self.begun.get(host, ()))
+        return any(not step_matches(step, Tag.STAGES_BINARIES) for step in self.begun.get(host, ()))
 
     def steps_to_undo(self, host: str) -> set[str]:
         """Return the steps started on ``host`` that may need an undo."""
-        return {step for step in self.begun.get(host, ()) if step not in STEPS or has_undo([step])}
+        return {step for step in self.begun.get(host, ()) if not known_steps.get(step) or has_undo([step])}
 
     def why_undeclared(self, host: str) -> str:
         """Return why nothing is undone on ``host``, if a journal from the cluster has a step that its change lacks."""
@@ -299,7 +301,7 @@ class Run:
                 f"run {self.name}: its journal has format {version}, this scaler resumes format {VERSION} only",
                 hint=self.repair_hint,
             )
-        unknown = sorted({spec.step for spec in self.plan.steps} - STEPS.keys())
+        unknown = sorted({spec.step for spec in self.plan.steps if not known_steps.get(spec.step)})
         if unknown:
             raise InputError(f"run {self.name}: this scaler has no step {', '.join(unknown)}", hint=self.repair_hint)
         return self.plan
@@ -309,5 +311,5 @@ def _append_step(steps_by_host: dict[str, list[str]], event: Event) -> None:
     """Append the step of ``event`` to the list of each of its hosts; a drain that the engine repeats counts once."""
     for host in event.hosts:
         steps = steps_by_host.setdefault(host, [])
-        if not (has_tag(event.step, "drains") and event.step in steps):
+        if not (event.step in steps and step_matches(event.step, Tag.DRAINS)):
             steps.append(event.step)

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model.status import RunTraces
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan.known_steps import step_matches
 from scaler.plan.plan import Plan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -30,7 +31,7 @@ def traces_of(run: Run, open_runs: Mapping[str, Sequence[Run]], followers: Seque
         aliases = {name, plan.host(name).address}
         is_leaving = plan.is_leaving(name)
         changed |= aliases
-        is_stopping = is_leaving or name in plan.hosts_of("reboots")
+        is_stopping = is_leaving or name in plan.hosts_of(Tag.REBOOTS)
         if name in joining or (is_stopping and _is_past_drain(name, runs)):
             absent |= aliases
         if (name in joining or is_leaving) and run.kind.group in {"masters", "etcd"}:
@@ -49,11 +50,11 @@ def traces_of(run: Run, open_runs: Mapping[str, Sequence[Run]], followers: Seque
 def _is_past_drain(name: str, runs: Sequence[Run]) -> bool:
     """Return whether one of ``runs`` has drained the host, or needs no drain: only then are its services stopped."""
     for run in runs:
-        needs_drain = run.plan is not None and name in run.plan.hosts_of("drains")
-        if not needs_drain or any(has_tag(step, "drains") for step in run.completed.get(name, ())):
+        needs_drain = run.plan is not None and name in run.plan.hosts_of(Tag.DRAINS)
+        if not needs_drain or any(step_matches(step, Tag.DRAINS) for step in run.completed.get(name, ())):
             return True
     return False
 
 
 def _has_halted(run: Run, name: str) -> bool:
-    return any(has_tag(step, "halts-control-plane") for step in run.begun.get(name, ()))
+    return any(step_matches(step, Tag.HALTS_CONTROL_PLANE) for step in run.begun.get(name, ()))

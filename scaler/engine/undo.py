@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler import steps
 from scaler.errors import ScalerError
-from scaler.steps.context import NoUndo
+from scaler.plan import known_steps
+from scaler.plan.step import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 def has_undo(begun: Sequence[str]) -> bool:
     """Return whether any of the ``begun`` steps has changes to undo."""
-    return any(not isinstance(steps.find(step), NoUndo) for step in begun)
+    return any(not isinstance(known_steps.find(step), NoUndo) for step in begun)
 
 
 def commit_reason(plan: AnyPlan, begun: Sequence[str], completed: Sequence[str]) -> str:
@@ -27,11 +27,11 @@ def commit_reason(plan: AnyPlan, begun: Sequence[str], completed: Sequence[str])
     If the plan removes hosts, it is enough that such a step has started.
     """
     for step in reversed(begun):
-        why = steps.find(step).commits
+        why = known_steps.find(step).commits
         if why and step in completed:
             return why
         if why and plan.removes_from:
-            return f"it may be done: {steps.find(step).title}; runs resume checks that and continues"
+            return f"it may be done: {known_steps.find(step).title}; runs resume checks that and continues"
     return ""
 
 
@@ -41,10 +41,10 @@ def undo(context: RunContext, host: Subject, begun: Sequence[str], announce: Cal
     Returns the step that could not be undone and the reason; both are empty if all steps were undone.
     """
     for step in reversed(begun):
-        if not isinstance(steps.find(step), NoUndo):
+        if not isinstance(known_steps.find(step), NoUndo):
             announce(step)
         try:
-            steps.find(step).undo(context, host)
+            known_steps.find(step).undo(context, host)
         except ScalerError as e:
             return step, e.message
     return "", ""

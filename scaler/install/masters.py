@@ -16,13 +16,13 @@ from scaler.gateways.local import user_files
 from scaler.gateways.ssh import on_each
 from scaler.install import credentials, etcd_servers
 from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
+from scaler.install.builds import MasterBuild
 from scaler.install.transfer import HostFile, from_store
 from scaler.install.workers import node_ca
 from scaler.model import edited_files, setting_lines
 from scaler.model.findings import Finding
 from scaler.pki import bundles
 from scaler.pki.certificates import LEAF_LIFE
-from scaler.plan.recipes.add_master import MasterBuild
 from scaler.preflight.parity import planned, sources
 
 if TYPE_CHECKING:

@@ -26,6 +26,7 @@ from scaler.gateways.ssh import host_script
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
+from scaler.install.builds import NodeBuild
 from scaler.install.node_access import role_binding
 from scaler.install.transfer import HostFile, from_store
 from scaler.model import versions
@@ -38,7 +39,6 @@ from scaler.model.run_state import RunState
 from scaler.model.state import Csr, Taint
 from scaler.pki import bundles
 from scaler.pki.certificates import CertificateSubject, new_key, pem, request
-from scaler.plan.recipes.add_node import NodeBuild
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

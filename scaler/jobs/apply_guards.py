@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import GuardError
 from scaler.model.summaries import host_list, shown
 from scaler.plan.plan import CombinedPlan, Plan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -64,7 +65,7 @@ def below_min_ready(guards: Guards, rounds: Sequence[Plan], ready_nodes: Collect
     ready = set(ready_nodes)
     for plan in rounds:
         leaving = [host.name for host in plan.leaving]
-        for batch in (leaving, *plan.batches("drains")):
+        for batch in (leaving, *plan.batches(Tag.DRAINS)):
             unavailable = sorted(ready.intersection(batch))
             left = len(ready) - len(unavailable)
             if unavailable and left < (guards.min_ready or 0):
@@ -73,5 +74,5 @@ def below_min_ready(guards: Guards, rounds: Sequence[Plan], ready_nodes: Collect
                     f"and min_ready is {guards.min_ready}"
                 )
         ready.difference_update(leaving)
-        ready.update(plan.hosts_of("adds-node"))
+        ready.update(plan.hosts_of(Tag.ADDS_NODE))
     return ""

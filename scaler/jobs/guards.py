@@ -11,7 +11,8 @@ from scaler.errors import GuardError
 from scaler.gateways.local.process import ProcessError, run
 from scaler.gateways.timeouts import Exact
 from scaler.jobs.model import DAYS
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan.known_steps import step_matches
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -115,10 +116,10 @@ def _change_of_run(plan: Mapping[str, Any]) -> NodeChange:
         return NodeChange(max(0, size - before), max(0, before - size), leaving=frozenset() if gives_up else None)
     acted_on = _acted_on(plan)
     hosts = [host["name"] for host in plan.get("hosts") or () if host["name"] in acted_on]
-    if any(has_tag(step["step"], "reboots") for step in plan.get("steps") or ()):
-        drained = (len(step["hosts"]) for step in plan["steps"] if has_tag(step["step"], "drains"))
+    if any(step_matches(step["step"], Tag.REBOOTS) for step in plan.get("steps") or ()):
+        drained = (len(step["hosts"]) for step in plan["steps"] if step_matches(step["step"], Tag.DRAINS))
         return NodeChange(rebooted=len(hosts), down=max(drained, default=0))
-    if any(has_tag(step["step"], "fences") for step in plan.get("steps") or ()):
+    if any(step_matches(step["step"], Tag.FENCES) for step in plan.get("steps") or ()):
         # A host is fenced only to be replaced.
         return NodeChange(added=len(hosts), removed=len(hosts))
     if not plan.get("leaves"):

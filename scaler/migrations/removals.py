@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan.known_steps import step_matches
 from scaler.plan.plan import Plan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -23,5 +24,5 @@ def has_removed(plan: AnyPlan | None, completed: Mapping[str, Sequence[str]], ma
             continue
         # Only a Node shows that a worker was of the cluster.
         was_member = bool(known.uid) or plan.removes_from != "workers"
-        return was_member and any(has_tag(step, "resets") for step in completed.get(host.name, ()))
+        return was_member and any(step_matches(step, Tag.RESETS) for step in completed.get(host.name, ()))
     return False

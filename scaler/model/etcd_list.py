@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from scaler.model.base import Value
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -69,3 +71,9 @@ class EtcdList(Value):
         script = f"s|{self.tool_key}:.*|{self.tool_key}: {','.join(sorted(urls))}|"
         command = shlex.join(["sed", "-i", script, self.tool_config])
         return f"run on each host that has the file: {command}"
+
+
+def tool_action(etcd_list: EtcdList, urls: Collection[str]) -> Finding:
+    """Return how to give the CNI's command-line tool the members ``urls``."""
+    message = "scaler does not update its list of etcd members"
+    return Finding.action("cni-tool-outdated", message, fix=etcd_list.tool_update(urls), subject=etcd_list.tool)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal, get_args
 
 from pydantic import Field
 
@@ -23,3 +23,7 @@ class Hook(Value):
     command: Arguments = Field(min_length=1)
     at: tuple[HookAction, ...] = Field(min_length=1)
     timeout: Seconds = Field(default=300, ge=1)
+
+
+# The step of a before-hook also runs the hooks for its undo.
+UNDO: dict[str, Any] = {action: action.replace("before", "undo") for action in get_args(BeforeAction)}

@@ -8,6 +8,7 @@ import re
 from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal
+lazy from collections.abc import Sequence
 
 from pydantic import BeforeValidator, Field, JsonValue, SecretStr, model_validator
 
@@ -609,6 +610,11 @@ class Cluster(Value):
         """Return the hosts on standby of ``pool``, or all, without masters, etcd members and load balancers."""
         busy = self.control_plane
         return _of_pool(pool, [host for host in self.standby if host.name not in busy])
+
+    def with_balancers(self, hosts: Sequence[Host]) -> Cluster:
+        """Return the cluster with ``hosts`` among its load balancers."""
+        group = {host.name: host for host in (*self.loadbalancers, *hosts)}
+        return self.model_copy(update={"loadbalancers": tuple(group.values())})
 
     def working(self, pool: str | None = None) -> tuple[Host, ...]:
         """Return the workers of ``pool``, or all, without masters."""

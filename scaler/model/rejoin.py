@@ -12,6 +12,8 @@ if TYPE_CHECKING:
 
 # On the Node of an unfinished rejoin: its state before, which a rollback restores.
 BEFORE_ANNOTATION = "scaler.dev/before-join"
+# The run in which a Node joins; it is removed when the join is complete.
+RUN_ANNOTATION = "scaler.dev/joining-in-run"
 ABSENT, CORDONED, SCHEDULABLE = "absent", "cordoned", "schedulable"
 
 

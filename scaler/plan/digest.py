@@ -20,6 +20,7 @@ from scaler.model.upgrade import HostUpgrade
 from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.plan import AnyPlan, CombinedPlan, FromModel, Plan
 from scaler.plan.standby import Sizing
+from scaler.plan.step import Tag
 
 LENGTH = 16
 IGNORED: dict[type[BaseModel], set[str]] = {
@@ -65,7 +66,7 @@ def digest_of(cluster: inventory.Cluster | clouds.CloudCluster, plan: AnyPlan, f
 
 def _steps(plan: AnyPlan) -> object:
     """Return the steps in their order, or the steps of each host if the pods decide the order of the hosts."""
-    steps = [spec for spec in plan.steps if not spec.has("depends-on-pods")]
+    steps = [spec for spec in plan.steps if not spec.matches(Tag.DEPENDS_ON_PODS)]
     rolling, sizing = getattr(plan, "is_rolling", False), getattr(plan, "sizing", None)
     if not (rolling or (sizing and sizing.chosen)):
         return dict(enumerate(steps))

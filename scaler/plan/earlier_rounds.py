@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.plan.step import Tag
+
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import Plan
@@ -19,7 +21,7 @@ class EarlierRounds(NamedTuple):
         hosts: list[Host] = []
         for plan in self.plans:
             if group == "loadbalancers":
-                hosts += map(plan.host, plan.hosts_of("adds-balancer"))
+                hosts += map(plan.host, plan.hosts_of(Tag.ADDS_BALANCER))
             elif plan.adds_to == group:
                 hosts += plan.joining
         return hosts

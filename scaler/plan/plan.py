@@ -25,17 +25,20 @@ from scaler.model.settings_change import SettingsChange
 from scaler.model.upgrade import Upgrade
 from scaler.model.worker_model import WorkerModel
 from scaler.plan.candidates import Candidates, Effect
-from scaler.plan.catalog.changes import ChangeEntry, find_change
-from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.catalog.untouched import Spared
+from scaler.plan.changes import ChangeKind, Deferred, find_change
 from scaler.plan.endpoint import EndpointMove
 from scaler.plan.endpoint_change import EndpointChange
+from scaler.plan.known_steps import step_matches
 from scaler.plan.pods import Leaving
 from scaler.plan.restored_nodes import RestoredNodes
 from scaler.plan.standby import Sizing
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
+
+    from scaler.plan.step import Step
 
 # The cause of the finding for a host that --skip-unhealthy leaves out.
 UNHEALTHY_SKIPPED = "unhealthy-host-skipped"
@@ -105,7 +108,7 @@ class NodeEntries(Value):
 
 
 class StepSpec(Value):
-    """One step of a plan: its name in the catalog, its hosts, and the ``hooks`` it runs."""
+    """One step of a plan: its name, its hosts, and the ``hooks`` it runs."""
 
     step: str
     hosts: tuple[str, ...]
@@ -117,9 +120,9 @@ class StepSpec(Value):
         """Hash without ``preparations`` and ``asides``, which are dicts."""
         return hash((self.step, self.hosts))
 
-    def has(self, *tags: Tag) -> bool:
-        """Return whether the catalog gives the step one of ``tags``."""
-        return has_tag(self.step, *tags)
+    def matches(self, *wanted: Step | Tag) -> bool:
+        """Return whether the step is one of the ``wanted`` steps, or has one of the ``wanted`` tags."""
+        return step_matches(self.step, *wanted)
 
 
 class Reboots(Value):
@@ -200,8 +203,8 @@ class AnyPlan(AliasedValue):
     of_pools: ClassVar[bool] = False
 
     @property
-    def kind(self) -> ChangeEntry:
-        """Return the entry of the plan's change in the catalog."""
+    def kind(self) -> ChangeKind:
+        """Return the declaration of the plan's change."""
         return find_change(self.change, of_pools=self.of_pools)
 
     @property
@@ -236,20 +239,25 @@ class AnyPlan(AliasedValue):
     def _store_whole_text(self, _: str) -> str:
         return self.not_changed
 
-    def has_step(self, *tags: Tag) -> bool:
-        """Return whether the plan has a step with one of ``tags``."""
-        return bool(self.batches(*tags))
+    def has_step(self, *wanted: Step | Tag) -> bool:
+        """Return whether the plan has a step that matches one of ``wanted``."""
+        return bool(self.batches(*wanted))
 
-    def batches(self, *tags: Tag) -> list[tuple[str, ...]]:
-        """Return the hosts of each step that has one of ``tags``, in the plan's order."""
-        return [spec.hosts for spec in self.steps if spec.has(*tags)]
+    def batches(self, *wanted: Step | Tag) -> list[tuple[str, ...]]:
+        """Return the hosts of each step that matches one of ``wanted``, in the plan's order."""
+        return [spec.hosts for spec in self.steps if spec.matches(*wanted)]
 
-    def hosts_of(self, *tags: Tag) -> list[str]:
-        """Return the names of the hosts that get a step with one of ``tags``, each name once."""
-        return list(dict.fromkeys(name for batch in self.batches(*tags) for name in batch))
+    def hosts_of(self, *wanted: Step | Tag) -> list[str]:
+        """Return the names of the hosts that get a step that matches one of ``wanted``, each name once."""
+        return list(dict.fromkeys(name for batch in self.batches(*wanted) for name in batch))
 
-    def declared_steps(self, name: str) -> Collection[str]:  # noqa: ARG002 - all units of a pool's plan are alike
-        """Return the steps that the catalog allows on the host called ``name``."""
+    def declared_steps(self, name: str) -> Collection[str]:
+        """Return the names of the steps that the change may have on the host called ``name``."""
+        list_steps = self._steps_for(name)
+        return {step.name for step in list_steps()} if list_steps else ()
+
+    def _steps_for(self, name: str) -> Deferred[Collection[Step]] | None:
+        del name
         return self.kind.steps
 
     @property
@@ -370,7 +378,7 @@ class Plan(AnyPlan):
     def unhealthy_hosts(self) -> list[str]:
         """Return the hosts that the plan leaves out as unhealthy, if it starts pods that could go to them."""
         skipped = [*(each.subject for each in self.warnings if each.cause == UNHEALTHY_SKIPPED), *self.skipped]
-        return list(dict.fromkeys(skipped)) if skipped and self.has_step("drains", "restarts-dns") else []
+        return list(dict.fromkeys(skipped)) if skipped and self.has_step(Tag.DRAINS, Tag.RESTARTS_DNS) else []
 
     @property
     def not_changed(self) -> str:
@@ -384,7 +392,7 @@ class Plan(AnyPlan):
     @property
     def result(self) -> str:
         """Return the state of the hosts afterwards, if the change names one; only some runs of a repair reboot."""
-        return "rebooted" if self.has_step("reboots") else self.kind.result
+        return "rebooted" if self.has_step(Tag.REBOOTS) else self.kind.result
 
     @property
     def is_rolling(self) -> bool:
@@ -497,14 +505,14 @@ class Plan(AnyPlan):
         """Return whether the plan neither adds nor removes the host called ``name``."""
         return not self.removes_from and not self.adds_to and name in self._positions()
 
-    def declared_steps(self, name: str) -> Collection[str]:
-        """Return the steps that the catalog allows on the host called ``name``; none if its group is the wrong one."""
+    def _steps_for(self, name: str) -> Deferred[Collection[Step]] | None:
+        """Return the steps of the host's direction; None if its group is not that of the change."""
         if not self.kind.group:
             return self.kind.steps
         if self.is_leaving(name):
-            return self.kind.leave_steps if self.removes_from == self.kind.group else ()
+            return self.kind.leave_steps if self.removes_from == self.kind.group else None
         if self.adds_to:
-            return self.kind.join_steps if self.adds_to == self.kind.group else ()
+            return self.kind.join_steps if self.adds_to == self.kind.group else None
         return self.kind.steps
 
     @property

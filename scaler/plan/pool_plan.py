@@ -12,6 +12,7 @@ from scaler.model.pools import Autoscaling, Instance, Operation, Pool, PoolSpec
 from scaler.model.servers import ServerRequest
 from scaler.plan.plan import AnyPlan, Plan
 from scaler.plan.standby import Sizing  # noqa: TC001 - pydantic reads it
+from scaler.plan.step import Tag
 
 Autoscaler = Literal["", "keep", "pin", "disable"]
 
@@ -184,7 +185,7 @@ class PoolPlan(AnyPlan):
     @property
     def lowers_capacity(self) -> bool:
         """Return whether nodes leave the cluster."""
-        return self.wants.provider_picks or self.has_step("drains", "trims-pool", "deletes-pool")
+        return self.wants.provider_picks or self.has_step(Tag.DRAINS, Tag.TRIMS_POOL, Tag.DELETES_POOL)
 
     @property
     def command(self) -> str:

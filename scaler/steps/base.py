@@ -14,8 +14,8 @@ from scaler.gateways.local import user_files
 from scaler.gateways.ssh import AccessError, on_each
 from scaler.model.findings import Finding
 from scaler.model.roster import Roster
-from scaler.plan.recipes import member_lists
-from scaler.steps.context import Failures, FixedDescription, NoUndo, RunContext, Step
+from scaler.plan import down_balancers
+from scaler.steps.context import RunContext
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Sequence
@@ -29,9 +29,9 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
+    from scaler.plan.step import Failures
     from scaler.preflight import HostFinding
 
-__all__ = ["Failures", "FixedDescription", "NoUndo", "Step", "StepContext"]
 
 # How often a playbook runs on a host that is lost: one that is shutting down may respond once more and be lost again.
 PLAYBOOK_ATTEMPTS = 3
@@ -114,7 +114,7 @@ class StepContext(RunContext):
     def finish(self) -> None:
         """Finish the run, and tell the operator how to update each load balancer that was down during it."""
         super().finish()
-        for finding in member_lists.balancer_warnings(self.plan, self.cluster, self.balancers_down):
+        for finding in down_balancers.balancer_warnings(self.plan, self.cluster, self.balancers_down):
             self.postpone(finding.subject, finding)
 
     def clock_difference(self) -> float:

@@ -1,4 +1,4 @@
-"""Define the interface of a step, and the context that every step may use.
+"""Define the context that every step may use.
 
 Importing this module loads no client to hosts.
 """
@@ -7,25 +7,21 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from threading import RLock
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from scaler.errors import StepError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
     from scaler.model.findings import Finding
-    from scaler.model.inventory import Subject
     from scaler.model.journal_facts import Fact
     from scaler.model.roster import Roster
     from scaler.model.run_state import RunState
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import AnyPlan
-
-Failures = dict[str, str]
-"""Map each host on which a step failed to the reason; the step succeeded on all other hosts."""
 
 
 class UntestedError(StepError):
@@ -168,43 +164,3 @@ class RunContext:
     def verify_pods(self) -> VerifyPods:
         """Return the settings of the verification pods."""
         raise NotImplementedError
-
-
-class Step(Protocol):
-    """Define one step of a plan. ``apply`` compares before it changes anything, so a step can run again.
-
-    After a step with ``commits`` has succeeded for a host, a later failure undoes nothing there. ``commits`` is the
-    reason, for the operator; it is empty for all other steps.
-    """
-
-    title: str
-    commits: str
-
-    def describe(self, plan: Any, settings: Any) -> Sequence[str]:  # noqa: ANN401 - depends on the kind of plan
-        """Describe what the step will do to each of its hosts, one sentence per line."""
-
-    def apply(self, context: Any, hosts: Sequence[Any]) -> Failures:  # noqa: ANN401 - as above
-        """Run the step for ``hosts``; return the hosts on which it failed, with the reasons."""
-
-    def undo(self, context: Any, host: Any) -> None:  # noqa: ANN401 - as above
-        """Undo on ``host`` what ``apply`` did, and nothing else; raises ScalerError if that is not possible."""
-
-
-class FixedDescription:
-    """Provide ``describe`` for a step whose ``description`` depends on neither the plan nor the settings."""
-
-    description: tuple[str, ...]
-
-    def describe(self, plan: object, settings: object) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return list(self.description)
-
-
-class NoUndo:
-    """Provide ``undo`` for a step with nothing to undo; set ``commits`` if earlier steps are not undone after it."""
-
-    commits = ""
-
-    def undo(self, context: RunContext, host: Subject) -> None:
-        """Do nothing: there is nothing to undo."""

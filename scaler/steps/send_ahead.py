@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 
     from scaler.install.transfer import HostFile
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
     ListFiles = Callable[[Host], Sequence[HostFile]]
 

@@ -1,7 +1,6 @@
 """The steps of add-node and add-master, each with a link to its code."""
 
-from scaler import steps
-from scaler.plan.catalog.steps import STEPS
+from scaler.plan import known_steps
 from scaler.plan.recipes import add_master, add_node
 from scripts.reference.markdown import code, from_text, table
 from tests.unit import examples
@@ -16,7 +15,7 @@ def blocks() -> dict[str, str]:
     worker = add_node.plan(cluster, state, [host])
     host_states = {host.name: add_master.MasterState.NEW}
     master = add_master.plan(cluster, state, [host], host_states, voters=[examples.M1.name], allow_even=True)
-    declared = {*worker.kind.all_steps, *master.kind.all_steps}
+    declared = {*worker.kind.step_names(), *master.kind.step_names()}
     further = declared - {*_step_names(worker), *_step_names(master)}
     return {
         "add-node": _table(_step_names(worker)),
@@ -34,8 +33,7 @@ def _table(names: list[str]) -> str:
 
 
 def _row(name: str) -> tuple[str, ...]:
-    step = steps.find(name)
-    module = STEPS[name].code.partition(":")[0]
-    path = module.replace(".", "/") + ".py"
+    step = known_steps.find(name)
+    path = type(step).__module__.removeprefix("scaler.").replace(".", "/") + ".py"
     title = from_text(step.title) + (" (**point of no return**)" if step.commits else "")
     return code([name]), title, f"[{path}](../scaler/{path})"

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from typer.testing import CliRunner
 
-from scaler import steps
 from scaler.cli.main import app
 from scaler.engine import journal, lock
 from scaler.engine.journal import Journal
@@ -21,6 +20,7 @@ from scaler.gateways.clock import SystemClock
 from scaler.gateways.kube import Kube, resources
 from scaler.gateways.parallel import Threads
 from scaler.maintenance.endpoint.steps import finish
+from scaler.plan import known_steps
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.dns import Dns
 from tests.life.advice import Result, command_line
@@ -51,7 +51,9 @@ class Moment(NamedTuple):
     def position_in(self, names: list[str]) -> int:
         if isinstance(self.step, str):
             return names.index(self.step)
-        positions = [position for position, name in enumerate(names) if self.critical and steps.find(name).commits]
+        positions = [
+            position for position, name in enumerate(names) if self.critical and known_steps.find(name).commits
+        ]
         positions = positions or list(range(len(names)))
         return positions[self.step % len(positions)]
 

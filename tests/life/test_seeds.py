@@ -9,7 +9,7 @@ import pytest
 
 from scaler.maintenance.restore import earlier
 from scaler.maintenance.restore.steps import nodes, services, traffic
-from scaler.plan.catalog.changes import HOST_CHANGES
+from scaler.plan.changes import changes_of
 from tests.fakes.team import Team
 from tests.life.checkouts import TwoCheckouts
 from tests.life.commands import TABLE
@@ -27,7 +27,7 @@ CHECKOUT_SEEDS = range(1, 61)
 def test_each_change_of_a_self_managed_cluster_can_be_drawn() -> None:
     # These are parts of upgrade and apply, and have no command of their own.
     parts = {"recover-upgrade", "recover-apply", "worker-backends"}
-    assert {row.change for row in TABLE if row.change} == HOST_CHANGES.keys() - parts
+    assert {row.change for row in TABLE if row.change} == changes_of(of_pools=False).keys() - parts
 
 
 @pytest.mark.sampled(every=200)

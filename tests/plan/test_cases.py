@@ -15,6 +15,7 @@ import pytest
 import yaml
 
 from scaler.errors import ScalerError
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.plan.recipes import add_etcd, add_master, add_node
 from tests.messages import texts
 from tests.unit.examples import M1, N1, N2, W1, cluster, host, node, settings, state
@@ -45,7 +46,7 @@ def _named(names: list[str]) -> tuple[Host, ...]:
 
 
 def _node(case: dict[str, Any]) -> Any:
-    marks = {add_node.RUN_ANNOTATION: "earlier"} if case.get("joining") else {}
+    marks = {RUN_ANNOTATION: "earlier"} if case.get("joining") else {}
     more = {key: case[key] for key in ("cidr", "ready") if key in case}
     return node(case["name"], case["address"], annotations=marks, **more)
 

@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import scaler
-from scaler import drivers, steps
+from scaler import drivers
 from scaler.cloud import providers
 from scaler.discovery import find_modules
 from scaler.drivers.installer import INSTALLERS
 from scaler.errors import ScalerError
-from scaler.plan.catalog.changes import HOST_CHANGES
-from scaler.plan.catalog.steps import STEPS
-from scaler.steps.context import NoUndo
+from scaler.plan import known_steps
+from scaler.plan.changes import changes_of
+from scaler.plan.step import NoUndo
 from scaler.verify import checks as verify_checks
 from scripts.reference.commands import COMMANDS
 from scripts.reference.markdown import from_text
@@ -116,26 +116,27 @@ def _step_rows() -> dict[str, str]:
 
 def test_every_step_has_its_row_title_and_phase() -> None:
     rows = _step_rows()
-    assert set(rows) == set(STEPS)
-    for name, step in STEPS.items():
-        assert rows[name].startswith(f"| {from_text(steps.find(name).title)} | {step.phase} |")
+    assert set(rows) == set(known_steps.all_steps())
+    for name, step in known_steps.all_steps().items():
+        assert rows[name].startswith(f"| {from_text(known_steps.find(name).title)} | {step.phase} |")
 
 
 def test_no_step_is_explained_that_does_not_exist() -> None:
     text = (REFERENCE / "steps.md").read_text(encoding="utf-8")
     headings = re.findall(r"^### `(\w+)`", text, re.MULTILINE)
     rows = re.findall(r"^\| `(\w+_\w+)`", text, re.MULTILINE)
-    assert {*headings, *rows} == set(STEPS)
+    assert {*headings, *rows} == set(known_steps.all_steps())
 
 
 def test_a_new_change_outdates_the_page(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(HOST_CHANGES, "fence", HOST_CHANGES["repair"]._replace(steps={"hosts_fenced"}))
+    changes = changes_of(of_pools=False)
+    monkeypatch.setitem(changes, "fence", changes["repair"]._replace(name="fence"))
     assert "| `repair`, `fence` | self-managed | no |" in outdated()[REFERENCE / "steps.md"]
 
 
 def test_a_step_that_can_be_rolled_back_says_so() -> None:
     nothing = {name for name, row in _step_rows().items() if "| undo" not in row}
-    assert nothing == {name for name in STEPS if isinstance(steps.find(name), NoUndo)}
+    assert nothing == {name for name in known_steps.all_steps() if isinstance(known_steps.find(name), NoUndo)}
 
 
 @pytest.mark.parametrize("name", sorted(PREFLIGHT))

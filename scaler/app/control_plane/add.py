@@ -15,7 +15,7 @@ from scaler.gateways.inventory import preview
 from scaler.model.drain import Drain
 from scaler.plan.membership import RowKind
 from scaler.plan.recipes import add_etcd, add_master
-from scaler.plan.recipes.load_balancers import with_balancers
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -86,12 +86,12 @@ def plan_new_masters(
 
 def _check_and_plan_new_balancers(session: Session, plan: Plan, progress: Callable[[str], None]) -> Plan:
     """Check the new masters that also become load balancers; return ``plan`` with the fixes that the hosts need."""
-    new_balancers = [plan.host(name) for name in plan.hosts_of("adds-balancer")]
+    new_balancers = [plan.host(name) for name in plan.hosts_of(Tag.ADDS_BALANCER)]
     if not new_balancers:
         return plan
     all_masters = (*session.cluster.masters, *plan.hosts)
     future_cluster = session.cluster.model_copy(update={"masters": all_masters})
-    future_cluster = with_balancers(future_cluster, new_balancers)
+    future_cluster = future_cluster.with_balancers(new_balancers)
     return load_balancer_checks.with_checks(session, future_cluster, plan, progress=progress)
 
 

@@ -17,13 +17,14 @@ from scaler.errors import GuardError, PreflightError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
+from scaler.install.builds import MasterBuild
 from scaler.install.reference.binaries import check_logins
 from scaler.model import versions
 from scaler.model.findings import Finding
 from scaler.plan import etcd_versions
-from scaler.plan.catalog.changes import ADD_COMMANDS
+from scaler.plan.changes import ADD_COMMANDS
 from scaler.plan.membership import RowKind, removal_advice
-from scaler.plan.recipes.add_master import MasterBuild, quorum_warnings
+from scaler.plan.recipes.add_master import quorum_warnings
 from scaler.plan.recipes.add_node import must_have_free_cidrs
 from scaler.steps.control_plane import membership
 from scaler.steps.etcd import health as etcd_health

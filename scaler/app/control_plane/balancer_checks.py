@@ -12,7 +12,8 @@ from scaler.gateways import kube
 from scaler.gateways.silence import is_silent
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
-from scaler.plan.recipes import member_lists
+from scaler.plan import down_balancers
+from scaler.plan.step import Tag
 from scaler.steps.load_balancers.backends import driver_of, read_backends
 from scaler.steps.load_balancers.vip import why_vip_stays
 
@@ -46,7 +47,7 @@ def uses_balancers(plan: Plan) -> bool:
     if changes_balancers(plan):
         return True
     # Reboots and upgrades disable backends too, but they check the load balancers themselves.
-    disabling_steps = plan.batches("disables-backend")
+    disabling_steps = plan.batches(Tag.DISABLES_BACKEND)
     return plan.kind.renews_certificates and bool(disabling_steps)
 
 
@@ -60,12 +61,12 @@ def inspect(context: StepContext) -> list[Finding]:
         # Reading the backends also records the load balancers that are down in ``context.balancers_down``.
         stale_names_text = host_list(_find_stale_balancers(context))
     _must_keep_vip(context)
-    down_warnings = member_lists.balancer_warnings(plan, context.cluster, context.balancers_down)
+    down_warnings = down_balancers.balancer_warnings(plan, context.cluster, context.balancers_down)
     warnings = [warning for warning in down_warnings if warning not in plan.warnings]
     if stale_names_text:
         stale_warning = _stale_warning_or_raise(context, stale_names_text)
         warnings.append(stale_warning)
-    if plan.has_step("sets-backends"):
+    if plan.has_step(Tag.SETS_BACKENDS):
         warnings += _serving_without_ssh(context)
     return warnings
 
@@ -76,7 +77,7 @@ def _serving_without_ssh(context: StepContext) -> Iterator[Finding]:
     silent = {name for name, error in context.balancers_down.items() if is_silent(error)} - leaving
     if not silent or not driver_of(context).everywhere:
         return
-    fix = f"repair its sshd, then run: {member_lists.command(context.plan, context.cluster)}"
+    fix = f"repair its sshd, then run: {down_balancers.command(context.plan, context.cluster)}"
     for node in kube.nodes(context.kube, sorted(silent)):
         if node.ready:
             message = "it is Ready, so its load balancer still serves with the old backends"
@@ -87,7 +88,7 @@ def _must_keep_vip(context: StepContext) -> None:
     """Raise GuardError if no load balancer can take over the VIP from a master that leaves."""
     plan = context.plan
     # If a step has the tag "adds-balancer", the new load balancer can take over the VIP.
-    adds_balancer = plan.has_step("adds-balancer")
+    adds_balancer = plan.has_step(Tag.ADDS_BALANCER)
     if plan.removes_from != "masters" or adds_balancer:
         return
     for host in plan.reachable(plan.leaving):
@@ -102,9 +103,9 @@ def _stale_warning_or_raise(context: StepContext, balancers: str) -> Finding:
     """Return the warning about the stale backends of ``balancers``; raises PreflightError if the plan must wait."""
     plan = context.plan
     message = f"the backends of {balancers} differ from the masters"
-    if plan.has_step("sets-backends"):
+    if plan.has_step(Tag.SETS_BACKENDS):
         return Finding.note("stale-backends-updated", f"{message}; this run updates them")
-    advice = f"update them: {member_lists.command(plan, context.cluster)}"
+    advice = f"update them: {down_balancers.command(plan, context.cluster)}"
     if plan.kind.renews_certificates:
         return Finding.action("stale-backends", message, fix=advice)
     raise PreflightError(message, hint=f"{advice}; or stop the load balancer on {balancers}; nothing was changed")
@@ -116,7 +117,7 @@ def inspect_for_rollback(context: StepContext) -> tuple[Finding, ...]:
         with as_preflight_error():
             # This read records the load balancers that are down.
             read_backends(context)
-    return tuple(member_lists.balancer_warnings(context.plan, context.cluster, context.balancers_down))
+    return tuple(down_balancers.balancer_warnings(context.plan, context.cluster, context.balancers_down))
 
 
 def _find_stale_balancers(context: StepContext) -> Iterator[str]:

@@ -9,6 +9,7 @@ from scaler.drivers.lb.in_place import InPlace
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.ansible.playbooks import is_lost
 from scaler.gateways.ssh import on_each
+from scaler.plan.step import Tag
 from scaler.preflight import NEXT_STEP
 from scaler.steps.load_balancers.backends import driver_clients, playbook_runner, reachable_balancers
 
@@ -25,7 +26,7 @@ _SAMPLED_WORKERS = 3
 def changes_balancers(plan: Plan) -> bool:
     """Return whether a step of ``plan`` may write the configuration of load balancers."""
     # ``batches`` has an entry for each step with one of these tags.
-    writing_steps = plan.batches("sets-backends", "restarts-api-servers")
+    writing_steps = plan.batches(Tag.SETS_BACKENDS, Tag.RESTARTS_API_SERVERS)
     return bool(writing_steps)
 
 
@@ -65,7 +66,7 @@ def must_validate(context: StepContext, ssh: Ssh, names: Collection[str]) -> Non
     plan = context.plan
     cluster = context.cluster
     driver = lb.driver_for(cluster.settings.loadbalancer)
-    new_masters = [plan.host(name) for name in sorted(plan.hosts_of("validates-backends"))]
+    new_masters = [plan.host(name) for name in sorted(plan.hosts_of(Tag.VALIDATES_BACKENDS))]
     backends = [host for host in (*cluster.masters, *new_masters) if host not in plan.leaving]
     balancers = [balancer for balancer in driver.balancers(cluster) if balancer.name in names]
     # Before init there is no CA, and a validation needs none.

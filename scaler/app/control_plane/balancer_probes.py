@@ -8,7 +8,7 @@ from scaler.app.control_plane.balancer_files import changes_balancers, must_vali
 from scaler.drivers.lb.on_hosts import OnHosts
 from scaler.errors import PreflightError, ScalerError, StepError
 from scaler.gateways.parallel import run_each
-from scaler.plan.recipes import member_lists
+from scaler.plan import down_balancers
 from scaler.steps.base import hosts_except
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers import backends
@@ -50,7 +50,7 @@ def check(context: StepContext) -> list[Finding]:
     # scaler's own files are validated only if somebody has edited them, since that takes a playbook.
     if not isinstance(backends.driver_of(context), OnHosts):
         must_validate(context, context.ssh, balancers.keys() - cut_off.keys())
-    return member_lists.balancer_warnings(plan, context.cluster, cut_off)
+    return down_balancers.balancer_warnings(plan, context.cluster, cut_off)
 
 
 def _must_serve(context: StepContext, balancer: Balancer, ready: Sequence[Host]) -> None:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Concatenate
 from scaler.errors import ScalerError
 from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import on_each
-from scaler.plan.catalog.changes import REMOVE_COMMANDS
+from scaler.plan.changes import REMOVE_COMMANDS
 from scaler.plan.quorum import even_option
 from scaler.steps.etcd.health import Reason, UnstableError
 

@@ -8,6 +8,7 @@ from scaler.app import networks
 from scaler.drivers import cni
 from scaler.gateways import kube
 from scaler.plan.recipes import etcd_clients
+from scaler.plan.step import Tag
 from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
@@ -46,7 +47,7 @@ def add_to_plan(session: Session, plan: Plan) -> Plan:
 
 def _read_new_or_lost_nodes(session: Session, plan: Plan) -> set[str]:
     """Return the names of the new and the permanently lost hosts of ``plan`` that have a Node now."""
-    new_names = plan.hosts_of("adds-node")
+    new_names = plan.hosts_of(Tag.ADDS_NODE)
     names = [*new_names, *plan.dead]
     if not names:
         return set()

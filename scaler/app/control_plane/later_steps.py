@@ -17,6 +17,7 @@ from scaler.gateways.ssh import https
 from scaler.install.masters import CONTROLLER_PORTS
 from scaler.model.endpoints import join_host_port
 from scaler.model.findings import Finding, refuse
+from scaler.plan.step import Tag
 from scaler.steps.base import hosts_except
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.control_plane.start_control_plane import health_request
@@ -43,7 +44,7 @@ def check(session: Session, plan: Plan) -> Plan:
     denials = list(_node_denials(context))
     warnings: list[Finding] = []
     # A hook may lift a denial, and the removal of a lost member cannot wait. If it stays, its step fails.
-    if plan.has_step("runs-hooks") or (plan.dead and not plan.joining):
+    if plan.has_step(Tag.RUNS_HOOKS) or (plan.dead and not plan.joining):
         warnings += [Finding.impact("node-change-denied", each.advice, subject=each.subject) for each in denials]
     else:
         obstacles += denials
@@ -85,7 +86,7 @@ def _master_obstacles(context: StepContext) -> Iterator[Finding]:
 def _node_denials(context: StepContext) -> Iterator[Finding]:
     """Yield why the Nodes of the plan could not be registered or deleted."""
     plan = context.plan
-    for name in plan.hosts_of("adds-node"):
+    for name in plan.hosts_of(Tag.ADDS_NODE):
         if why := registration_denial(context, plan.host(name)):
             yield Finding.unmet("node-denied", f"its Node cannot be created: {why}", fix=_ALLOW, subject=name)
     if plan.removes_from != "masters":

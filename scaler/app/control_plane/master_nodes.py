@@ -12,7 +12,8 @@ from scaler.gateways import kube
 from scaler.install import node_roles
 from scaler.install.workers import TemplateNodes
 from scaler.model.findings import Finding
-from scaler.plan.recipes import add_node
+from scaler.model.rejoin import RUN_ANNOTATION
+from scaler.plan.recipes import join_node
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -58,7 +59,7 @@ def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host], progress: C
         warnings += [Finding.impact("master-marks-restored", message, subject=name) for name in without_role]
 
     existing = networks.inspect_hosts(session, state, to_repair).settings_to_inherit()
-    join_steps = add_node.join_steps(list(rejoins), rejoins=rejoins, with_cni_step=existing.needs_join_step)
+    join_steps = join_node.join_steps(list(rejoins), rejoins=rejoins, with_cni_step=existing.needs_join_step)
     # The plan's last step stays last: it verifies the membership, of which the Nodes are a part.
     steps = (*plan.steps[:-1], *join_steps, *plan.steps[-1:])
     return plan.model_copy(
@@ -80,7 +81,7 @@ def _nodes_of(state: ClusterState, hosts: Sequence[Host]) -> list[Node]:
 
 def _find_incomplete(settings: Settings, master_nodes: Sequence[Node]) -> set[str]:
     """Return the names of the ``master_nodes`` whose join is unfinished, or that lack the role of a master."""
-    incomplete = {node.name for node in master_nodes if add_node.RUN_ANNOTATION in node.metadata.annotations}
+    incomplete = {node.name for node in master_nodes if RUN_ANNOTATION in node.metadata.annotations}
     if node_roles.masters_have_role(settings, master_nodes):
         incomplete |= {node.name for node in master_nodes if not node.is_master}
     return incomplete

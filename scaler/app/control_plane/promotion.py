@@ -9,6 +9,7 @@ from scaler.engine.pod_evictions import check_drain
 from scaler.errors import PreflightError
 from scaler.model.findings import Finding
 from scaler.plan.recipes import add_master
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -47,7 +48,7 @@ def add_to_plan(session: Session, state: ClusterState, plan: Plan, drain: Drain)
     Raises PreflightError if the options in ``drain`` do not allow an eviction.
     """
     # The only hosts that this plan drains are the workers that become masters.
-    worker_names = plan.hosts_of("drains")
+    worker_names = plan.hosts_of(Tag.DRAINS)
     if not worker_names:
         return plan
     workers = [plan.host(name) for name in worker_names]

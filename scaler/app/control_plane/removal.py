@@ -27,9 +27,8 @@ from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
 from scaler.plan import health, quorum
-from scaler.plan.catalog.changes import REMOVE_COMMANDS
+from scaler.plan.changes import REMOVE_COMMANDS
 from scaler.plan.recipes import remove_master
-from scaler.plan.recipes.load_balancers import with_balancers
 from scaler.plan.recipes.remove_master import Removal
 from scaler.steps.control_plane import membership
 from scaler.steps.etcd import health as etcd_health
@@ -79,7 +78,7 @@ def inspect(
     hosts = choose(cluster, names, group)
     must_be_possible(session.without(hosts) if dead else session, REMOVE_COMMANDS[group], dead=dead)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
-    with_new_balancers = with_balancers(cluster, session.planning.earlier_rounds.joining("loadbalancers"))
+    with_new_balancers = cluster.with_balancers(session.planning.earlier_rounds.joining("loadbalancers"))
     remove_master.refuse_the_last(with_new_balancers, group, [host.name for host in hosts], joining=bool(joining))
     moves = endpoint.prepare(session, hosts, joining, dead=dead) if group == "masters" else ()
     remaining = session.without(hosts) if dead else session

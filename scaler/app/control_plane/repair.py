@@ -18,8 +18,9 @@ from scaler.app.control_plane import (
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.app.inventory.refusals import must_be_possible
 from scaler.errors import PreflightError
+from scaler.plan import down_balancers
 from scaler.plan import membership as rows
-from scaler.plan.catalog.changes import ADD_COMMANDS
+from scaler.plan.changes import ADD_COMMANDS
 from scaler.plan.membership import RowKind
 from scaler.plan.recipes import member_lists
 from scaler.steps.control_plane import membership
@@ -74,7 +75,7 @@ def _plan(session: Session, group: Group, hosts: Sequence[Host], progress: Calla
     if wrong_lists:
         session.installer.masters.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
 
-    warnings = member_lists.balancer_warnings(context.plan, cluster, context.balancers_down)
+    warnings = down_balancers.balancer_warnings(context.plan, cluster, context.balancers_down)
     plan = member_lists.plan(change, cluster, hosts, wrong_lists, all_ready=not unready, later=warnings)
     if group == "masters":
         plan = master_nodes.add_to_plan(session, plan, hosts, progress)

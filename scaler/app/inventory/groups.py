@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.plan.step import Tag
 from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
@@ -64,7 +65,7 @@ def groups_changed_by(plan: Plan, host: Host, *, has_stacked_etcd: bool) -> set[
     groups: set[str] = {group} if group else set()
     if group == "masters" and has_stacked_etcd:
         groups.add("etcd")
-    if group == "masters" and (leaves or host.name in plan.hosts_of("adds-balancer")):
+    if group == "masters" and (leaves or host.name in plan.hosts_of(Tag.ADDS_BALANCER)):
         groups.add("loadbalancers")
     return groups
 

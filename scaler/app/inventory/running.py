@@ -19,10 +19,11 @@ from scaler.errors import InputError, ScalerError
 from scaler.gateways import kube
 from scaler.gateways.inventory import fenced
 from scaler.gateways.ssh import on_each
-from scaler.plan.catalog.changes import ADD_COMMANDS
-from scaler.plan.catalog.steps import has_tag
+from scaler.model.rejoin import RUN_ANNOTATION
+from scaler.plan.changes import ADD_COMMANDS
+from scaler.plan.known_steps import step_matches
 from scaler.plan.plan import Plan
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.plan.step import Tag
 from scaler.steps.base import hosts_except
 from scaler.steps.host_identity import read_identity
 
@@ -225,7 +226,7 @@ class _RoleFinder:
                     names[group].discard(name)
                 if main_group == "masters":
                     self._restore_worker(names["workers"], name, plan)
-            elif not any(has_tag(step, "removes-from-inventory") for step in run.completed.get(name, ())):
+            elif not any(step_matches(step, Tag.REMOVES_FROM_INVENTORY) for step in run.completed.get(name, ())):
                 # Not every master that leaves is a load balancer.
                 for group in (groups - {"loadbalancers"}) | {main_group}:
                     names[group].add(name)
@@ -233,7 +234,7 @@ class _RoleFinder:
     @staticmethod
     def _restore_worker(workers: set[str], name: str, plan: Plan) -> None:
         """Count the future master ``name`` among the ``workers`` only if ``plan`` promotes it."""
-        if name in plan.hosts_of("drains"):
+        if name in plan.hosts_of(Tag.DRAINS):
             workers.add(name)
         else:
             workers.discard(name)

@@ -20,7 +20,7 @@ from scaler.host.common import COMPONENTS
 from scaler.migrations import removals
 from scaler.model.aside import Aside
 from scaler.model.findings import Finding
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.preflight import HostFinding, leftovers, nat_rules, routes
 from scaler.steps import host_identity
 

@@ -48,7 +48,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
     # All present load balancers may be lost.
     connect(session)
     plan = with_fence(session, plan)
-    return with_checks(session, load_balancers.with_balancers(cluster, hosts), plan, progress=progress)
+    return with_checks(session, cluster.with_balancers(hosts), plan, progress=progress)
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -13,7 +13,8 @@ from scaler.facts import balancer_host
 from scaler.gateways.ssh import is_unanswered, on_each, vrrp
 from scaler.model import edited_files
 from scaler.model.findings import Finding
-from scaler.plan.recipes import member_lists, prepare_hosts
+from scaler.plan import down_balancers
+from scaler.plan.recipes import prepare_hosts
 from scaler.preflight import HostFinding, balancers, on_host, preparations, priorities, selinux
 from scaler.steps.load_balancers.install import planned_priorities, validate_balancers
 
@@ -61,7 +62,7 @@ def with_checks(session: Session, target: Cluster, plan: Plan, *, progress: Call
     for name in to_prepare:
         _add_recheck(session, target, plan, plan.host(name))
 
-    warnings += member_lists.balancer_warnings(plan, target, session.planning.balancers_down)
+    warnings += down_balancers.balancer_warnings(plan, target, session.planning.balancers_down)
     return session.with_skipped_balancers(prepare_hosts.extend_step(plan, to_prepare), warnings)
 
 

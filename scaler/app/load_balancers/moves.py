@@ -9,6 +9,7 @@ from scaler.engine import history
 from scaler.errors import GuardError, ScalerError
 from scaler.gateways.ssh import Ssh, https, on_each
 from scaler.plan.plan import Plan
+from scaler.plan.step import Tag
 from scaler.steps.load_balancers.backends import ca_of, read_backends
 
 if TYPE_CHECKING:
@@ -28,7 +29,12 @@ def could_block(plan: Plan) -> bool:
         return False
     # A step with one of these tags uses the load balancers.
     hosts_per_balancer_step = plan.batches(
-        "sets-backends", "disables-backend", "restarts-api-servers", "moves-vip", "adds-balancer", "resets-balancer"
+        Tag.SETS_BACKENDS,
+        Tag.DISABLES_BACKEND,
+        Tag.RESTARTS_API_SERVERS,
+        Tag.MOVES_VIP,
+        Tag.ADDS_BALANCER,
+        Tag.RESETS_BALANCER,
     )
     return bool(hosts_per_balancer_step)
 

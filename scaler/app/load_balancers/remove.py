@@ -16,8 +16,9 @@ from scaler.gateways.ssh import JumpHostError, on_each
 from scaler.model.endpoints import is_loopback
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
+from scaler.plan import down_balancers
 from scaler.plan.endpoint import find_owner, redundant_endpoint_hint, single_point_warnings
-from scaler.plan.recipes import load_balancers, member_lists
+from scaler.plan.recipes import load_balancers
 from scaler.plan.refused import must_be_possible
 from scaler.preflight.balancers import BY_HAND, why_foreign
 from scaler.steps.base import hosts_except
@@ -46,7 +47,7 @@ def prepare(session: Session, names: Sequence[str], *, dead: bool, progress: Cal
     named = {host.name: host for name in names if (host := cluster.host_named(name))}
     target = cluster.model_copy(update={"loadbalancers": tuple(hosts_except(cluster.loadbalancers, named))})
     joining = session.planning.earlier_rounds.joining("loadbalancers")
-    target = load_balancers.with_balancers(target, joining)
+    target = target.with_balancers(joining)
     members = [host for host in named.values() if host in cluster.loadbalancers]
     _must_keep_endpoint(target, members, dead=dead)
     progress("reading the load balancers")
@@ -58,7 +59,7 @@ def prepare(session: Session, names: Sequence[str], *, dead: bool, progress: Cal
         # The load balancers that take over cannot be checked before they exist.
         sets_peers = bool(joining) or _check_remaining(session, target, plan)
         plan = load_balancers.removal(cluster, hosts, dead=dead, sets_peers=sets_peers)
-        warnings += member_lists.balancer_warnings(plan, cluster, session.planning.balancers_down)
+        warnings += down_balancers.balancer_warnings(plan, cluster, session.planning.balancers_down)
         warnings += single_point_warnings(target)
     absent = tuple(name for name in names if cluster.host_named(name) not in hosts)
     return session.with_skipped_balancers(plan.model_copy(update={"present": absent}), warnings)

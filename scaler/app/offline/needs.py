@@ -14,7 +14,7 @@ from scaler.install import binaries
 from scaler.model import imported_images
 from scaler.model.findings import Finding
 from scaler.model.imported_images import ImportedImage, full_name
-from scaler.plan.catalog.changes import ADD_COMMANDS
+from scaler.plan.changes import ADD_COMMANDS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence

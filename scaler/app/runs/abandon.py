@@ -19,11 +19,12 @@ from scaler.gateways.kube import nodes, released_pods
 from scaler.gateways.parallel import catch_error
 from scaler.model import traffic_signal
 from scaler.model.findings import Finding
-from scaler.plan.catalog.changes import ABANDON, ADD_COMMANDS, REMOVE_COMMANDS
-from scaler.plan.catalog.steps import has_tag
+from scaler.model.rejoin import RUN_ANNOTATION
+from scaler.plan.changes import ABANDON, ADD_COMMANDS, REMOVE_COMMANDS
+from scaler.plan.known_steps import step_matches
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan, Wants
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.plan.step import Tag
 from scaler.steps.drain import waiting_nodes
 from scaler.steps.etcd.health import peer_url
 from scaler.steps.host_identity import LEAVING_ANNOTATION
@@ -108,11 +109,11 @@ def _left_in_pools(plan: AnyPlan, busy: Iterable[str]) -> Iterator[Finding]:
 def _stopping_steps(name: str, runs: Sequence[Run]) -> list[str]:
     """Return the steps with which ``runs`` have taken the node ``name`` out of service."""
     begun = merge_steps(*(run.begun.get(name, ()) for run in runs))
-    return [step for step in begun if has_tag(step, "stops-service")]
+    return [step for step in begun if step_matches(step, Tag.STOPS_SERVICE)]
 
 
 def _runs_hooks(step: str) -> bool:
-    return has_tag(step, "runs-hooks")
+    return step_matches(step, Tag.RUNS_HOOKS)
 
 
 def _why_no_traffic(session: Session, node: Node, runs: Sequence[Run]) -> str:
@@ -127,7 +128,7 @@ def _why_no_traffic(session: Session, node: Node, runs: Sequence[Run]) -> str:
     for run in runs:
         unpassed.update(run.begun.get(node.name, ()))
         unpassed.difference_update(run.completed.get(node.name, ()))
-    return "it has not passed its smoke tests" if any(has_tag(step, "smoke-tests") for step in unpassed) else ""
+    return "it has not passed its smoke tests" if any(step_matches(step, Tag.SMOKE_TESTS) for step in unpassed) else ""
 
 
 def _way_back(name: str, why_out: str, *, is_cordoned: bool) -> Finding | None:

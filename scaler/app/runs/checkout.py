@@ -12,10 +12,11 @@ from scaler.app.applied.working_copy import WorkingCopy
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.gateways import kube
 from scaler.model.endpoints import join_host_port
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import host_list
-from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
+from scaler.plan.changes import ADD_COMMANDS, REMOVE_COMMANDS
 from scaler.plan.plan import Plan
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.plan.step import Tag
 from scaler.steps.etcd.health import peer_url
 
 if TYPE_CHECKING:
@@ -98,7 +99,7 @@ def _repairs_inventory(plan: AnyPlan, outdated: set[str]) -> bool:
     # The hosts of a plan for a number of workers were chosen from the outdated inventory.
     if not isinstance(plan, Plan) or plan.sizing is not None:
         return False
-    written = set(plan.hosts_of("adds-to-inventory", "removes-from-inventory"))
+    written = set(plan.hosts_of(Tag.ADDS_TO_INVENTORY, Tag.REMOVES_FROM_INVENTORY))
     if not written:
         return False
     planned = {host.name for host in plan.hosts}

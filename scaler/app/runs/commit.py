@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 from contextlib import suppress
-from pkgutil import resolve_name
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import node_variables
@@ -18,7 +17,8 @@ from scaler.gateways.local.git import FileHistory, WorkTree
 from scaler.gateways.local.process import ProcessError
 from scaler.model.findings import Finding, as_error, refuse
 from scaler.model.summaries import host_list, shown
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan.known_steps import step_matches
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -42,7 +42,7 @@ def _declared_edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
     """Return the edits that the catalog names for the change of ``plan``; most changes have none."""
     if plan.kind.inventory_edits is None:
         return InventoryEdits()
-    list_edits = resolve_name(f"scaler.{plan.kind.inventory_edits}")
+    list_edits = plan.kind.inventory_edits()
     edits: InventoryEdits = list_edits(cluster, plan)
     return edits
 
@@ -115,9 +115,9 @@ class Committer:
         self._run = event.run
         if event.kind != "step-done" or not event.hosts:
             return
-        if has_tag(event.step, "adds-to-inventory"):
+        if step_matches(event.step, Tag.ADDS_TO_INVENTORY):
             phrase = "add {hosts} to " + self._plan.adds_to
-        elif has_tag(event.step, "removes-from-inventory"):
+        elif step_matches(event.step, Tag.REMOVES_FROM_INVENTORY):
             phrase = "remove {hosts} from " + self._plan.removes_from
         else:
             return

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from functools import partial
-from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
 from scaler.app.inventory import running
@@ -13,7 +12,9 @@ from scaler.engine.lease import UNLOCK
 from scaler.errors import InputError, LockedError
 from scaler.model import logins
 from scaler.plan.plan import Plan
-from scaler.plan.recipes import prepare_hosts
+from scaler.plan.step import Tag
+from scaler.steps.rejoin.aside import planned_asides
+from scaler.steps.workers.prepare_hosts import planned_preparations
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -97,20 +98,22 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
         if any(other.name == later[-1] for other in history.unfinished(all_runs)):
             hint += f"; then continue that run: scaler runs resume {later[-1]}"
         raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=hint)
-    if prepare_hosts.planned_preparations(intended):
+    if planned_preparations(intended):
         session.allow_preparation()
-    if any(aside.is_requested for aside in prepare_hosts.planned_asides(intended).values()):
+    if any(aside.is_requested for aside in planned_asides(intended).values()):
         session.allow_moving_aside()
     if not intended.kind.replan:
         raise InputError(
             f"{intended.change} cannot be resumed",
             hint="run the same command again: it continues from the cluster's state",
         )
-    replan = resolve_name(f"scaler.{intended.kind.replan}")
+    replan = intended.kind.replan()
     missing: Plan = replan(session, intended.model_copy(update={"hosts": tuple(hosts)}), progress=progress)
     if run.is_copy:
         # These steps are not planned again, and a hook may delete a machine.
-        last = [(spec.step, name) for spec in intended.steps if spec.has("leaves-no-trace") for name in spec.hosts]
+        last = [
+            (spec.step, name) for spec in intended.steps if spec.matches(Tag.LEAVES_NO_TRACE) for name in spec.hosts
+        ]
         foreign = {name for step, name in last if step not in intended.declared_steps(name)}
         hosts = [host for host in hosts if host.name not in foreign and not copies.why_unknown(session.cluster, host)]
     return _with_last_steps(missing, intended, run, hosts).model_copy(update={"resumes": run.name})
@@ -123,7 +126,7 @@ def _with_last_steps(missing: Plan, intended: Plan, run: Run, hosts: Sequence[Ho
     owed: set[str] = set()
     for spec in intended.steps:
         names = tuple(name for name in spec.hosts if name in complete and spec.step not in run.completed.get(name, ()))
-        if names and spec.has("leaves-no-trace"):
+        if names and spec.matches(Tag.LEAVES_NO_TRACE):
             last.append(spec.model_copy(update={"hosts": names}))
             owed.update(names)
     update = {

@@ -20,12 +20,13 @@ from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import nodes
 from scaler.model.findings import Finding
 from scaler.model.pods import released_on
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import host_list
-from scaler.plan.catalog.changes import ROLLBACK
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan.changes import ROLLBACK
+from scaler.plan.known_steps import step_matches
 from scaler.plan.membership import RowKind
 from scaler.plan.plan import Plan
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.plan.step import Tag
 from scaler.steps.control_plane import membership
 
 if TYPE_CHECKING:
@@ -125,7 +126,7 @@ def prepare(
 
 def _released_pods(context: StepContext, undone_steps: Mapping[str, Sequence[str]]) -> list[Finding]:
     """Return the effect on each pod that a drain has left released, and that the rollback gives back."""
-    drained = [name for name, steps in undone_steps.items() if any(has_tag(step, "drains") for step in steps)]
+    drained = [name for name, steps in undone_steps.items() if any(step_matches(step, Tag.DRAINS) for step in steps)]
     try:
         existing = nodes(context.kube, drained) if drained else []
     except ScalerError:
@@ -263,7 +264,7 @@ def _other_claim(context: StepContext, host: Host) -> str:
     receipts = RECEIPTS
     if host.name in context.plan.rejoins:
         # What was installed before has the claim of an earlier run, and no rollback removes it.
-        receipts = RECEIPTS[1:] if host.name in context.plan.hosts_of("installs-member") else ()
+        receipts = RECEIPTS[1:] if host.name in context.plan.hosts_of(Tag.INSTALLS_MEMBER) else ()
     for path in receipts:
         # The learner and the Node of a host that is permanently lost can still be removed.
         with suppress(ScalerError, ValueError):

@@ -49,6 +49,7 @@ from scaler.pki import bundles
 from scaler.plan import membership
 from scaler.plan.endpoint import find_single_point
 from scaler.plan.health import group_by_cause
+from scaler.plan.step import Tag
 from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
@@ -291,7 +292,7 @@ def _find_disabling_run(cluster: Cluster, runs: Sequence[Run], open_runs: Sequen
     plans = {run.name: run.plan for run in runs}
     for run in reversed(open_runs):
         plan = plans[run.run]
-        restarts_masters = plan is not None and plan.has_step("disables-backend", "restarts-api-servers")
+        restarts_masters = plan is not None and plan.has_step(Tag.DISABLES_BACKEND, Tag.RESTARTS_API_SERVERS)
         if restarts_masters or masters.intersection(run.hosts):
             return run
     return None

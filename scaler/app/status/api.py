@@ -19,9 +19,9 @@ from scaler.install.node_cidrs import are_from_node_cidrs
 from scaler.model import traffic_signal
 from scaler.model.pod_addresses import AddressedPod, SharedAddress, find_shared
 from scaler.model.pods import released_on
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.status import DnsOnOneNode, DnsSnapshot, MasterSnapshot, NodeSettings, NodeSnapshot, WorkloadSnapshot
 from scaler.pki.approval import Waiting, waiting
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.verify import dns_placement
 

@@ -12,6 +12,7 @@ from scaler.errors import PreflightError, StepError
 from scaler.gateways.kube import nodes
 from scaler.model.findings import Finding, refuse
 from scaler.model.summaries import host_list, without_name
+from scaler.plan.step import Tag
 from scaler.steps.base import hosts_except
 from scaler.steps.service.backends import balancers_for, not_updated
 
@@ -31,11 +32,11 @@ _REFUSAL_SECONDS = 5.0
 def check(session: Session, plan: Plan) -> list[Finding]:
     """Return the findings; refuse wrong entries in ``worker_backends``, and a plan that would send requests nowhere."""
     warnings = list(_new_balancer_warnings(session, plan))
-    if plan.without_api or not plan.has_step("stops-service", "starts-service", "deletes-worker-backends"):
+    if plan.without_api or not plan.has_step(Tag.STOPS_SERVICE, Tag.STARTS_SERVICE, Tag.DELETES_WORKER_BACKENDS):
         return warnings
     cluster = session.cluster
     survey = session.planning.worker_sections
-    stopping = [plan.host(name) for name in plan.hosts_of("stops-service")]
+    stopping = [plan.host(name) for name in plan.hosts_of(Tag.STOPS_SERVICE)]
     leaving = plan.reachable(host for host in stopping if plan.removes(host))
     seconds = _REFUSAL_SECONDS if leaving else _WARNING_SECONDS
     survey.finish(session.ssh, cluster, SECONDS if cluster.managed_balancers else seconds)
@@ -54,7 +55,7 @@ def check(session: Session, plan: Plan) -> list[Finding]:
 
 def _outage_warnings(session: Session, plan: Plan) -> Iterator[Finding]:
     """Yield a warning for each section whose only working node stops."""
-    stopping = {*plan.hosts_of("reboots"), *(host.name for host in plan.leaving)}
+    stopping = {*plan.hosts_of(Tag.REBOOTS), *(host.name for host in plan.leaving)}
     sections = [section for section in session.planning.worker_sections.sections if section.listed(plan.hosts)]
     if plan.joining or not stopping or not sections:
         return
@@ -69,7 +70,7 @@ def _outage_warnings(session: Session, plan: Plan) -> Iterator[Finding]:
 
 
 def _new_balancer_warnings(session: Session, plan: Plan) -> Iterator[Finding]:
-    new = host_list(plan.hosts_of("adds-balancer", "serves-endpoint"))
+    new = host_list(plan.hosts_of(Tag.ADDS_BALANCER, Tag.SERVES_ENDPOINT))
     for entry in session.cluster.settings.managed_backends:
         if new and not entry.hosts:
             message = f"scaler does not create section {entry.section} on {new}"
@@ -152,7 +153,7 @@ def _becomes_empty(session: Session, plan: Plan, section: ServerSection) -> bool
         return False
     earlier = session.planning.earlier_rounds
     new = [*plan.joining, *earlier.joining("workers")]
-    if any(other.has_step("updates-worker-backends") for other in earlier.plans):
+    if any(other.has_step(Tag.UPDATES_WORKER_BACKENDS) for other in earlier.plans):
         new += cluster.working()
     new_names = {host.name for host in new}
     for host in hosts_except((*cluster.nodes, *new), {host.name for host in leaving}):
@@ -174,7 +175,7 @@ def _takes(session: Session, plan: Plan, section: ServerSection, host: Host) -> 
 
 def _leaving(session: Session, plan: Plan, section: ServerSection) -> list[Host]:
     """Return the hosts that leave the cluster, or that leave ``section`` since they become masters."""
-    promoted = [plan.host(name) for name in plan.hosts_of("deletes-worker-backends") if not plan.is_leaving(name)]
+    promoted = [plan.host(name) for name in plan.hosts_of(Tag.DELETES_WORKER_BACKENDS) if not plan.is_leaving(name)]
     return [*plan.leaving, *(host for host in promoted if not _takes(session, plan, section, host))]
 
 
@@ -183,7 +184,7 @@ def _planned_edits(session: Session, plan: Plan) -> list[list[SectionEdit]]:
     by_balancer: dict[str, list[SectionEdit]] = {}
     for section in session.planning.worker_sections.managed:
         edit = SectionEdit(section)
-        for name in plan.hosts_of("stops-service"):
+        for name in plan.hosts_of(Tag.STOPS_SERVICE):
             edit.disable(plan.host(name))
         for host in plan.joining:
             if _takes(session, plan, section, host):

@@ -13,11 +13,12 @@ from scaler.drivers import power
 from scaler.errors import UnreachableError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
+from scaler.install.builds import BUILD_FROM_TEMPLATES, NodeBuild
 from scaler.install.reference import binaries
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.summaries import host_list
-from scaler.plan.recipes import add_node
-from scaler.plan.recipes.add_node import NodeBuild, NodeState
+from scaler.plan.recipes import add_node, join_node
+from scaler.plan.recipes.add_node import NodeState
 from scaler.preflight import HostFinding, on_host, unmet_unless
 
 if TYPE_CHECKING:
@@ -41,10 +42,10 @@ class Examination(NamedTuple):
     host_states: Mapping[str, NodeState]
     findings: tuple[HostFinding, ...]
     network: NetworkSnapshot = NetworkSnapshot()
-    build: NodeBuild = add_node.BUILD_FROM_TEMPLATES
+    build: NodeBuild = BUILD_FROM_TEMPLATES
     off: frozenset[str] = frozenset()
     silent: frozenset[str] = frozenset()
-    rejoins: Mapping[str, Rejoin] = add_node.NO_REJOINS
+    rejoins: Mapping[str, Rejoin] = join_node.NO_REJOINS
 
 
 def examine(

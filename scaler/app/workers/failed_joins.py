@@ -15,8 +15,9 @@ from pydantic import ValidationError
 from scaler.errors import ScalerError
 from scaler.gateways.kube import KubeError, SilentServerError, resources
 from scaler.model.findings import Finding
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan.known_steps import step_matches
 from scaler.plan.standby import FAILED_JOINS, FailedJoin
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from scaler.engine.events import Event
@@ -57,13 +58,13 @@ class JoinRecorder:
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
         # Only new workers are tracked: the hosts that get a step with the tag "adds-node".
-        self._joining = set(plan.hosts_of("adds-node")) if plan.adds_to == "workers" else set()
+        self._joining = set(plan.hosts_of(Tag.ADDS_NODE)) if plan.adds_to == "workers" else set()
         self._failed: dict[str, FailedJoin] = {}
 
     def on_event(self, event: Event) -> None:
         """Collect the failures of joining hosts, except in steps that use only the API, where no host is at fault."""
         for name in self._joining.intersection(event.hosts):
-            if event.kind == "host-failed" and not has_tag(event.step, "needs-only-api"):
+            if event.kind == "host-failed" and not step_matches(event.step, Tag.NEEDS_ONLY_API):
                 self._failed[name] = FailedJoin(address=self._plan.host(name).address, run=event.run, at=event.at)
             # "host-left" reports a host that was not rolled back.
             # The event names a step only if a rollback was tried and failed at that step.
@@ -83,7 +84,7 @@ class JoinRecorder:
         if replaceable:
             outcome = replace(outcome, measures={**outcome.measures, FAILED_JOINS: replaceable})
         # A plan that finishes an earlier join may have only the smoke tests left.
-        hosts_with_join_steps = self._plan.hosts_of("adds-node", "smoke-tests")
+        hosts_with_join_steps = self._plan.hosts_of(Tag.ADDS_NODE, Tag.SMOKE_TESTS)
         joined = set(outcome.succeeded).intersection(hosts_with_join_steps)
         try:
             if failed:

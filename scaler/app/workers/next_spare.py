@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
 from scaler.plan.standby import FAILED_JOINS, MAX_FAILED_JOINS
+from scaler.plan.step import Tag
 from scaler.steps.power.standby import UNUSABLE
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ def _has_untried_spare(plans: Sequence[Plan]) -> bool:
     confirmed = plans[0]
     untried = set(confirmed.named_hosts)
     for plan in plans:
-        untried.difference_update(plan.hosts_of("adds-node"))
+        untried.difference_update(plan.hosts_of(Tag.ADDS_NODE))
     return any(confirmed.allows(name, "join") for name in untried)
 
 
@@ -51,7 +52,7 @@ def _failures_in_a_row(rounds: Sequence[tuple[Plan, Outcome | None]]) -> list[st
     for plan, outcome in rounds:
         if outcome is None:
             continue
-        joined = set(outcome.succeeded).intersection(plan.hosts_of("adds-node"))
+        joined = set(outcome.succeeded).intersection(plan.hosts_of(Tag.ADDS_NODE))
         if joined:
             failures = []
         else:

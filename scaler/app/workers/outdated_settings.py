@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from scaler.install import settings_record
 from scaler.model.findings import Finding
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.status import APPLY_ADVICE, NodeSettings
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -23,6 +23,7 @@ from scaler.model.state import MASTER_ROLES
 from scaler.model.summaries import host_list
 from scaler.plan.recipes import remove_node
 from scaler.plan.recipes.remove_node import RequestedHosts
+from scaler.plan.step import Tag
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
@@ -107,7 +108,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
-    at_once = max(map(len, plan.batches("drains")), default=1)
+    at_once = max(map(len, plan.batches(Tag.DRAINS)), default=1)
     return prepare(
         session,
         [host.name for host in plan.hosts],

@@ -27,6 +27,7 @@ from scaler.plan.plan import Plan
 from scaler.plan.recipes import replace_node
 from scaler.plan.recipes.add_node import must_not_be_master
 from scaler.plan.standby import failure_rank, natural_key
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
@@ -107,7 +108,7 @@ def next_attempt(
 
 def _with_untested_warning(session: Session, plan: Plan, name: str) -> Plan:
     """Return ``plan`` with a warning if the run in which node ``name`` joined was allowed to skip its smoke tests."""
-    joins = [run.plan for run in history.runs(session.name) if run.plan and name in run.plan.hosts_of("smoke-tests")]
+    joins = [run.plan for run in history.runs(session.name) if run.plan and name in run.plan.hosts_of(Tag.SMOKE_TESTS)]
     if not joins or not joins[-1].allow_untested:
         return plan
     message = "it joined with --allow-untested, so it may be untested"

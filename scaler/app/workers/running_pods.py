@@ -15,8 +15,9 @@ from scaler.model.machine_pools import GPU_LABEL, POOL_LABEL
 from scaler.model.resources import amount
 from scaler.model.summaries import by_host
 from scaler.model.upgrade import CONTROL_PLANE
-from scaler.plan.catalog.steps import has_tag
 from scaler.plan.drain import readmission
+from scaler.plan.known_steps import step_matches
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -96,7 +97,7 @@ def check(session: Session, plan: Plan) -> list[Finding]:
     """Return the findings about ``plan``; raises PreflightError if pods that no drain moves would die or lose GPUs."""
     if plan.without_api:
         return []
-    drained = set(plan.hosts_of("drains"))
+    drained = set(plan.hosts_of(Tag.DRAINS))
     return [*_check_restarts(session, plan, plan.restarted_kubelets, drained), *_check_reloads(session, plan, drained)]
 
 
@@ -106,7 +107,7 @@ def check_rollback(session: Session, plan: Plan, begun: Mapping[str, Sequence[st
     # A journal from the cluster lacks the restarts of a move; each of its nodes counts.
     candidates = set(begun) if plan.new_endpoint else plan.restarted_kubelets.intersection(begun)
     for name in candidates:
-        if any(has_tag(step, "undo-restarts-kubelet") for step in begun[name]):
+        if any(step_matches(step, Tag.UNDO_RESTARTS_KUBELET) for step in begun[name]):
             names.add(name)
     try:
         return _check_restarts(session, plan, names, drained=())
@@ -125,7 +126,7 @@ def _check_restarts(session: Session, plan: Plan, names: Collection[str], draine
         # A drain leaves static pods where they are.
         if not any(entry.pod.mirror or node.name not in drained for entry in rejected):
             continue
-        if node.ready and not plan.has_step("replaces-expired"):
+        if node.ready and not plan.has_step(Tag.REPLACES_EXPIRED):
             refused.append(node.name)
         else:
             fix = (
@@ -190,7 +191,7 @@ def _new_control_plane_units(session: Session, plan: Plan) -> set[str]:
     # The path of a drop-in begins with that of its unit.
     units = tuple(path for each in CONTROL_PLANE for path in component_files.text_files(each) if is_unit_file(path))
     names = {name for name, paths in plan.new_units.items() if any(path.startswith(units) for path in paths)}
-    if session.cluster.settings.adopted and plan.has_step("restarts-api-servers"):
+    if session.cluster.settings.adopted and plan.has_step(Tag.RESTARTS_API_SERVERS):
         # Other installers write --etcd-servers into the unit.
         names.update(master.name for master in session.cluster.masters if master not in plan.leaving)
     return names

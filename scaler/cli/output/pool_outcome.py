@@ -13,6 +13,7 @@ from scaler.cli.output.console import lines, out
 from scaler.cli.output.hints import add_cluster_option
 from scaler.errors import CloudError, PartialError, ScalerError, StillGoingError
 from scaler.model.findings import FindingKind, of_kind
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
 def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:
     """Return the outcome of a run for programs; ``outcome`` is None if no run was needed or requested."""
     added, removed = _added_and_removed(plan, outcome)
-    only_tests = all(spec.has("smoke-tests") for spec in plan.steps)
+    only_tests = all(spec.matches(Tag.SMOKE_TESTS) for spec in plan.steps)
     acted = outcome is not None and bool(outcome.succeeded) and not only_tests
     measures = outcome.measures if outcome else {}
     seconds = outcome.seconds if outcome else {}

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from rich.text import Text
 
-from scaler import steps
 from scaler.cli.output import step_lines
 from scaler.cli.output.console import paragraph
 from scaler.cli.output.hints import add_cluster_option
@@ -16,7 +15,9 @@ from scaler.engine.lease import UNLOCK
 from scaler.gateways.local import terminal
 from scaler.model.findings import Finding
 from scaler.model.summaries import FEW, by_host, host_list, shown, without_name
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan import known_steps
+from scaler.plan.known_steps import step_matches
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -168,9 +169,9 @@ class ProgressPrinter:
 
     def _title_of(self, step: str) -> str:
         """Return the title of ``step``; a run that applies the inventory does not write it."""
-        if self._applies_inventory and has_tag(step, "adds-to-inventory", "removes-from-inventory"):
+        if self._applies_inventory and step_matches(step, Tag.ADDS_TO_INVENTORY, Tag.REMOVES_FROM_INVENTORY):
             return "Record the change"
-        return steps.find(step).title
+        return known_steps.find(step).title
 
     def _step_with_hosts(self, event: Event) -> str:
         """Return a text like "Drain nodes (n1, n2)"."""

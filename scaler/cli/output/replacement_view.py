@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
-from scaler.plan.catalog.steps import STEPS
+from scaler.plan import known_steps
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from scaler.engine.run import Outcome
@@ -48,12 +49,12 @@ def error(plan: PoolPlan, outcome: Outcome) -> ScalerError | None:
     if nodes := plan.wants.machines:
         failure.message += f"\nstopped after {len(removed(plan, outcome))} of {_nodes(len(nodes))}"
     autoscale = plan.wants.replacement.autoscale_command if plan.wants.replacement else ""
-    begun = {tag for step in outcome.seconds for tag in STEPS[step].tags}
+    begun = {tag for step in outcome.seconds for tag in known_steps.find(step).tags}
     # Only the deletion of the old pool follows the step that restores the limits.
-    if autoscale and "deletes-pool" not in begun:
+    if autoscale and Tag.DELETES_POOL not in begun:
         failure.message += "\nautoscaling may be off until this is finished or rolled back"
         failure.message += f"; if you do neither: {autoscale}"
-    last = "deletes-pool" if plan.wants.replacement and plan.wants.replacement.new else "terminates"
+    last = Tag.DELETES_POOL if plan.wants.replacement and plan.wants.replacement.new else Tag.TERMINATES
     moves = plan.next_commands(outcome.run, undoable=last not in begun)
     # The hints of the steps for scale lead away from the replacement.
     own = "" if "scaler runs resume" in failure.hint else failure.hint

@@ -5,7 +5,6 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
-from scaler import steps
 from scaler.cli.output import step_lines
 from scaler.cli.output.console import lines, out, paragraph
 from scaler.engine.history import finish_or_abandon_hint
@@ -13,6 +12,7 @@ from scaler.engine.journal import Reader, runs_dir
 from scaler.errors import PartialError, ScalerError, StepError
 from scaler.migrations import journals
 from scaler.model.summaries import by_host, host_list, shown
+from scaler.plan import known_steps
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -114,7 +114,7 @@ def show(run: Run, known: History) -> None:
     if then:
         console.print(then)
     for number, spec in enumerate(run.plan.steps if run.plan else (), 1):
-        console.print(f"{number:3}. {step_lines.planned(steps.title_of(spec.step), spec.step, spec.hosts)}")
+        console.print(f"{number:3}. {step_lines.planned(known_steps.title_of(spec.step), spec.step, spec.hosts)}")
     for event in run.events:
         console.print(_event_line(event), style="dim")
     for name, reason in run.failed.items():

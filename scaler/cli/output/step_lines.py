@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model.summaries import host_list, shown
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan.known_steps import step_matches
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
 
 def own_hosts(step: str, hosts: Sequence[str]) -> Sequence[str]:
     """Return the ``hosts`` of a step in a plan or an event; none if the step does not act on them."""
-    return () if has_tag(step, "acts-elsewhere") else hosts
+    return () if step_matches(step, Tag.ACTS_ELSEWHERE) else hosts
 
 
 def planned(title: str, step: str, hosts: Sequence[str]) -> str:
@@ -37,4 +38,4 @@ def other_hosts(event: Event, *, verbose: bool = False) -> str:
     if not event.changed_hosts:
         return ""
     names = shown(host_list(event.changed_hosts), verbose=verbose)
-    return f": {names}" if has_tag(event.step, "acts-elsewhere") else f"; also changed: {names}"
+    return f": {names}" if step_matches(event.step, Tag.ACTS_ELSEWHERE) else f"; also changed: {names}"

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.model.findings import Finding
 from scaler.model.pools import Autoscaling
 from scaler.plan.plan import StepSpec
+lazy from scaler.plan.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -18,10 +19,10 @@ if TYPE_CHECKING:
 ADDS_ONLY = "all other pools, and all existing nodes"
 
 
-def step_for(name: str, hosts: Iterable[str], *, when: bool = True) -> tuple[StepSpec, ...]:
+def step_for(step: Step, hosts: Iterable[str], *, when: bool = True) -> tuple[StepSpec, ...]:
     """Return the step, or none if it is not needed or has nothing to act on."""
     hosts = tuple(hosts)
-    return (StepSpec(step=name, hosts=hosts),) if when and hosts else ()
+    return (StepSpec(step=step.name, hosts=hosts),) if when and hosts else ()
 
 
 def names_by_id(pools: Iterable[Pool]) -> dict[str, str]:

@@ -6,10 +6,14 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud import pool_rules
 from scaler.cloud.recipes.common import ADDS_ONLY, names_by_id, step_for
+from scaler.cloud.steps.pools import CREATE_POOL, DELETE_POOL, SET_AUTOSCALING
+from scaler.cloud.steps.verify_nodes import VERIFY_NODES
+from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES
 from scaler.errors import GuardError
 from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
 from scaler.plan.recipes import service
-from scaler.plan.recipes.remove_node import pod_start_steps
+from scaler.plan.recipes.service import pod_start_steps
+from scaler.steps.drain.cordon import CORDON_NODES
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -31,10 +35,10 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, existing: Pool | None, v
         cluster=cluster,
         hosts=(PoolUnit(name=spec.name, what="pool", id=existing.id if existing else ""),),
         steps=(
-            *step_for("pool_created", [spec.name], when=existing is None),
-            *step_for("pool_nodes_ready", [spec.name]),
-            *step_for("pool_nodes_verified", [spec.name], when=verify),
-            *step_for("pool_autoscaling_set", [spec.name], when=lowers_min),
+            *step_for(CREATE_POOL, [spec.name], when=existing is None),
+            *step_for(WAIT_FOR_NODES, [spec.name]),
+            *step_for(VERIFY_NODES, [spec.name], when=verify),
+            *step_for(SET_AUTOSCALING, [spec.name], when=lowers_min),
         ),
         untouched=ADDS_ONLY,
         on_failure="stop",
@@ -63,10 +67,10 @@ def delete(
         hosts=tuple(units),
         steps=(
             *pod_start_steps(nodes, pods),
-            *step_for("nodes_cordoned", nodes),
+            *step_for(CORDON_NODES, nodes),
             *service.take_out(nodes, stops=True),
             # This step includes the Nodes, so that they are uncordoned if the pool is not deleted after all.
-            *step_for("pool_deleted", [*nodes, pool.name]),
+            *step_for(DELETE_POOL, [*nodes, pool.name]),
         ),
         untouched="all other pools",
         on_failure="undo-all",
@@ -95,7 +99,7 @@ def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = Fals
         change="pool-autoscale",
         cluster=cluster,
         hosts=(PoolUnit(name=pool.name, what="pool", id=pool.id),),
-        steps=step_for("pool_autoscaling_set", [pool.name], when=not unchanged),
+        steps=step_for(SET_AUTOSCALING, [pool.name], when=not unchanged),
         present=(pool.name,) if unchanged else (),
         untouched="the size of the pool, and all nodes",
         on_failure="stop",
@@ -105,4 +109,4 @@ def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = Fals
 
 def await_deletion(plan: PoolPlan) -> tuple[StepSpec, ...]:
     """Return the step that resumes ``plan`` while the cloud deletes its pool."""
-    return step_for("pool_deleted", [plan.hosts[-1].name])
+    return step_for(DELETE_POOL, [plan.hosts[-1].name])

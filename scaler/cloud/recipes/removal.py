@@ -12,12 +12,17 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import pool_rules
 from scaler.cloud.recipes.common import limits_for_option, names_by_id, nothing_to_disable, step_for
+from scaler.cloud.steps.keep_nodes import KEEP_NODES
+from scaler.cloud.steps.pools import PREPARE_LIMITS, SET_AUTOSCALING
+from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
+from scaler.cloud.steps.resize_pool import WITHDRAW_REQUESTS
 from scaler.errors import GuardError
 from scaler.model.findings import Finding
-from scaler.plan.catalog.changes import ROLLBACK
+from scaler.plan.changes import ROLLBACK
 from scaler.plan.pool_plan import PoolPlan, PoolUnit, Wants
 from scaler.plan.recipes import service
-from scaler.plan.recipes.remove_node import pod_start_steps
+from scaler.plan.recipes.service import pod_start_steps
+from scaler.steps.drain.cordon import CORDON_NODES
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -80,14 +85,14 @@ def shrink(
     with_node = [name for name in running if name in removal.identities]
     steps = [
         # The cloud may accept no other change before the terminations of an earlier run have ended.
-        *step_for("pool_instances_removed", terminating),
+        *step_for(REMOVE_INSTANCES, terminating),
         *pod_start_steps(running, removal.pods),
-        *step_for("pool_autoscaling_set", names, when=disables_first),
-        *step_for("pool_limits_prepared", running, when=sets_limits_last and falls_below_min),
-        *step_for("pool_requests_withdrawn", running, when=bool(removal.missing)),
-        *step_for("nodes_cordoned", with_node),
+        *step_for(SET_AUTOSCALING, names, when=disables_first),
+        *step_for(PREPARE_LIMITS, running, when=sets_limits_last and falls_below_min),
+        *step_for(WITHDRAW_REQUESTS, running, when=bool(removal.missing)),
+        *step_for(CORDON_NODES, with_node),
         *_drain_and_terminate(removal, running, max_unavailable),
-        *step_for("pool_autoscaling_set", names, when=sets_limits_last),
+        *step_for(SET_AUTOSCALING, names, when=sets_limits_last),
     ]
     return PoolPlan(
         change="remove-node",
@@ -135,7 +140,7 @@ def _drain_and_terminate(removal: MachineRemoval, names: Sequence[str], max_unav
     # Machines without a Node come first: they could join during the drains, and get pods.
     without_node = [name for name in names if name not in removal.identities]
     for start in range(0, len(without_node), TERMINATED_AT_ONCE):
-        steps += step_for("pool_instances_removed", without_node[start : start + TERMINATED_AT_ONCE])
+        steps += step_for(REMOVE_INSTANCES, without_node[start : start + TERMINATED_AT_ONCE])
     nodes = [name for name in names if name in removal.identities]
     drained: list[str] = []
     for start in range(0, len(nodes), max_unavailable):
@@ -144,9 +149,9 @@ def _drain_and_terminate(removal: MachineRemoval, names: Sequence[str], max_unav
         drained += batch
         # A budget may allow the next eviction only once the pods of a broken node have ended.
         if len(drained) >= TERMINATED_AT_ONCE or any(name in removal.not_ready for name in batch):
-            steps += step_for("pool_instances_removed", drained)
+            steps += step_for(REMOVE_INSTANCES, drained)
             drained = []
-    return [*steps, *step_for("pool_instances_removed", drained)]
+    return [*steps, *step_for(REMOVE_INSTANCES, drained)]
 
 
 def keep_nodes(removal: PoolPlan, run: str, staying: Collection[str], terminating: Collection[str]) -> PoolPlan:
@@ -159,7 +164,7 @@ def keep_nodes(removal: PoolPlan, run: str, staying: Collection[str], terminatin
         change=ROLLBACK,
         cluster=removal.cluster,
         hosts=hosts,
-        steps=step_for("pool_nodes_kept", (host.name for host in hosts)),
+        steps=step_for(KEEP_NODES, (host.name for host in hosts)),
         warnings=tuple(too_late.about(name) for name in machines),
         untouched="the sizes and the limits of all pools",
         identities=removal.identities,

@@ -10,6 +10,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud.recipes.common import ADDS_ONLY, limits_for_option, nothing_to_disable, step_for
+from scaler.cloud.steps.pools import PREPARE_LIMITS, SET_AUTOSCALING
+from scaler.cloud.steps.resize_pool import RESIZE_POOL
+from scaler.cloud.steps.verify_nodes import VERIFY_NODES
+from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES
 from scaler.errors import NotOfferedError
 from scaler.model.findings import Finding
 from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
@@ -42,8 +46,8 @@ def grow(  # noqa: PLR0913 - all but three are keyword-only
         _must_follow_max(pool, size, autoscaling)
     steps = (
         *_resize_steps(pool, size, autoscaling, settled=settled),
-        *step_for("pool_nodes_ready", [pool.name], when=not settled),
-        *step_for("pool_nodes_verified", [pool.name], when=verify is not None),
+        *step_for(WAIT_FOR_NODES, [pool.name], when=not settled),
+        *step_for(VERIFY_NODES, [pool.name], when=verify is not None),
     )
     warnings = [Finding.note("pool-error", error.sentence) for error in pool.troubles]
     if autoscaler == "keep" and pool.autoscaled and steps and not limits:
@@ -85,12 +89,12 @@ def _must_follow_max(pool: Pool, size: int, limits: Autoscaling | None) -> None:
 
 def _resize_steps(pool: Pool, size: int, limits: Autoscaling | None, *, settled: bool) -> tuple[StepSpec, ...]:
     """Return the steps that set the size and the limits, in an order that the cloud accepts."""
-    resize = step_for("pool_sized", [pool.name], when=not settled)
+    resize = step_for(RESIZE_POOL, [pool.name], when=not settled)
     if limits is None:
         return resize
     # A pool that accepts no size follows its min, which is lowered again afterwards.
     follows_min = limits.on and not pool.accepts_size and size > max(pool.target, limits.min)
-    set_limits = step_for("pool_autoscaling_set", [pool.name], when=follows_min or not pool.has(limits))
+    set_limits = step_for(SET_AUTOSCALING, [pool.name], when=follows_min or not pool.has(limits))
     if size == pool.target:
         is_busy = pool.strict_limits and pool.state == "changing"
         return (*resize, *set_limits) if is_busy else (*set_limits, *resize)
@@ -99,5 +103,5 @@ def _resize_steps(pool: Pool, size: int, limits: Autoscaling | None, *, settled:
         # With the old limits, the autoscaler could undo the resize.
         return (*set_limits, *resize)
     # In this order, the limits include the size at all times.
-    prepare = step_for("pool_limits_prepared", [pool.name], when=pool.limits_for(size, limits) != pool.limits)
+    prepare = step_for(PREPARE_LIMITS, [pool.name], when=pool.limits_for(size, limits) != pool.limits)
     return (*prepare, *resize, *set_limits)

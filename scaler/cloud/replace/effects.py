@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model.findings import Finding
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -20,14 +21,14 @@ def describe(plan: PoolPlan, replacement: Replacement, growth: Growth) -> Iterat
     if sizes := [str(size) for size in growth.sizes.values()]:
         listed = ", then ".join(sizes if len(sizes) <= _SIZES else [*sizes[:2], f"step by step {sizes[-1]}"])
         message = f"nodes are added first: pool {growth.pool.name} gets a size of {listed}"
-        if plan.has_step("trims-pool"):
+        if plan.has_step(Tag.TRIMS_POOL):
             message += ", to get one in the old node's zone; the other new ones are removed"
         yield Finding.impact("pool-surge", message)
-    rounds = [len(batch) for batch in plan.batches("checks-capacity")]
+    rounds = [len(batch) for batch in plan.batches(Tag.CHECKS_CAPACITY)]
     if len(rounds) > 1:
         message = f"adding, draining and removing repeat in {len(rounds)} rounds; the largest has {max(rounds)} nodes"
         yield Finding.note("replacement-rounds", message)
-    if replacement.limits and plan.has_step("restores-limits"):
+    if replacement.limits and plan.has_step(Tag.RESTORES_LIMITS):
         message = f"at the end pool {growth.pool.name} has {replacement.limits.display_name}"
         if replacement.limits.on:
             yield Finding.impact("autoscaling-paused", f"autoscaling is off meanwhile; {message}")

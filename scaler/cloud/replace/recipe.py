@@ -12,16 +12,22 @@ from scaler.cloud import cluster_autoscaler, rebalancing
 from scaler.cloud.recipes import step_for
 from scaler.cloud.replace import effects
 from scaler.cloud.servers.kept import with_kept_servers
+from scaler.cloud.steps.check_capacity import CHECK_CAPACITY
+from scaler.cloud.steps.grow_pool import GROW_POOL, TRIM_POOL, VERIFY_REPLACEMENTS
+from scaler.cloud.steps.pools import DELETE_POOL
+from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
+from scaler.cloud.steps.replacement import LIFT_LIMITS, RESTORE_LIMITS, UNCORDON_NODES, WAIT_FOR_POOLS
 from scaler.errors import GuardError
 from scaler.model.drain import Drain
 from scaler.model.pools import Autoscaling
 from scaler.model.traffic_signal import is_out_of_service
-from scaler.plan.catalog.changes import ROLLBACK
+from scaler.plan.changes import ROLLBACK
 from scaler.plan.drain.forecast import Forecast
 from scaler.plan.plan import RecordedIdentity
 from scaler.plan.pool_plan import Growth, NodesToVerify, PoolPlan, PoolUnit, Wants
 from scaler.plan.recipes import service
-from scaler.plan.recipes.remove_node import pod_start_steps
+from scaler.plan.recipes.service import pod_start_steps
+from scaler.steps.drain.cordon import CORDON_NODES
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
@@ -155,29 +161,29 @@ def _steps(request: ReplaceRequest, work: Work, growth: Growth, with_node: Colle
     # The last machines are terminated with their pool, since some pools must not be empty.
     last_batch = batches_by_round[-1][-1] if deleted and work.rounds and work.rounds[-1].nodes else ()
 
-    yield from step_for("pools_idle", (pool.name for pool in work.pools if pool.state == "changing"))
-    yield from step_for("pool_limits_lifted", stays, when=work.grows.name in growth.lifted)
-    yield from step_for("pool_nodes_uncordoned", stays, when=bool(growth.uncordon))
+    yield from step_for(WAIT_FOR_POOLS, (pool.name for pool in work.pools if pool.state == "changing"))
+    yield from step_for(LIFT_LIMITS, stays, when=work.grows.name in growth.lifted)
+    yield from step_for(UNCORDON_NODES, stays, when=bool(growth.uncordon))
     for each, batches in zip(work.rounds, batches_by_round, strict=True):
         is_first = each is work.rounds[0]
         # With the pools among the hosts, the run counts as unfinished until both are done.
-        yield from step_for("pool_grown", [*each.nodes, *stays, *deleted] if is_first else each.nodes)
-        yield from step_for("pool_trimmed", stays, when=work.trims)
-        yield from step_for("replacements_verified", each.nodes or stays, when=request.options.verify)
-        yield from step_for("pods_fit", each.nodes)
+        yield from step_for(GROW_POOL, [*each.nodes, *stays, *deleted] if is_first else each.nodes)
+        yield from step_for(TRIM_POOL, stays, when=work.trims)
+        yield from step_for(VERIFY_REPLACEMENTS, each.nodes or stays, when=request.options.verify)
+        yield from step_for(CHECK_CAPACITY, each.nodes)
         if is_first:
             yield from pod_start_steps(list(work.machines), work.drained.pods)
             # The old pool is not changed until the cloud has delivered the first new nodes.
-            yield from step_for("pool_limits_lifted", (name for name in deleted if name in growth.lifted))
-        yield from step_for("nodes_cordoned", (name for name in each.nodes if name in with_node))
+            yield from step_for(LIFT_LIMITS, (name for name in deleted if name in growth.lifted))
+        yield from step_for(CORDON_NODES, (name for name in each.nodes if name in with_node))
         for batch in batches:
             yield from service.take_out([name for name in batch if name in with_node], stops=True)
-            yield from step_for("pool_instances_removed", batch, when=batch != last_batch)
+            yield from step_for(REMOVE_INSTANCES, batch, when=batch != last_batch)
     if not work.rounds:
-        yield from step_for("pool_trimmed", stays, when=work.trims)
-        yield from step_for("pool_instances_removed", work.machines)
-    yield from step_for("pool_limits_restored", stays, when=_restores_limits(request.replacement, work, growth))
-    yield from step_for("pool_deleted", [*last_batch, *deleted])
+        yield from step_for(TRIM_POOL, stays, when=work.trims)
+        yield from step_for(REMOVE_INSTANCES, work.machines)
+    yield from step_for(RESTORE_LIMITS, stays, when=_restores_limits(request.replacement, work, growth))
+    yield from step_for(DELETE_POOL, [*last_batch, *deleted])
 
 
 def _batches(nodes: Sequence[str], size: int) -> list[Sequence[str]]:

@@ -12,6 +12,7 @@ from scaler.cloud import recipes
 from scaler.errors import StepError
 from scaler.plan.plan import StepSpec
 from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -35,7 +36,7 @@ def later_nodes(plan: PoolPlan, name: str) -> list[str]:
     later_steps = plan.steps[_position(plan, name) + 1 :]
     names: list[str] = []
     for spec in later_steps:
-        if spec.has("checks-capacity"):
+        if spec.matches(Tag.CHECKS_CAPACITY):
             names += spec.hosts
     return names
 
@@ -66,7 +67,7 @@ def _combine(earlier: Outcome, last: Outcome) -> Outcome:
 
 def _position(plan: PoolPlan, name: str) -> int:
     """Return the index of the step that checks the capacity for the node ``name``."""
-    return next(at for at, spec in enumerate(plan.steps) if spec.has("checks-capacity") and name in spec.hosts)
+    return next(at for at, spec in enumerate(plan.steps) if spec.matches(Tag.CHECKS_CAPACITY) and name in spec.hosts)
 
 
 def _rest(plan: PoolPlan, swaps: Mapping[str, str], run: str) -> PoolPlan:

@@ -15,6 +15,7 @@ from scaler.cloud.servers import record
 from scaler.errors import CloudError, GuardError, ScalerError, StepError, UnreachableError
 from scaler.gateways.kube import ForbiddenError
 from scaler.model.findings import Finding, as_error, refuse
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -96,7 +97,7 @@ def with_kept_servers(
 
 def _leaving(cloud: Cloud, plan: PoolPlan, pool: Pool) -> list[Instance]:
     """Return the machines of ``pool`` that the plan names; all of them if it deletes the pool."""
-    is_deleted = pool.id == plan.wants.pool and plan.has_step("deletes-pool")
+    is_deleted = pool.id == plan.wants.pool and plan.has_step(Tag.DELETES_POOL)
     named = {machine.instance for machine in plan.wants.machines.values()}
     return [each for each in cloud.instances(pool) if is_deleted or each.id in named]
 

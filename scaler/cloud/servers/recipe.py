@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud.recipes import ADDS_ONLY, step_for
+from scaler.cloud.steps.add_servers import ADD_SERVERS, VERIFY_SERVERS
 from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
 
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ def add_workers(
         change="add-node",
         cluster=cluster,
         hosts=tuple(PoolUnit(name=name, what="machine") for name in tested or joining),
-        steps=(*step_for("servers_added", joining), *step_for("servers_verified", tested)),
+        steps=(*step_for(ADD_SERVERS, joining), *step_for(VERIFY_SERVERS, tested)),
         present=tuple(present),
         untouched=ADDS_ONLY,
         on_failure="isolate",

@@ -13,20 +13,23 @@ from scaler.errors import AmbiguousError, StillGoingError
 from scaler.gateways.kube import nodes
 from scaler.model.pools import Operation
 from scaler.model.servers import ServerRequest
-from scaler.steps.context import NoUndo
+from scaler.plan.step import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 
 class CloudMastersAdded(NoUndo):
     """Ensure that the requested number of masters run, each with a Node that is Ready."""
 
+    name = "cloud_masters_added"
     title = "Add masters"
+    phase = "Create"
+    words = "the masters"
     commits = "the new masters were requested from the cloud, which cannot be cancelled"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:

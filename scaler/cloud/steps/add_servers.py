@@ -14,7 +14,7 @@ from scaler.gateways import kube
 from scaler.model.journal_facts import OperationStarted
 from scaler.model.pools import Progress
 from scaler.model.servers import ServerRequest
-from scaler.steps.context import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps.drain import one_node
 
 if TYPE_CHECKING:
@@ -25,17 +25,20 @@ if TYPE_CHECKING:
     from scaler.model.clouds import ManagedCluster
     from scaler.model.pools import Instance, Operation, Pool
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 RESEND = f"{base.RESUME}; if the cloud's console shows no reinstallation, run the original command with --resend"
 # If the response was lost, and an idle pool does not list the server after this time, the request was probably lost.
 _LISTED_WITHIN_SECONDS = 300
 
 
-class ServersAdded(FixedDescription, NoUndo):
+class ServersAdded(NoUndo):
     """Ensure that each server is in the pool, with a Node that is Ready."""
 
+    name = "servers_added"
     title = "Add existing servers"
+    phase = "Add nodes"
+    words = "reinstall each server once, wait until it is Ready"
     description = ("Request each server once: the cloud erases its system disk. Wait until its node is Ready.",)
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
@@ -205,7 +208,11 @@ def _failure(name: str, instance: Instance | None, progress: Progress, node: str
 class ServersVerified(NoUndo):
     """Ensure that a pod passes every check on the node of each server."""
 
+    name = "servers_verified"
     title = "Run smoke tests"
+    phase = "Add nodes"
+    words = "smoke test"
+    tags = (Tag.SMOKE_TESTS,)
 
     def describe(self, plan: PoolPlan, settings: ManagedCluster) -> Sequence[str]:
         """Describe what the step will do."""

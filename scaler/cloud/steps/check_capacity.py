@@ -17,7 +17,7 @@ from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.forecast import forecast
-from scaler.steps.context import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps.service import traffic
 from scaler.steps.service.start_daemons import ready_on
 from scaler.steps.workers import daemon_pods
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from scaler.model.pools import Pool
     from scaler.model.state import Node
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 # Kubernetes and the clouds set these for each node.
 _OWN_DOMAINS = ("kubernetes.io", "k8s.io", "k8s.aws", "amazonaws.com", "azure.com", "google.com", "gke.io")
@@ -38,10 +38,14 @@ _OWN_DOMAINS = ("kubernetes.io", "k8s.io", "k8s.aws", "amazonaws.com", "azure.co
 _SERVING = RunState[set[str]](lambda _: set())
 
 
-class CapacityChecked(FixedDescription, NoUndo):
+class CapacityChecked(NoUndo):
     """Ensure that enough new nodes take pods, and that the pods of the next old nodes fit elsewhere."""
 
+    name = "pods_fit"
     title = "Check the capacity"
+    phase = "Add nodes"
+    words = "check that the pods fit"
+    tags = (Tag.CHECKS_CAPACITY,)
     description = (
         "Check that the new nodes are Ready and schedulable, and that the pods to evict fit on other nodes.",
         "Wait until each DaemonSet that is Ready on the old nodes is Ready on the new ones.",

@@ -15,8 +15,8 @@ from scaler.model.findings import Finding
 from scaler.model.journal_facts import DrainBegun, DrainedNode, DrainEnded
 from scaler.model.run_state import RunState
 from scaler.plan.pool_plan import PoolUnit
+from scaler.plan.step import Failures, NoUndo, Tag
 from scaler.steps.cluster.hooks import RunHooks, run_hooks
-from scaler.steps.context import Failures, NoUndo
 from scaler.steps.host_identity import LEAVING_ANNOTATION, is_same
 from scaler.steps.service import traffic
 from scaler.steps.service.end_daemons import END_DAEMON_PODS
@@ -32,8 +32,6 @@ if TYPE_CHECKING:
 
 class PoolHooksBeforeDrain(RunHooks):
     """Record the nodes for the later hooks, and fail each one that a hook refuses."""
-
-    commits = ""
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Run the hooks for the planned Nodes."""
@@ -113,7 +111,7 @@ def _end_open_drains(context: CloudContext) -> None:
     """End the drains that no step has ended, except on machines that the cloud may be terminating."""
     drains = context[OPEN_DRAINS]
     terminating = context[TERMINATING]
-    names = (set(context.plan.hosts_of("drains")) - terminating) | drains.keys()
+    names = (set(context.plan.hosts_of(Tag.DRAINS)) - terminating) | drains.keys()
     if not names:
         return
     nodes = {node.name: node for node in kube.nodes(context.kube, sorted(names))}
@@ -140,6 +138,6 @@ def _is_removed(drained: DrainedNode, node: Node | None, pools: Sequence[Pool]) 
 
 
 OPEN_DRAINS = RunState[dict[str, DrainedNode]](lambda _: {}, _finish)
-BEFORE_DRAIN = PoolHooksBeforeDrain("before-drain")
-AFTER_DRAIN = PoolHooksAfter("after-drain")
-AFTER_REMOVE = PoolHooksAfter("after-remove")
+BEFORE_DRAIN = PoolHooksBeforeDrain("pool_hooks_before_drain", "before-drain", Tag.STOPS_SERVICE)
+AFTER_DRAIN = PoolHooksAfter("pool_hooks_after_drain", "after-drain")
+AFTER_REMOVE = PoolHooksAfter("pool_hooks_after_remove", "after-remove", Tag.LEAVES_NO_TRACE)

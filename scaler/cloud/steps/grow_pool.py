@@ -16,7 +16,7 @@ from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES
 from scaler.gateways import kube
 from scaler.plan import zones
 from scaler.plan.pool_plan import NodesToVerify
-from scaler.steps.context import NoUndo
+from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.model.clouds import ManagedCluster
     from scaler.model.pools import Instance, Pool
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 
 def _for_growing_pool(context: CloudContext, **wants: object) -> CloudContext:
@@ -41,7 +41,11 @@ def _own_machines(context: CloudContext, pool: Pool) -> list[Instance]:
 class PoolGrown(NoUndo):
     """Ensure that the pool exists, has the size of this round or more, and that its new nodes are Ready."""
 
+    name = "pool_grown"
     title = "Add nodes"
+    phase = "Add nodes"
+    words = "request them, wait until they are Ready"
+    tags = (Tag.ACTS_ELSEWHERE,)
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
@@ -83,7 +87,11 @@ GROW_POOL = PoolGrown()
 class ReplacementsVerified(NoUndo):
     """Ensure that a pod passes every check on each new node, before an old one is drained."""
 
+    name = "replacements_verified"
     title = "Run smoke tests"
+    phase = "Add nodes"
+    words = "smoke test"
+    tags = (Tag.SMOKE_TESTS,)
 
     def describe(self, plan: PoolPlan, settings: ManagedCluster) -> Sequence[str]:
         """Describe what the step will do."""
@@ -108,7 +116,11 @@ VERIFY_REPLACEMENTS = ReplacementsVerified()
 class PoolTrimmed(NoUndo):
     """Ensure that the pool has only as many new machines as it needs for its size before the replacement."""
 
+    name = "pool_trimmed"
     title = "Remove surplus nodes"
+    phase = "Add nodes"
+    words = "remove those that are not needed"
+    tags = (Tag.TRIMS_POOL,)
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud.steps import drains
 from scaler.gateways.kube import nodes
-from scaler.steps.context import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo
 from scaler.steps.host_identity import is_same
 
 if TYPE_CHECKING:
@@ -14,13 +14,16 @@ if TYPE_CHECKING:
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.plan.pool_plan import PoolUnit
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 
-class PoolNodesKept(FixedDescription, NoUndo):
+class PoolNodesKept(NoUndo):
     """Ensure that the nodes are schedulable again, unless their machines may be terminating."""
 
+    name = "pool_nodes_kept"
     title = "Uncordon the nodes that stay"
+    phase = "Reconfigure"
+    words = "uncordon"
     description = ("Uncordon the node if scaler has cordoned it, and has not requested its termination.",)
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:

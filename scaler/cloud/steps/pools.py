@@ -13,7 +13,7 @@ from scaler.errors import AmbiguousError, ConflictError, ScalerError, StepError
 from scaler.gateways import kube
 from scaler.model.findings import Finding
 from scaler.model.pools import Autoscaling, Operation
-from scaler.steps.context import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Step, Tag
 from scaler.steps.drain.drain_nodes import keep_drained
 from scaler.steps.host_identity import is_same
 
@@ -24,13 +24,16 @@ if TYPE_CHECKING:
     from scaler.model.pools import Instance, Pool
     from scaler.model.state import Node
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 
 class PoolCreated(NoUndo):
     """Ensure that a pool of that name exists."""
 
+    name = "pool_created"
     title = "Create the node pool"
+    phase = "Create"
+    words = "the pool"
     commits = "the pool was created; delete it: scaler pool delete POOL"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
@@ -70,10 +73,14 @@ class PoolCreated(NoUndo):
 CREATE_POOL = PoolCreated()
 
 
-class PoolDeleted:
+class PoolDeleted(Step):
     """Ensure that the pool no longer exists."""
 
+    name = "pool_deleted"
     title = "Delete the node pool"
+    phase = "Remove"
+    words = "delete the pool with its machines"
+    tags = (Tag.DELETES_POOL,)
     commits = "its deletion was requested and cannot be cancelled"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
@@ -165,7 +172,11 @@ DELETE_POOL = PoolDeleted()
 class PoolAutoscalingSet(NoUndo):
     """Ensure that the pool has the wanted min and max size, and that its autoscaler is on or off as planned."""
 
+    name = "pool_autoscaling_set"
     title = "Set autoscaling limits"
+    phase = "Reconfigure"
+    words = "set autoscaling"
+    tags = (Tag.ACTS_ELSEWHERE,)
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
@@ -205,7 +216,7 @@ class PoolAutoscalingSet(NoUndo):
         if pool.limits is None or pool.limits.min <= size:
             return pool
         self.set_limits(context, pool, pool.limits.including(size))
-        if not context.plan.has_step("deletes-pool"):
+        if not context.plan.has_step(Tag.DELETES_POOL):
             message = f"pool {pool.name} goes back to {size} nodes, so it now has min {size}"
             fix = f"to raise it again: scaler scale --pool {pool.name} --min {pool.limits.min}"
             context.warn(Finding.action("min-lowered", message, fix=fix))
@@ -237,10 +248,14 @@ class PoolAutoscalingSet(NoUndo):
 SET_AUTOSCALING = PoolAutoscalingSet()
 
 
-class PoolLimitsPrepared(FixedDescription, NoUndo):
+class PoolLimitsPrepared(NoUndo):
     """Ensure that the pool's min and max allow its new size; a later step sets the requested ones."""
 
+    name = "pool_limits_prepared"
     title = "Prepare autoscaling limits"
+    phase = "Prepare"
+    words = "let min and max allow the new size"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = ("Change min or max as far as the new size needs it.",)
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.pools import Instance, Pool
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 # The Nodes whose machines the cloud was, or may have been, requested to terminate: they are not uncordoned.
 TERMINATING = RunState[set[str]](lambda _: set())

@@ -8,6 +8,7 @@ from scaler.cloud.steps import base, drains, late_nodes
 from scaler.cloud.steps.discard import as_if_planned
 from scaler.cloud.steps.removal import TERMINATING, delete_nodes, remove_machines
 from scaler.errors import ScalerError, StepError
+from scaler.plan.step import Step, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -15,13 +16,17 @@ if TYPE_CHECKING:
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.state import Node
     from scaler.plan.pool_plan import NodeMachine, PoolPlan, PoolUnit
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 
-class PoolInstancesRemoved:
+class PoolInstancesRemoved(Step):
     """Ensure that the machines and their Nodes are removed, and that each pool has the size that remains."""
 
+    name = "pool_instances_removed"
     title = "Remove instances"
+    phase = "Remove"
+    words = "terminate the instance"
+    tags = (Tag.TERMINATES,)
     commits = "the termination of its instance was requested and cannot be cancelled"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:

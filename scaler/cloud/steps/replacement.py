@@ -10,7 +10,7 @@ from scaler.cloud.steps.pools import SET_AUTOSCALING
 from scaler.errors import CloudError, ScalerError, StillGoingError
 from scaler.gateways import kube
 from scaler.model.findings import Finding
-from scaler.steps.context import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.pools import Pool
     from scaler.plan.pool_plan import Growth, PoolPlan, PoolUnit, Replacement
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 
 class ReplacementParts(NamedTuple):
@@ -49,10 +49,13 @@ def growing_pool(context: CloudContext) -> Pool:
     return pool
 
 
-class PoolsIdle(FixedDescription, NoUndo):
+class PoolsIdle(NoUndo):
     """Ensure that the cloud has ended what an earlier run requested."""
 
+    name = "pools_idle"
     title = "Wait for the cloud"
+    phase = "Prepare"
+    words = "wait until the cloud has ended its change"
     description = ("Wait until the cloud has ended the change that an earlier run requested.",)
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
@@ -74,7 +77,10 @@ WAIT_FOR_POOLS = PoolsIdle()
 class PoolLimitsLifted(NoUndo):
     """Ensure that neither the cloud's autoscaler nor min and max interfere with the replacement."""
 
+    name = "pool_limits_lifted"
     title = "Suspend autoscaling"
+    phase = "Prepare"
+    words = "suspend autoscaling and limits"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
@@ -99,7 +105,11 @@ LIFT_LIMITS = PoolLimitsLifted()
 class PoolLimitsRestored(NoUndo):
     """Ensure that the pool that stays has the limits and the autoscaler from before the replacement."""
 
+    name = "pool_limits_restored"
     title = "Restore autoscaling"
+    phase = "Reconfigure"
+    words = "restore autoscaling and limits"
+    tags = (Tag.RESTORES_LIMITS,)
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
@@ -127,7 +137,10 @@ RESTORE_LIMITS = PoolLimitsRestored()
 class PoolNodesUncordoned(NoUndo):
     """Ensure that the nodes that stay after all are schedulable again."""
 
+    name = "pool_nodes_uncordoned"
     title = "Uncordon nodes"
+    phase = "Prepare"
+    words = "uncordon its nodes"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""

@@ -16,7 +16,7 @@ from scaler.model.findings import Finding
 from scaler.model.pools import Autoscaling
 from scaler.model.sizes import SizeRange
 from scaler.plan import zones
-from scaler.steps.context import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Step, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -24,14 +24,16 @@ if TYPE_CHECKING:
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.pools import Operation, Pool
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 
-class PoolSized:
+class PoolSized(Step):
     """Ensure that the pool's target is the wanted size; the next step checks how many nodes are there."""
 
+    name = "pool_sized"
     title = "Resize the node pool"
-    commits = ""
+    phase = "Scale"
+    words = "resize the pool"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
@@ -174,10 +176,14 @@ def _ongoing_resize(context: CloudContext, pool: Pool) -> Operation:
 RESIZE_POOL = PoolSized()
 
 
-class PoolRequestsWithdrawn(FixedDescription, NoUndo):
+class PoolRequestsWithdrawn(NoUndo):
     """Ensure that the cloud starts no more machines in a pool that shrinks."""
 
+    name = "pool_requests_withdrawn"
     title = "Give up missing machines"
+    phase = "Prepare"
+    words = "give up the machines that never arrived"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.WITHDRAWS_REQUESTS)
     description = ("Lower the pool's size to the number of machines that it has.",)
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:

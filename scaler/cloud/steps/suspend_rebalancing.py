@@ -13,14 +13,14 @@ from scaler.gateways import kube
 from scaler.model.findings import Finding, as_error
 from scaler.model.journal_facts import RebalancingChanged
 from scaler.model.run_state import RunState
-from scaler.steps.context import NoUndo
+from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 
 class PoolRebalancingSuspended(NoUndo):
@@ -30,7 +30,11 @@ class PoolRebalancingSuspended(NoUndo):
     resumed when the run ends.
     """
 
+    name = "pool_rebalancing_suspended"
     title = "Suspend zone rebalancing"
+    phase = "Prepare"
+    words = "suspend zone rebalancing until the run ends"
+    tags = (Tag.ACTS_ELSEWHERE,)
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""

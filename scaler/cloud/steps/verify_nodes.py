@@ -12,6 +12,7 @@ from scaler.errors import PartialError, ScalerError
 from scaler.gateways import kube
 from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
+from scaler.plan.step import Step, Tag
 from scaler.steps.workers import daemon_pods, smoke_tests
 
 if TYPE_CHECKING:
@@ -21,17 +22,20 @@ if TYPE_CHECKING:
     from scaler.model.clouds import ManagedCluster
     from scaler.model.state import Node
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 # The UIDs of the Nodes that failed the smoke tests.
 _FAILED_UIDS = RunState[set[str]](lambda _: set())
 
 
-class PoolNodesVerified:
+class PoolNodesVerified(Step):
     """Ensure that a pod passes every check on each new node, or on each node of the pool if none is new."""
 
+    name = "pool_nodes_verified"
     title = "Run smoke tests"
-    commits = ""
+    phase = "Scale"
+    words = "smoke test"
+    tags = (Tag.SMOKE_TESTS,)
 
     def describe(self, plan: PoolPlan, settings: ManagedCluster) -> Sequence[str]:
         """Describe what the step will do."""

@@ -13,7 +13,7 @@ from scaler.errors import PartialError, StillGoingError
 from scaler.gateways import kube
 from scaler.model.pools import Instance, Operation, Pool, Progress
 from scaler.model.run_state import RunState
-from scaler.steps.context import NoUndo
+from scaler.plan.step import NoUndo
 from scaler.steps.drain import one_node
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.state import Node
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.steps.context import Failures
+    from scaler.plan.step import Failures
 
 # The last change of a pool's size; None before the first.
 SIZE_OPERATION = RunState[Operation | None](lambda _: None)
@@ -33,7 +33,10 @@ SIZE_PROGRESS = RunState[Progress](lambda _: Progress(state="done"))
 class PoolNodesReady(NoUndo):
     """Ensure that the requested number of the pool's machines run, each with a Node that is Ready."""
 
+    name = "pool_nodes_ready"
     title = "Wait for nodes"
+    phase = "Scale"
+    words = "wait until the nodes are Ready"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""

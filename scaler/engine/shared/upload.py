@@ -26,8 +26,9 @@ from scaler.gateways.kube.journals import InventoryChange, InventoryOrigin, Jour
 from scaler.gateways.timeouts import scaled
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import Intent
-from scaler.plan.catalog.steps import has_tag
 from scaler.plan.endpoint_change import EndpointChange, summarize_move
+from scaler.plan.known_steps import step_matches
+from scaler.plan.step import Tag
 from scaler.steps.base import StepContext
 
 if TYPE_CHECKING:
@@ -77,9 +78,9 @@ class _RedactedJournal:
     def _record_done_step(self, event: Event) -> None:
         """Keep what the summary needs of ``event``, so that an upload does not search all events."""
         self._done_steps.add(event.step)
-        if has_tag(event.step, "adds-to-inventory"):
+        if step_matches(event.step, Tag.ADDS_TO_INVENTORY):
             self._added_hosts += event.hosts
-        if has_tag(event.step, "removes-from-inventory"):
+        if step_matches(event.step, Tag.REMOVES_FROM_INVENTORY):
             self._removed_hosts += event.hosts
 
     def to_upload(self, sort_time: datetime, *, needed: bool, grows: bool) -> journals.Upload:
@@ -107,7 +108,7 @@ class _RedactedJournal:
         last_event = self.events[-1]
         has_succeeded = last_event.kind == "run-ended" and last_event.data.get("status") == "done"
         # A run without the API may only have used the files that a host has kept.
-        has_repaired = any(has_tag(step, "configures-unhealthy") for step in self._done_steps)
+        has_repaired = any(step_matches(step, Tag.CONFIGURES_UNHEALTHY) for step in self._done_steps)
         uses_inventory = has_repaired or not plan.get("without_api")
         return has_succeeded and uses_inventory and "settings_change" in plan and not plan.get("rolls_back")
 
@@ -213,7 +214,7 @@ class Uploader:
             self._start(event)
         elif event.kind == "run-ended":
             self._end(event)
-        elif event.kind == "step-done" and has_tag(event.step, "awaits-first-api"):
+        elif event.kind == "step-done" and step_matches(event.step, Tag.AWAITS_FIRST_API):
             # The first API server of a new cluster now answers, so uploads can begin.
             self._cluster_exists = True
         elif self._is_due(event):

@@ -17,6 +17,7 @@ from scaler.gateways.local import user_files
 from scaler.gateways.ssh import on_each
 from scaler.host.static_routes import UNIT, UNIT_PATH
 from scaler.install import etc_hosts, etcd_servers
+from scaler.install.builds import WITHOUT_NODE, MasterBuild, NodeBuild
 from scaler.install.credentials import must_be_private
 from scaler.install.masters import MasterInstaller
 from scaler.install.reference import (
@@ -40,8 +41,6 @@ from scaler.model.findings import Finding
 from scaler.model.worker_model import Program
 from scaler.pki.alike import identity
 from scaler.plan.plan import FromMaster, NodeEntries
-from scaler.plan.recipes.add_master import WITHOUT_NODE, MasterBuild
-from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
 from scaler.preflight.parity import planned, sources
 
 if TYPE_CHECKING:
@@ -315,7 +314,7 @@ def _prepare_node(
         warnings.append(Finding.impact("renewal-binding-added", message))
     source = workers.with_pod_cidrs(source, cluster, state, hosts)
     return MasterBuild(
-        node=NodeBuild(MODEL_STEPS),
+        node=NodeBuild("model"),
         node_source=source.model_copy(update={"cordoned": node.spec.unschedulable}),
         entries=workers.entries_to_add(session, model.with_nodes(former), state, hosts),
         untouched="on other hosts, every line that names no master; the existing members of etcd are never restarted",

@@ -22,6 +22,7 @@ from scaler.gateways.ssh import is_unanswered, on_each
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.host.read.files import ACCEPT_RA
 from scaler.install import etc_hosts
+from scaler.install.builds import NodeBuild
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
 from scaler.install.reference import (
     binaries,
@@ -72,7 +73,6 @@ from scaler.pki.certificates import (
 )
 from scaler.plan import pod_cidrs
 from scaler.plan.plan import FromModel, NodeEntries
-from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -174,7 +174,7 @@ class ModelWorkers(WorkerInstaller):
             warnings.append(
                 Finding.action("kubelets-cannot-renew", message, fix=f"run before {expires}: scaler certs renew")
             )
-        return NodeBuild(MODEL_STEPS, source, warnings=tuple(warnings))
+        return NodeBuild("model", source, warnings=tuple(warnings))
 
     def _must_equal(self, model: WorkerModel, running: RunningWorker) -> None:
         """Refuse a model that differs from ``running``."""
@@ -205,7 +205,7 @@ class ModelWorkers(WorkerInstaller):
         entries = planned.result()
         warnings += [*build.warnings, *_model_warnings(source, cluster), *route_warnings(entries, state, hosts)]
         warnings += [*left_out, *not_copied, *etc_hosts.warnings(session.ssh, cluster, hosts, entries)]
-        return NodeBuild(MODEL_STEPS, with_pod_cidrs(source, cluster, state, hosts), entries, tuple(warnings))
+        return NodeBuild("model", with_pod_cidrs(source, cluster, state, hosts), entries, tuple(warnings))
 
     def refuse_hosts(self, ssh: Ssh, hosts: Sequence[Host]) -> Mapping[str, ScalerError]:
         """Refuse hosts of another architecture than the model's programs."""

@@ -13,8 +13,8 @@ from scaler.install.workers import API_CLIENT_SIGNER, bootstrap_binding
 from scaler.jobs.actions import Apply, VerifyNodes
 from scaler.model.inventory import Cluster
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
-from scaler.plan.catalog.changes import HOST_CHANGES, POOL_CHANGES
-from scaler.plan.catalog.steps import STEPS, Right
+from scaler.plan.changes import changes_of
+from scaler.plan.step import Right
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -105,9 +105,18 @@ def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:
     yield Grant("create delete", "pods")
     yield Grant("list", "events")
     yield from _own_nodes(cluster) if isinstance(cluster, Cluster) else [Grant("get", "configmaps", namespace=_SYSTEM)]
-    changes = (HOST_CHANGES if isinstance(cluster, Cluster) else POOL_CHANGES).values()
-    steps = {step for change in changes if action.do in change.job_actions for step in change.all_steps}
-    yield from (grant for step in steps for right in STEPS[step].rights for grant in GRANTS[right](cluster))
+    for right in rights_of(action.do, of_pools=not isinstance(cluster, Cluster)):
+        yield from GRANTS[right](cluster)
+
+
+def rights_of(action: str, *, of_pools: bool) -> set[Right]:
+    """Return the further rights that the steps of a job's ``action`` need."""
+    rights: set[Right] = set()
+    for change in changes_of(of_pools=of_pools).values():
+        if action in change.job_actions:
+            for step in change.all_steps():
+                rights.update(step.rights)
+    return rights
 
 
 def _smoke_tests(namespace: str) -> Iterator[Grant]:
@@ -240,11 +249,11 @@ def _binding(name: str, role: str) -> Iterator[Grant]:
 
 # The grants for each right in the catalog of steps.
 GRANTS: dict[Right, Callable[..., Iterable[Grant]]] = {
-    "drain": lambda _: _drain(),
-    "join": _join,
-    "probe-api-servers": lambda _: _probe_api_servers(),
-    "evict-dns": lambda _: [Grant("create", "pods/eviction", namespace=_SYSTEM)],
-    "deny-removed-nodes": lambda _: _removed_nodes("get list create patch"),
-    "read-api-endpoints": lambda _: [Grant("get", "endpoints", namespace="default", names=("kubernetes",))],
-    "withdraw-api-endpoint": lambda _: _api_endpoints(),
+    Right.DRAIN: lambda _: _drain(),
+    Right.JOIN: _join,
+    Right.PROBE_API_SERVERS: lambda _: _probe_api_servers(),
+    Right.EVICT_DNS: lambda _: [Grant("create", "pods/eviction", namespace=_SYSTEM)],
+    Right.DENY_REMOVED_NODES: lambda _: _removed_nodes("get list create patch"),
+    Right.READ_API_ENDPOINTS: lambda _: [Grant("get", "endpoints", namespace="default", names=("kubernetes",))],
+    Right.WITHDRAW_API_ENDPOINT: lambda _: _api_endpoints(),
 }

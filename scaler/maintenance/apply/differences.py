@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 from scaler.app.inventory.groups import ACTIVE_GROUPS, names_by_group, names_of
 from scaler.errors import GuardError, InputError, PreflightError
 from scaler.model.findings import Finding
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import host_list
 from scaler.plan import quorum
-from scaler.plan.catalog.changes import REMOVE_COMMANDS
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.plan.changes import REMOVE_COMMANDS
 from scaler.plan.standby import check_limits
 
 if TYPE_CHECKING:

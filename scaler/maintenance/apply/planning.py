@@ -25,7 +25,7 @@ from scaler.maintenance.settings import recovery
 from scaler.maintenance.worker_backends import planning as worker_backends
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
-from scaler.plan.catalog.changes import REMOVE_COMMANDS
+from scaler.plan.changes import REMOVE_COMMANDS
 from scaler.plan.plan import CombinedPlan
 
 if TYPE_CHECKING:

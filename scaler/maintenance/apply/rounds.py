@@ -20,9 +20,11 @@ from scaler.maintenance.settings.planning import left_out
 from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown
-from scaler.plan.recipes.prepare_hosts import planned_asides, planned_preparations
+from scaler.plan.step import Tag
 from scaler.steps.control_plane.move_endpoint import with_endpoint
 from scaler.steps.control_plane.restart_api_servers import POSTPONED_RESTART
+from scaler.steps.rejoin.aside import planned_asides
+from scaler.steps.workers.prepare_hosts import planned_preparations
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -163,7 +165,7 @@ class Applier:
 
     def _retract_finished_restarts(self, plan: Plan, outcome: Outcome) -> None:
         """Drop the restarts of API servers that an earlier round has postponed, and that this run has made."""
-        if plan.has_step("restarts-api-servers") and not outcome.failed:
+        if plan.has_step(Tag.RESTARTS_API_SERVERS) and not outcome.failed:
             restarts = {POSTPONED_RESTART.about(master.name) for master in self.session.cluster.masters}
             self.change.report.retract(restarts.difference(outcome.findings))
 
@@ -210,7 +212,7 @@ def _effects_by_host(planned: PlannedRound) -> dict[str, Mapping[str, object]]:
         "identity": plan.identities,
         "preparation": planned_preparations(plan),
         "earlier installation": planned_asides(plan),
-        "drain": dict.fromkeys(plan.hosts_of("drains"), True),
+        "drain": dict.fromkeys(plan.hosts_of(Tag.DRAINS), True),
         "change of settings": plan.settings_change.hosts if plan.settings_change else {},
         "change of labels and taints": plan.marks_changes,
     }

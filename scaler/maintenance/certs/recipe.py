@@ -4,8 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.maintenance.certs.steps.control_plane import RECOVER_CONTROL_PLANE, RENEW_CONTROL_PLANE, TAKE_LEASE
+from scaler.maintenance.certs.steps.renew import DELETE_PREVIOUS, RENEW_LOCAL_FILES, RENEW_WORKERS
+from scaler.maintenance.certs.steps.verify import VERIFY_RENEWAL
+from scaler.maintenance.rolling.restarts import restart_batches
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import only_if, together
+from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -13,17 +18,6 @@ if TYPE_CHECKING:
     from scaler.model.certificates import Renewal
     from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
-
-BATCH = 25
-
-
-def restart_batches(workers: Sequence[str], runtime_restarts: Iterable[str]) -> list[list[str]]:
-    """Return the batches of ``workers``. One goes first: an error then stops the run before it reaches many."""
-    alone = {*workers[:1], *runtime_restarts}
-    others = [name for name in workers if name not in alone]
-    return [[name] for name in workers if name in alone] + [
-        others[at : at + BATCH] for at in range(0, len(others), BATCH)
-    ]
 
 
 def plan(
@@ -49,13 +43,13 @@ def plan(
     snapshot = not broken and any(each.host in members and each.kind != "loopback" for each in renewal.due)
     batches = restart_batches(workers, renewal.runtime_restarts)
     steps = (
-        *together(first, *only_if(here, "local_certs_renewed")),
-        *together(broken, "control_plane_recovered"),
-        *together(first, *only_if(without_api, "lease_taken"), *only_if(snapshot, "etcd_snapshot")),
-        *(spec for name in control for spec in together([name], "control_plane_certs_renewed")),
-        *(spec for batch in batches for spec in together(batch, "worker_certs_renewed")),
-        *together(workers[:1] or control[:1], "renewal_verified"),
-        *together([host.name for host in planned], "previous_certs_deleted"),
+        *together(first, *only_if(here, RENEW_LOCAL_FILES)),
+        *together(broken, RECOVER_CONTROL_PLANE),
+        *together(first, *only_if(without_api, TAKE_LEASE), *only_if(snapshot, SNAPSHOT_ETCD)),
+        *(spec for name in control for spec in together([name], RENEW_CONTROL_PLANE)),
+        *(spec for batch in batches for spec in together(batch, RENEW_WORKERS)),
+        *together(workers[:1] or control[:1], VERIFY_RENEWAL),
+        *together([host.name for host in planned], DELETE_PREVIOUS),
     )
     return Plan(
         change="certs renew",

@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.app.change_view import ChangeView, section
 from scaler.model.certificates import HERE, DueCertificate, Renewal
+from scaler.plan import known_steps
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -72,7 +74,7 @@ class RenewalView(ChangeView):
         for spec in self.plan.steps:
             hosts_by_step.setdefault(spec.step, []).extend(spec.hosts)
         for step, names in hosts_by_step.items():
-            if words := self.plan.kind.words_for(step):
+            if words := self.plan.kind.words_for(known_steps.find(step)):
                 yield words.format(hosts=self.format_hosts(names))
 
     def effects(self, edits: Sequence[str]) -> Iterator[str]:
@@ -87,7 +89,7 @@ class RenewalView(ChangeView):
 
     def rollback(self) -> str:
         """Return until when the previous certificates can be restored."""
-        if self.plan.has_step("replaces-expired"):
+        if self.plan.has_step(Tag.REPLACES_EXPIRED):
             return "none to expired certificates; after a failure, run the same command again"
         return "not automatic, use runs rollback; none once the run has ended"
 

@@ -9,10 +9,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.maintenance.certs.steps.control_plane import TAKE_LEASE
+from scaler.maintenance.defrag.steps import COMPACT_ETCD, DEFRAGMENT_MEMBER, DISARM_ALARM
 from scaler.plan import etcd_versions
 from scaler.plan.health import FULL
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import only_if, together
+from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -55,9 +58,9 @@ def plan(cluster: Cluster, databases: Sequence[Database], *, full: bool, warning
     snapshot = any(map(why_unsafe, chosen))
     # The steps for the whole cluster need a host, too.
     steps = (
-        *together(names[:1], *only_if(snapshot, "etcd_snapshot"), *only_if(full, "etcd_compacted")),
-        *(spec for name in names for spec in together([name], "member_defragmented")),
-        *together(names[-1:], *only_if(full, "alarm_disarmed", "lease_taken")),
+        *together(names[:1], *only_if(snapshot, SNAPSHOT_ETCD), *only_if(full, COMPACT_ETCD)),
+        *(spec for name in names for spec in together([name], DEFRAGMENT_MEMBER)),
+        *together(names[-1:], *only_if(full, DISARM_ALARM, TAKE_LEASE)),
     )
     return Plan(
         change=CHANGE,

@@ -12,7 +12,7 @@ from scaler.model.base import Value
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import CompactIntent
 from scaler.plan import may_stop
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps.control_plane.restart import MEMBER_SECONDS, HostRestart
 from scaler.steps.etcd import health
 
@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.model.etcd import EtcdState, Member
     from scaler.model.inventory import Cluster, Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 # The pause after a member, in which its clients connect again.
 PAUSE_SECONDS = 5.0
@@ -80,10 +81,14 @@ def _healthy_host(cluster: Cluster, state: EtcdState) -> Host:
     return cluster.etcd[0]
 
 
-class CompactEtcd(FixedDescription, NoUndo):
+class CompactEtcd(NoUndo):
     """Ensure that etcd keeps no history before its current revision."""
 
+    name = "etcd_compacted"
     title = "Compact etcd"
+    phase = "Prepare"
+    words = "compact"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = ("Delete the history before the current revision. Clients that watch an older one list again.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -97,10 +102,14 @@ class CompactEtcd(FixedDescription, NoUndo):
         return {}
 
 
-class DefragmentMember(FixedDescription, NoUndo):
+class DefragmentMember(NoUndo):
     """Ensure that a member's database has no unused pages, and that the member serves again."""
 
+    name = "member_defragmented"
     title = "Defragment the member"
+    phase = "Defragment"
+    words = "rewrite the database, catch up"
+    tags = (Tag.BLOCKS_MEMBER,)
     description = (
         "Check quorum and disk space again, then rewrite the database. The member answers no request meanwhile.",
         f"Wait until it is healthy and has caught up, and {PAUSE_SECONDS:g} s more before the next member.",
@@ -133,10 +142,14 @@ class DefragmentMember(FixedDescription, NoUndo):
         return {}
 
 
-class DisarmAlarm(FixedDescription, NoUndo):
+class DisarmAlarm(NoUndo):
     """Ensure that etcd takes writes again."""
 
+    name = "alarm_disarmed"
     title = "Disarm the alarm NOSPACE"
+    phase = "Finish"
+    words = "disarm the alarm NOSPACE"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = ("Check that the database of each member is below its quota, then disarm the alarm.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

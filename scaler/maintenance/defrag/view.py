@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app.change_view import ChangeView, format_count, section
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -34,4 +35,4 @@ class DefragView(ChangeView):
         """Add the pause of each member."""
         del cluster
         yield from common
-        yield self.plan.hosts_of("blocks-member"), "etcd answers no request while its database is rewritten"
+        yield self.plan.hosts_of(Tag.BLOCKS_MEMBER), "etcd answers no request while its database is rewritten"

@@ -18,8 +18,8 @@ from scaler.maintenance.endpoint.steps.local_files import changed_files
 from scaler.maintenance.endpoint.steps.objects import find_objects
 from scaler.model import summaries
 from scaler.model.findings import Finding
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import by_host, host_list
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.base import hosts_except
 from scaler.steps.load_balancers.backends import read_backends
 

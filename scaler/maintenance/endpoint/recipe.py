@@ -4,9 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.maintenance.certs.recipe import restart_batches
+from scaler.maintenance.endpoint.steps.balancers import SET_UP_BALANCERS
+from scaler.maintenance.endpoint.steps.certificates import ADD_NAME
+from scaler.maintenance.endpoint.steps.finish import FINISH_MOVE
+from scaler.maintenance.endpoint.steps.kubeconfigs import MOVE_KUBECONFIGS
+from scaler.maintenance.endpoint.steps.local_files import WRITE_ENDPOINT
+from scaler.maintenance.endpoint.steps.objects import MOVE_OBJECTS
+from scaler.maintenance.endpoint.steps.verify import CONFIRM_ENDPOINT, WAIT_FOR_ENDPOINT
+from scaler.maintenance.rolling.restarts import restart_batches
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import only_if, together
+from scaler.steps.load_balancers.update import UPDATE_LOAD_BALANCERS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -34,17 +42,15 @@ def plan(
     batches += [[name] for name in change.restarts if name in masters]
     steps = (
         # Before the load balancers: a backend without the name would fail the handshakes of their clients.
-        *(spec for name in without_name for spec in together([name], "endpoint_name_added")),
-        *together(balancers, "endpoint_balancers_installed"),
-        *together(names, "endpoint_answers"),
-        *(spec for batch in batches for spec in together(batch, "kubeconfigs_moved")),
+        *(spec for name in without_name for spec in together([name], ADD_NAME)),
+        *together(balancers, SET_UP_BALANCERS),
+        *together(names, WAIT_FOR_ENDPOINT),
+        *(spec for batch in batches for spec in together(batch, MOVE_KUBECONFIGS)),
         # Nothing is rolled back after this step.
-        *together(names, "endpoint_confirmed"),
-        *together(new_backends, "balancers_updated"),
-        *together(names, *only_if(change.objects or change.workloads, "endpoint_objects_moved")),
-        *together(
-            names, *only_if(change.local_files or change.old != change.new, "endpoint_written"), "endpoint_finished"
-        ),
+        *together(names, CONFIRM_ENDPOINT),
+        *together(new_backends, UPDATE_LOAD_BALANCERS),
+        *together(names, *only_if(change.objects or change.workloads, MOVE_OBJECTS)),
+        *together(names, *only_if(change.local_files or change.old != change.new, WRITE_ENDPOINT), FINISH_MOVE),
     )
     pods = "" if change.runtime_restarts else ", the other pods" if change.workloads else ", the pods that run"
     return Plan(

@@ -23,7 +23,8 @@ from scaler.model.summaries import host_list
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.obstacles import Cause
 from scaler.plan.plan import Plan, Reboots
-from scaler.plan.recipes.remove_node import pod_start_steps
+from scaler.plan.recipes.service import pod_start_steps
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
@@ -84,7 +85,7 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
         )
     if how.command.startswith(HIDDEN_COMMAND):
         raise InputError("the command of this reboot's --run has a secret, which no journal keeps", hint=hint)
-    request = RebootRequest(names, None, how, plan.drain or Drain(), were_ready=frozenset(plan.hosts_of("drains")))
+    request = RebootRequest(names, None, how, plan.drain or Drain(), were_ready=frozenset(plan.hosts_of(Tag.DRAINS)))
     rest = _plan(session, request, runs, done, progress).with_warnings(*map(_left_out, how.left_out))
     return rest.model_copy(update={"present": tuple(dict.fromkeys((*plan.present, *rest.present)))})
 

@@ -11,7 +11,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.maintenance.reboot.steps.hosts import REQUEST_REBOOT, RUN_COMMAND, WAIT_FOR_BOOT
+from scaler.maintenance.reboot.steps.nodes import CORDON_FOR_REBOOT
+from scaler.maintenance.reboot.steps.service import PUT_IN_SERVICE, TAKE_OUT_OF_SERVICE
+from scaler.maintenance.rolling.recipe import end_maintenance
 from scaler.plan.recipes import hooks, only_if, service, together
+from scaler.steps.etcd.leader import MOVE_ETCD_LEADER
+from scaler.steps.service.end_daemons import END_DAEMON_PODS
+from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -20,7 +27,6 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Reboots, StepSpec
 
 CHANGE, REPAIR = "reboot", "repair"
-REPAIRED_ANNOTATION = "scaler.dev/rebooted-for-repair"
 
 
 class RebootStates(NamedTuple):
@@ -38,30 +44,17 @@ def steps(cluster: Cluster, batch: Sequence[str], states: RebootStates, how: Reb
     stopping = [name for name in running if name in states.nodes]
     serves = not cluster.control_plane.keys().isdisjoint(batch)
     return (
-        *together(nodes, "nodes_cordoned_for_reboot"),
+        *together(nodes, CORDON_FOR_REBOOT),
         *hooks.around(cluster, service.take_out([name for name in stopping if name in states.ready])),
         *service.take_out([name for name in stopping if name not in states.ready], drains=False),
-        *together(running, *only_if(serves, "hosts_out_of_service")),
+        *together(running, *only_if(serves, TAKE_OUT_OF_SERVICE)),
         # A host whose reboot was requested before has run the command.
-        *together([name for name in running if name not in how.boot_ids], *only_if(how.command, "command_run")),
-        *together(stopping, "daemon_pods_ended"),
-        *together(running, *only_if(any(host.name in batch for host in cluster.etcd), "leader_moved")),
-        *together(running, "reboot_requested"),
-        *together(batch, "hosts_booted", *only_if(serves, "hosts_in_service")),
-        *together(nodes, "join_verified"),
-        *service.end_maintenance(cluster, nodes, "after-reboot"),
+        *together([name for name in running if name not in how.boot_ids], *only_if(how.command, RUN_COMMAND)),
+        *together(stopping, END_DAEMON_PODS),
+        *together(running, *only_if(any(host.name in batch for host in cluster.etcd), MOVE_ETCD_LEADER)),
+        *together(running, REQUEST_REBOOT),
+        *together(batch, WAIT_FOR_BOOT, *only_if(serves, PUT_IN_SERVICE)),
+        *together(nodes, RUN_SMOKE_TESTS),
+        *end_maintenance(cluster, nodes, "after-reboot"),
         *hooks.steps_for_action(cluster, "after-reboot", [name for name in batch if name not in nodes]),
     )
-
-
-def repair_steps(name: str, *, fence: bool) -> tuple[StepSpec, ...]:
-    """Return the steps that reboot a worker that is not Ready, or that ``fence`` it before its replacement."""
-    if fence:
-        return together([name], "hosts_fenced")
-    reboot = together([name], "reboot_requested", "hosts_booted")
-    return (*service.take_out([name], drains=False), *reboot, *return_steps([name]))
-
-
-def return_steps(names: Sequence[str]) -> tuple[StepSpec, ...]:
-    """Return the steps that test repaired nodes, and put them back into service."""
-    return (*together(names, "join_verified"), *service.put_back(names))

@@ -20,12 +20,14 @@ from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.gateways import kube
 from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import on_each
-from scaler.maintenance.reboot import facts, recipe
+from scaler.maintenance.reboot import facts, recipe, repair_recipe
+from scaler.maintenance.reboot.steps.hosts import REPAIRED_ANNOTATION
 from scaler.model import traffic_signal
 from scaler.model.findings import Finding, FindingKind, as_error, of_kind
 from scaler.model.names import NUMBER_OR_SHARE
 from scaler.model.summaries import host_list
 from scaler.plan.plan import Plan, Reboots, RecordedIdentity
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
@@ -160,7 +162,7 @@ def _may_return(name: str, done: Sequence[Plan]) -> bool:
     """Return whether the confirmed plan names the node, and no plan has tried only its return yet."""
     if not done:
         return True
-    tried = any(name in plan.hosts_of("starts-service") and not plan.has_step("reboots") for plan in done)
+    tried = any(name in plan.hosts_of(Tag.STARTS_SERVICE) and not plan.has_step(Tag.REBOOTS) for plan in done)
     return name in done[0].named_hosts and not tried
 
 
@@ -173,7 +175,7 @@ def _return_plan(cluster: Cluster, nodes: Sequence[Node], warnings: Sequence[Fin
         change=recipe.REPAIR,
         cluster=cluster.name,
         hosts=tuple(cluster.hosts()[name] for name in names),
-        steps=recipe.return_steps(names),
+        steps=repair_recipe.return_steps(names),
         warnings=(*reasons, *warnings),
         adds_to="",
         allow_untested=True,
@@ -256,7 +258,7 @@ def _why_skipped(node: Node, run: Run | None) -> Finding | None:
 def _rebooted_at(node: Node, since: datetime) -> datetime | None:
     """Return when a repair rebooted the node, if that was for the failure that began at ``since`` or shortly before."""
     with suppress(ValueError, TypeError):
-        at = datetime.fromisoformat(node.metadata.annotations.get(recipe.REPAIRED_ANNOTATION, ""))
+        at = datetime.fromisoformat(node.metadata.annotations.get(REPAIRED_ANNOTATION, ""))
         return at if at > since - RELAPSE else None
     return None
 
@@ -285,7 +287,7 @@ def _plan(
         change=recipe.REPAIR,
         cluster=session.cluster.name,
         hosts=(host,),
-        steps=recipe.repair_steps(host.name, fence=again),
+        steps=repair_recipe.repair_steps(host.name, fence=again),
         warnings=(Finding.impact("repair-reason", message),),
         on_failure="stop",
         # A cluster that refuses test pods must not keep a broken node from its reboot.

@@ -18,6 +18,7 @@ from scaler.model.state import NO_CLUSTER
 from scaler.model.summaries import host_list
 from scaler.plan.plan import Plan
 from scaler.plan.restored_nodes import RestoredNodes
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 def with_nodes(session: Session, plan: Plan, data_nodes: Collection[str] = ()) -> Plan:
     """Return ``plan`` with its effects on the nodes; ``data_nodes`` are the names of the Nodes in the restored data."""
     plan = _with_entries(session, plan)
-    if not plan.has_step("repairs-nodes"):
+    if not plan.has_step(Tag.REPAIRS_NODES):
         return plan
     cluster = session.cluster
     runs = history.runs(cluster.name)

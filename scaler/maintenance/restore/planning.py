@@ -17,6 +17,7 @@ from scaler.gateways.inventory import fenced
 from scaler.gateways.local.scaler_process import runs_as_job
 from scaler.gateways.ssh import host_files, on_each
 from scaler.maintenance.restore import checks, earlier, encryption, nodes, recipe, replacement, source, standby, survey
+from scaler.maintenance.restore.rules import new_balancers
 from scaler.maintenance.restore.steps.data import etcdutl_for
 from scaler.maintenance.restore.steps.fence import ETCD_SERVERS, leave_out_stopped_balancers
 from scaler.maintenance.restore.steps.guard import must_be_replaceable
@@ -25,12 +26,13 @@ from scaler.model import versions
 from scaler.model.etcd_data import Restore
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
-from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
+from scaler.plan import down_balancers
+from scaler.plan.changes import ADD_COMMANDS, REMOVE_COMMANDS
 from scaler.plan.endpoint import find_owner
 from scaler.plan.plan import Plan
 from scaler.plan.quorum import quorum, tolerance
-from scaler.plan.recipes import member_lists
 from scaler.plan.refused import must_have_etcd_tls
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -95,10 +97,10 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
         warnings.append(Finding.impact("restore-continues", message))
         # The cluster may still have the journals of the snapshot, by which the inventory would be out of date.
         session.ignore_shared_journals()
-    warnings += standby.balancer_warnings(session, recipe.new_balancers(session.cluster, restore))
+    warnings += standby.balancer_warnings(session, new_balancers(session.cluster, restore))
     plan = _plan(session, found, restore, done, warnings)
     plan = nodes.with_nodes(session, plan, _restored_nodes(found, snapshot))
-    return _with_balancers(session, plan) if plan.has_step("fences-lost-hosts") else plan
+    return _with_balancers(session, plan) if plan.has_step(Tag.FENCES_LOST_HOSTS) else plan
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -295,7 +297,7 @@ def _with_balancers(session: Session, plan: Plan) -> Plan:
     """Return ``plan`` with a warning for each way by which clients can still reach a lost host."""
     cluster, context = session.cluster, session.context(plan)
     leave_out_stopped_balancers(context)
-    warnings = member_lists.balancer_warnings(plan, cluster, session.planning.balancers_down)
+    warnings = down_balancers.balancer_warnings(plan, cluster, session.planning.balancers_down)
     lost = [host for host in plan.leaving if host in cluster.masters]
     warnings += [] if endpoint.lost_owner(cluster, lost) else endpoint.warnings(cluster, lost, plan.endpoint_moves)
     has_balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)

@@ -7,7 +7,33 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.plan.recipes import add_node, only_if, together
+from scaler.maintenance.restore.rules import new_balancers
+from scaler.maintenance.restore.steps.addresses import RENEW_POD_ADDRESSES
+from scaler.maintenance.restore.steps.api_servers import START_API_SERVERS
+from scaler.maintenance.restore.steps.data import PROVE_DATA, STAGE_DATA, SWAP_DATA
+from scaler.maintenance.restore.steps.endpoint import MOVE_RESTORED_OBJECTS
+from scaler.maintenance.restore.steps.fence import FENCE_LOST_HOSTS, REBUILD_VIP
+from scaler.maintenance.restore.steps.finish import FINISH_RESTORE, VERIFY_RESTORE
+from scaler.maintenance.restore.steps.kubelets import RECONNECT_NODES
+from scaler.maintenance.restore.steps.nodes import REPAIR_NODES
+from scaler.maintenance.restore.steps.records import (
+    DELETE_LOST_NODES,
+    DELETE_OLD_JOURNALS,
+    TAKE_OVER_LEASE,
+    WRITE_REBUILT_HOSTS,
+)
+from scaler.maintenance.restore.steps.services import (
+    HALT_CONTROL_PLANE,
+    INSTALL_CONTROL_PLANE,
+    START_MASTERS,
+    START_MEMBERS,
+)
+from scaler.plan.recipes import join_node, only_if, together
+from scaler.plan.step import Tag
+from scaler.steps.cluster.inventory import REMOVE_FROM_INVENTORY
+from scaler.steps.control_plane.move_endpoint import MOVE_ENDPOINT
+from scaler.steps.etcd.clients import UPDATE_ETCD_CLIENTS
+from scaler.steps.workers.entries import REMOVE_ENTRIES
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -17,39 +43,19 @@ if TYPE_CHECKING:
     from scaler.plan.plan import StepSpec
 
 CHANGE = "restore"
-# A new revision follows the clock, so that it is above those of all earlier restores, also of unknown ones.
-_REVISIONS_PER_SECOND = 100_000
-# The members may take this many writes between the reading of their revisions and their stop.
-_MARGIN = 1_000_000
-# Only for data that is ahead of the clock already: the clock needs almost three hours to catch up with this,
-# and until then a restore without a readable member would lower the revision.
-_FALLBACK_BUMP = 1_000_000_000
-
-
-def new_revision(restore: Restore, highest: int) -> int:
-    """Return the revision at which etcd continues, above the ``highest`` known one: clients then list all again."""
-    by_clock = int(restore.began.timestamp()) * _REVISIONS_PER_SECOND
-    return by_clock if by_clock > highest + _MARGIN else highest + _FALLBACK_BUMP
-
-
-def new_balancers(cluster: Cluster, restore: Restore) -> list[str]:
-    """Return the rebuilt master if all load balancers are lost, and it was one of them or can take the VIP."""
-    names = {host.name for host in cluster.loadbalancers}
-    lost = names and names <= {*restore.fenced.values(), *restore.rebuilt}
-    return [n for n in restore.rebuilt if lost and n in restore.masters and (cluster.settings.vip or n in names)]
 
 
 def data_steps(restore: Restore, done: str, *, fences: bool) -> tuple[StepSpec, ...]:
     """Return the steps before anything starts; an earlier run may have ``done`` the phase "staged" or "swapped"."""
     replaces = restore.way != "start"
     prepare = (
-        *together(restore.rebuilt, "control_plane_installed"),
-        *together([restore.source], *only_if(replaces, "data_proven")),
-        *together(restore.members, *only_if(replaces, "data_staged")),
+        *together(restore.rebuilt, INSTALL_CONTROL_PLANE),
+        *together([restore.source], *only_if(replaces, PROVE_DATA)),
+        *together(restore.members, *only_if(replaces, STAGE_DATA)),
     )
     swap = (
-        *together(restore.serving, *only_if(replaces, "control_plane_halted"), *only_if(fences, "lost_hosts_fenced")),
-        *together(restore.members, *only_if(replaces, "data_swapped")),
+        *together(restore.serving, *only_if(replaces, HALT_CONTROL_PLANE), *only_if(fences, FENCE_LOST_HOSTS)),
+        *together(restore.members, *only_if(replaces, SWAP_DATA)),
     )
     return {"": prepare + swap, "staged": swap, "swapped": ()}[done]
 
@@ -69,20 +75,20 @@ def service_steps(
     replaces = restore.way != "start"
     has_calico = cluster.settings.cni == "calico"
     return (
-        *together(restore.members, "members_started"),
-        *together(early, "api_servers_started"),
-        *together(first, "lease_taken_over", *only_if(from_file, "old_journals_deleted")),
-        *together(first, *only_if(replaces, "nodes_repaired", *only_if(has_calico, "pod_addresses_renewed"))),
-        *together(restore.masters, "masters_started"),
-        *together(new_balancers(cluster, restore), "vip_rebuilt"),
-        *together(restore.rebuilt, "rebuilt_hosts_written"),
-        *together(lost, *only_if(moves, "endpoint_moved"), "inventory_pruned", "lost_nodes_deleted"),
-        *together(first, *only_if(replaces, "restored_objects_moved")),
-        *together(first, *only_if(has_calico and (lost or from_file), "etcd_clients_updated")),
-        *together(first, *only_if(replaces, "nodes_reconnected")),
-        *add_node.join_steps(nodes, with_cni_step=network),
-        *together(first, "restore_verified"),
-        *together(restore.serving, "restore_finished"),
+        *together(restore.members, START_MEMBERS),
+        *together(early, START_API_SERVERS),
+        *together(first, TAKE_OVER_LEASE, *only_if(from_file, DELETE_OLD_JOURNALS)),
+        *together(first, *only_if(replaces, REPAIR_NODES, *only_if(has_calico, RENEW_POD_ADDRESSES))),
+        *together(restore.masters, START_MASTERS),
+        *together(new_balancers(cluster, restore), REBUILD_VIP),
+        *together(restore.rebuilt, WRITE_REBUILT_HOSTS),
+        *together(lost, *only_if(moves, MOVE_ENDPOINT), REMOVE_FROM_INVENTORY, DELETE_LOST_NODES),
+        *together(first, *only_if(replaces, MOVE_RESTORED_OBJECTS)),
+        *together(first, *only_if(has_calico and (lost or from_file), UPDATE_ETCD_CLIENTS)),
+        *together(first, *only_if(replaces, RECONNECT_NODES)),
+        *join_node.join_steps(nodes, with_cni_step=network),
+        *together(first, VERIFY_RESTORE),
+        *together(restore.serving, FINISH_RESTORE),
     )
 
 
@@ -91,6 +97,6 @@ def with_entries_removed(steps: Sequence[StepSpec]) -> tuple[StepSpec, ...]:
     result: list[StepSpec] = []
     for spec in steps:
         result.append(spec)
-        if spec.has("removes-from-inventory"):
-            result += together(spec.hosts, "entries_removed")
+        if spec.matches(Tag.REMOVES_FROM_INVENTORY):
+            result += together(spec.hosts, REMOVE_ENTRIES)
     return tuple(result)

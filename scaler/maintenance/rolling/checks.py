@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model.findings import Finding
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.plan import quorum
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -8,7 +8,7 @@ from scaler.app.control_plane import balancer_checks
 from scaler.maintenance.rolling.checks import outage_warnings
 from scaler.maintenance.settings import recipe
 from scaler.maintenance.settings.steps.control_plane import restart_for
-from scaler.plan.recipes.member_lists import balancer_warnings
+from scaler.plan.down_balancers import balancer_warnings
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -29,10 +29,11 @@ from scaler.model.findings import Finding
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.model.summaries import without_name
 from scaler.plan import pool_marks
-from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.drain import new_marks, obstacles
+from scaler.plan.known_steps import step_matches
 from scaler.plan.plan import Plan
-from scaler.plan.recipes.remove_node import pod_start_steps
+from scaler.plan.recipes.service import pod_start_steps
+from scaler.plan.step import Tag
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.load_balancers import backends
 
@@ -149,10 +150,10 @@ class _Planner:
         steps: list[str] = []
         for run in self._earlier_runs(name):
             steps += run.begun.get(name, ())
-        return any(has_tag(step, *tags) for step in steps)
+        return any(step_matches(step, *tags) for step in steps)
 
     def _is_in_rollout(self, name: str) -> bool:
-        return self._has_begun(name, "cordons-for-maintenance", "configures-node")
+        return self._has_begun(name, Tag.CORDONS_FOR_MAINTENANCE, Tag.CONFIGURES_NODE)
 
     def _resumed_run(self) -> str:
         """Return the last unfinished rollout, unless this plan leaves out a host that it has changed."""
@@ -222,8 +223,8 @@ class _Planner:
         if group == "node":
             node = self.state.node(name)
             return node is not None and not node.ready and not self._is_in_rollout(name)
-        was_down_before = self._has_begun(name, "configures-unhealthy") and not self._has_begun(
-            name, "disables-backend"
+        was_down_before = self._has_begun(name, Tag.CONFIGURES_UNHEALTHY) and not self._has_begun(
+            name, Tag.DISABLES_BACKEND
         )
         # A rollout takes only one host of the control plane out of service, and a repair may have many.
         if change.unfinished and not was_down_before and self.unfinished_counts[group] <= 1:
@@ -309,13 +310,13 @@ class _Planner:
         configured = {name for name, change in self.changes.items() if "node" in change.rolling}
         drained = {name for name in configured if self.changes[name].drain_reason}
         drained |= {name for name, change in self.marks.items() if change.evicts_pods}
-        cordoned = self._begun("cordons-for-maintenance")
+        cordoned = self._begun(Tag.CORDONS_FOR_MAINTENANCE)
         drained |= cordoned & configured
         labelled = {name for name, change in self.marks.items() if not change.is_record_only}
         return recipe.NodeWork(
             drained=drained,
-            configured=configured | self._begun("configures-node"),
-            labelled=labelled | self._begun("sets-marks"),
+            configured=configured | self._begun(Tag.CONFIGURES_NODE),
+            labelled=labelled | self._begun(Tag.SETS_MARKS),
             uncordoned=drained | cordoned,
         )
 
@@ -372,7 +373,7 @@ class _Planner:
             hosts=self.changes, annotations=self.annotations, max_unavailable=self.request.max_unavailable
         )
         steps = recipe.steps(self.cluster, names, change, forecast.batches, work)
-        drains = [spec.hosts for spec in steps if spec.has("drains")]
+        drains = [spec.hosts for spec in steps if spec.matches(Tag.DRAINS)]
         if drains and not begun:
             # The check follows the control plane, which an earlier run may have left without a service.
             position = len(recipe.steps_before_nodes(self.changes))
@@ -394,7 +395,7 @@ class _Planner:
             skipped=self.skipped,
         )
         plan = dns_spread.add_to_maintenance(self.session, self.state, plan)
-        return dns_spread.add_to_new_image(self.session, self.state, plan) if plan.has_step("restarts-dns") else plan
+        return dns_spread.add_to_new_image(self.session, self.state, plan) if plan.has_step(Tag.RESTARTS_DNS) else plan
 
 
 def _only_unfinished(change: HostChange) -> HostChange:

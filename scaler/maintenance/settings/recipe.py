@@ -11,10 +11,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.maintenance.rolling.recipe import recovery_plan
+from scaler.maintenance.rolling.recipe import begin_maintenance, end_maintenance, recovery_plan
+from scaler.maintenance.settings.steps.control_plane import (
+    CONFIGURE_API_SERVER,
+    CONFIGURE_BALANCER,
+    CONFIGURE_CONTROLLERS,
+    CONFIGURE_MEMBER,
+    RECOVER_SETTINGS,
+)
+from scaler.maintenance.settings.steps.dns import CONFIGURE_DNS
+from scaler.maintenance.settings.steps.nodes import CONFIGURE_NODES, FINISH_SETTINGS, UPDATE_MARKS
+from scaler.maintenance.settings.steps.unhealthy import CONFIGURE_UNHEALTHY_HOSTS, REPAIR_API
 from scaler.model.findings import Finding
 from scaler.model.settings_change import SettingsChange
-from scaler.plan.recipes import service, together
+from scaler.plan.recipes import together
+from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
+lazy from scaler.plan.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -25,13 +37,11 @@ if TYPE_CHECKING:
 
 CHANGE = "apply"
 RECOVERY = "recover-apply"
-UNHEALTHY_STEP = "unhealthy_configured"
-DNS_STEP = "dns_configured"
-CONTROL_PLANE_STEPS: dict[ServiceGroup, str] = {
-    "loadbalancer": "balancer_configured",
-    "etcd": "member_configured",
-    "apiserver": "apiserver_configured",
-    "controllers": "controllers_configured",
+CONTROL_PLANE_STEPS: dict[ServiceGroup, Step] = {
+    "loadbalancer": CONFIGURE_BALANCER,
+    "etcd": CONFIGURE_MEMBER,
+    "apiserver": CONFIGURE_API_SERVER,
+    "controllers": CONFIGURE_CONTROLLERS,
 }
 _MAY_BE_OUTDATED = Finding.impact(
     "inventory-unverified", "scaler cannot check that this inventory is the latest one: review each changed line"
@@ -62,14 +72,14 @@ def control_plane_turns(changes: Mapping[str, HostChange]) -> list[tuple[str, Se
 
 def steps_before_nodes(changes: Mapping[str, HostChange]) -> list[StepSpec]:
     """Return the steps for the services that are down, for the control plane, and for CoreDNS."""
-    specs = list(together([name for name, change in changes.items() if change.unhealthy], UNHEALTHY_STEP))
+    specs = list(together([name for name, change in changes.items() if change.unhealthy], CONFIGURE_UNHEALTHY_HOSTS))
     resumed: list[StepSpec] = []
     for name, group in control_plane_turns(changes):
         # A restart may be safe only after the same service of another host is repaired.
         follows_repair = any(group in change.unhealthy for change in changes.values())
         part = resumed if group in changes[name].unfinished and not follows_repair else specs
         part.extend(together([name], CONTROL_PLANE_STEPS[group]))
-    specs += together([name for name, change in changes.items() if change.dns], DNS_STEP)
+    specs += together([name for name, change in changes.items() if change.dns], CONFIGURE_DNS)
     return resumed + specs
 
 
@@ -94,17 +104,17 @@ def _node_steps(cluster: Cluster, batch: Sequence[str], work: NodeWork) -> tuple
         return [name for name in batch if name in names]
 
     return (
-        *service.begin_maintenance(cluster, among(work.drained)),
-        *together(among(work.configured), "node_configured", "join_verified"),
-        *together(among(work.labelled), "marks_updated"),
-        *service.end_maintenance(cluster, among(work.uncordoned)),
-        *together(batch, "settings_recorded"),
+        *begin_maintenance(cluster, among(work.drained)),
+        *together(among(work.configured), CONFIGURE_NODES, RUN_SMOKE_TESTS),
+        *together(among(work.labelled), UPDATE_MARKS),
+        *end_maintenance(cluster, among(work.uncordoned)),
+        *together(batch, FINISH_SETTINGS),
     )
 
 
 def recovery(cluster: Cluster, change: SettingsChange) -> Plan:
     """Return the plan that brings the API back; ``change`` has the groups whose change was interrupted."""
-    plan = recovery_plan(cluster, RECOVERY, "settings_recovered", change.hosts)
+    plan = recovery_plan(cluster, RECOVERY, RECOVER_SETTINGS, change.hosts)
     return plan.model_copy(update={"settings_change": change})
 
 
@@ -112,6 +122,6 @@ def repair(cluster: Cluster, changes: dict[str, HostChange], *, without_api: boo
     """Return the plan that brings the API back with new settings for the services that are down."""
     plan = recovery(cluster, SettingsChange(hosts=changes))
     # One step has all hosts, since no member of etcd finishes its start without a quorum.
-    steps = together(list(changes), "settings_repaired")
+    steps = together(list(changes), REPAIR_API)
     warnings = (*plan.warnings, _MAY_BE_OUTDATED) if without_api else ()
     return plan.model_copy(update={"steps": steps, "without_api": without_api, "warnings": warnings})

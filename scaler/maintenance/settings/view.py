@@ -9,7 +9,11 @@ from typing import TYPE_CHECKING, Any
 from scaler.app.change_view import NO_ROLLBACK, ChangeView, PlannedEdit, format_count, section
 from scaler.host.unit_paths import reloaded_units
 from scaler.maintenance.settings import recipe
+from scaler.maintenance.settings.steps.dns import CONFIGURE_DNS
 from scaler.maintenance.settings.steps.files import settings_in
+from scaler.maintenance.settings.steps.unhealthy import CONFIGURE_UNHEALTHY_HOSTS
+from scaler.plan import known_steps
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -62,11 +66,11 @@ class SettingsView(ChangeView):
         """Return a line for each step of the control plane, and the steps of the nodes."""
         lines = []
         node_steps: list[StepSpec] = []
-        for step, specs in groupby(self.plan.steps, lambda spec: spec.step):
-            if step == recipe.DNS_STEP:
+        for step, specs in groupby(self.plan.steps, lambda spec: known_steps.find(spec.step)):
+            if step is CONFIGURE_DNS:
                 lines.append(self.plan.kind.words_for(step))
                 continue
-            if step == recipe.UNHEALTHY_STEP:
+            if step is CONFIGURE_UNHEALTHY_HOSTS:
                 lines += [f"{self.format_hosts(spec.hosts)}: {self.plan.kind.words_for(step)}" for spec in specs]
                 continue
             if step not in recipe.CONTROL_PLANE_STEPS.values():
@@ -82,7 +86,7 @@ class SettingsView(ChangeView):
         del cluster
         settings = settings_in(self.plan)
         hosts_by_text = defaultdict(list)
-        for name in self.plan.hosts_of("drains"):
+        for name in self.plan.hosts_of(Tag.DRAINS):
             hosts_by_text[f"drain: {self._drain_reason(name)}"].append(name)
         for name, change in settings.hosts.items():
             if change.dns:
@@ -154,7 +158,7 @@ class SettingsRecoveryView(ChangeView):
 
 def still_unhealthy(plan: Plan, outcome: Outcome) -> dict[str, str]:
     """Return the hosts that were down before the run, and that it has not brought up to date, with the reasons."""
-    return {name: outcome.later[name] for name in plan.hosts_of("configures-unhealthy") if name in outcome.postponed}
+    return {name: outcome.later[name] for name in plan.hosts_of(Tag.CONFIGURES_UNHEALTHY) if name in outcome.postponed}
 
 
 def _describe_restarts(change: HostChange, group: ServiceGroup) -> str:

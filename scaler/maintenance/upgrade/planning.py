@@ -42,11 +42,12 @@ from scaler.model.upgrade import (
     project_of,
 )
 from scaler.plan import standby_nodes
-from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.catalog.untouched import spare
 from scaler.plan.drain import obstacles
+from scaler.plan.known_steps import step_matches
 from scaler.plan.plan import UNHEALTHY_SKIPPED, Plan
-from scaler.plan.recipes.remove_node import pod_start_steps
+from scaler.plan.recipes.service import pod_start_steps
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -166,7 +167,7 @@ class _Planner:
         return [run for run in self.chains.get(name, ()) if run.change != recipe.CHANGE and run.has_changed(name)]
 
     def _has_begun(self, name: str, *tags: Tag) -> bool:
-        return any(has_tag(step, *tags) for run in self._earlier(name) for step in run.begun.get(name, ()))
+        return any(step_matches(step, *tags) for run in self._earlier(name) for step in run.begun.get(name, ()))
 
     def _components(self, name: str) -> list[str]:
         return components_of(self.cluster, self.hosts[name], node=name in self.nodes)
@@ -286,13 +287,13 @@ class _Planner:
         """Return whether the node gets a new minor or runtime, or an earlier run has cordoned it."""
         oldest = next(iter(self.found[name].versions_of("kubelet")), "")
         new_minor = not versions.reached(oldest, upgrade.versions["kubernetes"])
-        return new_minor or bool(upgrade.on(name).among(RUNTIME)) or self._has_begun(name, "cordons-for-maintenance")
+        return new_minor or bool(upgrade.on(name).among(RUNTIME)) or self._has_begun(name, Tag.CORDONS_FOR_MAINTENANCE)
 
     def _needs_snapshot(self, upgrade: Upgrade) -> bool:
         """Return whether etcd or the API servers change, and none has yet: only such a snapshot leads back."""
         members, masters = upgrade.with_any(MEMBER), upgrade.with_any(API_SERVER)
         alike = all(len({*checks.found_versions(self.found, name)}) == 1 for name in (*MEMBER, *API_SERVER))
-        earlier = any(self._has_begun(name, "disables-backend") for name in self.serving)
+        earlier = any(self._has_begun(name, Tag.DISABLES_BACKEND) for name in self.serving)
         return bool(members or masters) and (alike or not earlier)
 
     def _resumed_run(self) -> str:
@@ -302,7 +303,7 @@ class _Planner:
 
     def _with_steps(self, upgrade: Upgrade, warnings: Sequence[Finding]) -> Plan:
         cluster, drain = self.cluster, replace(self.request.drain, nodes_return=True)
-        begun = {n for n in upgrade.hosts if self._has_begun(n, "cordons-for-maintenance", "upgrades-node")}
+        begun = {n for n in upgrade.hosts if self._has_begun(n, Tag.CORDONS_FOR_MAINTENANCE, Tag.UPGRADES_NODE)}
         names = [name for name, each in upgrade.hosts.items() if each.among(NODE) or name in begun]
         drained = {name for name in upgrade.with_any(NODE) if self._needs_drain(name, upgrade)}
         new_files = {name: upgrade.on(name).files for name in upgrade.with_any(NODE) if name not in drained}

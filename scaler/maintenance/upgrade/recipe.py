@@ -10,9 +10,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.maintenance.rolling.recipe import recovery_plan
+from scaler.maintenance.rolling.recipe import begin_maintenance, end_maintenance, recovery_plan
+from scaler.maintenance.upgrade.steps.control_plane import (
+    RECOVER_UPGRADE,
+    UPGRADE_API_SERVER,
+    UPGRADE_CONTROLLERS,
+    UPGRADE_MEMBER,
+)
+from scaler.maintenance.upgrade.steps.dns import UPGRADE_DNS
+from scaler.maintenance.upgrade.steps.files import FINISH_UPGRADE, STAGE_BINARIES, WRITE_ETCD_VERSION, WRITE_VERSIONS
+from scaler.maintenance.upgrade.steps.nodes import UPGRADE_NODE
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER, NODE
-from scaler.plan.recipes import only_if, service, together
+from scaler.plan.recipes import only_if, together
+from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
+from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
+lazy from scaler.plan.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -24,13 +36,13 @@ if TYPE_CHECKING:
 CHANGE = "upgrade"
 # The batches of nodes begin after the last of these steps.
 BEFORE_NODES = {
-    "binaries_staged",
-    "member_upgraded",
-    "etcd_version_written",
-    "apiserver_upgraded",
-    "controllers_upgraded",
-    "versions_written",
-    "dns_upgraded",
+    STAGE_BINARIES,
+    UPGRADE_MEMBER,
+    WRITE_ETCD_VERSION,
+    UPGRADE_API_SERVER,
+    UPGRADE_CONTROLLERS,
+    WRITE_VERSIONS,
+    UPGRADE_DNS,
 }
 
 
@@ -46,35 +58,35 @@ def control_plane_steps(cluster: Cluster, upgrade: Upgrade, *, snapshot: bool) -
     first, settings = [cluster.masters[0].name], cluster.settings
     with_etcd = upgrade.applied_to(settings, "etcd")
 
-    def in_turn(components: Collection[str], step: str) -> list[StepSpec]:
+    def in_turn(components: Collection[str], step: Step) -> list[StepSpec]:
         return [spec for name in upgrade.with_any(components) for spec in together([name], step)]
 
     return (
-        *together([name for name, each in upgrade.hosts.items() if each.components], "binaries_staged"),
-        *together(first, *only_if(snapshot, "etcd_snapshot")),
-        *in_turn(MEMBER, "member_upgraded"),
-        *together(first, *only_if(with_etcd != settings, "etcd_version_written")),
-        *in_turn(API_SERVER, "apiserver_upgraded"),
-        *in_turn(CONTROLLERS, "controllers_upgraded"),
-        *together(first, *only_if(upgrade.applied_to(settings) != with_etcd, "versions_written")),
+        *together([name for name, each in upgrade.hosts.items() if each.components], STAGE_BINARIES),
+        *together(first, *only_if(snapshot, SNAPSHOT_ETCD)),
+        *in_turn(MEMBER, UPGRADE_MEMBER),
+        *together(first, *only_if(with_etcd != settings, WRITE_ETCD_VERSION)),
+        *in_turn(API_SERVER, UPGRADE_API_SERVER),
+        *in_turn(CONTROLLERS, UPGRADE_CONTROLLERS),
+        *together(first, *only_if(upgrade.applied_to(settings) != with_etcd, WRITE_VERSIONS)),
     )
 
 
 def dns_steps(upgrade: Upgrade, masters: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the step for CoreDNS. It comes before the nodes, so that their smoke tests query the new version."""
-    return together(masters[:1], *only_if(upgrade.dns is not None, "dns_upgraded"))
+    return together(masters[:1], *only_if(upgrade.dns is not None, UPGRADE_DNS))
 
 
 def recovery(cluster: Cluster, upgrade: Upgrade) -> Plan:
     """Return the plan that brings the API back; ``upgrade`` has the components whose upgrade was interrupted."""
     members_first = dict.fromkeys((*upgrade.with_any(MEMBER), *upgrade.hosts))
-    plan = recovery_plan(cluster, "recover-upgrade", "upgrade_recovered", members_first)
+    plan = recovery_plan(cluster, "recover-upgrade", RECOVER_UPGRADE, members_first)
     return plan.model_copy(update={"upgrade": upgrade})
 
 
 def last_steps(names: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the steps for hosts whose components are all upgraded."""
-    return together(names, "upgrade_finished")
+    return together(names, FINISH_UPGRADE)
 
 
 def node_steps(cluster: Cluster, upgrade: Upgrade, batch: Sequence[str], states: UpgradeStates) -> tuple[StepSpec, ...]:
@@ -82,8 +94,8 @@ def node_steps(cluster: Cluster, upgrade: Upgrade, batch: Sequence[str], states:
     upgraded = [name for name in batch if upgrade.on(name).among(NODE)]
     drained = [name for name in upgraded if name in states.drained]
     return (
-        *service.begin_maintenance(cluster, drained),
-        *together(upgraded, "node_upgraded", "join_verified"),
+        *begin_maintenance(cluster, drained),
+        *together(upgraded, UPGRADE_NODE, RUN_SMOKE_TESTS),
         *last_steps(batch),
-        *service.end_maintenance(cluster, [name for name in batch if name in drained or name in states.begun]),
+        *end_maintenance(cluster, [name for name in batch if name in drained or name in states.begun]),
     )

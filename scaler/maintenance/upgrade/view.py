@@ -11,7 +11,8 @@ from scaler.maintenance.upgrade.steps.components import upgrade_in
 from scaler.model.coredns import version_of
 from scaler.model.upgrade import API_SERVER, MEMBER, project_of
 from scaler.model.versions import minor, release
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan import known_steps
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -55,11 +56,11 @@ class UpgradeView(ChangeView):
     def order_before_batches(self) -> tuple[list[str], Sequence[StepSpec]]:
         """Return a line for each step before the first node, and the steps of the nodes."""
         specs = self.plan.steps
-        count = max((number for number, spec in enumerate(specs, 1) if spec.step in recipe.BEFORE_NODES), default=0)
+        count = max((number for number, spec in enumerate(specs, 1) if spec.matches(*recipe.BEFORE_NODES)), default=0)
         lines = []
-        for step, group in groupby(specs[:count], lambda spec: spec.step):
+        for step, group in groupby(specs[:count], lambda spec: known_steps.find(spec.step)):
             words = self.plan.kind.words_for(step)
-            if has_tag(step, "acts-elsewhere"):
+            if Tag.ACTS_ELSEWHERE in step.tags:
                 lines.append(words)
                 continue
             batches = [spec.hosts for spec in group]

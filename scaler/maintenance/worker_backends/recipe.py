@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.maintenance.worker_backends.steps import UPDATE_WORKER_BACKENDS
 from scaler.model.findings import Finding
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import together
@@ -18,7 +19,7 @@ def plan(cluster: Cluster, differences: dict[str, str], unread: dict[str, str]) 
         change="worker-backends",
         cluster=cluster.name,
         hosts=tuple(host for host in cluster.managed_balancers if host.name in differences),
-        steps=together(list(differences), "worker_backends_updated"),
+        steps=together(list(differences), UPDATE_WORKER_BACKENDS),
         warnings=tuple(Finding.impact("worker-backends-differ", difference) for difference in differences.values()),
         untouched="the Nodes, and all other lines of the load balancers",
         on_failure="stop",

@@ -7,20 +7,25 @@ from typing import TYPE_CHECKING
 from scaler.app.worker_backends.compare import removed_hosts
 from scaler.drivers.worker_backends import drift
 from scaler.gateways.kube import nodes
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps.service import backends
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class UpdateWorkerBackends(FixedDescription, NoUndo):
+class UpdateWorkerBackends(NoUndo):
     """Ensure that the managed sections on these load balancers have the nodes that are in service."""
 
+    name = "worker_backends_updated"
     title = "Update worker backends"
+    phase = "Finish"
+    words = "update the worker backends"
+    tags = (Tag.UPDATES_WORKER_BACKENDS,)
     description = ("Add or enable the server lines of the workers in service, and delete those of former workers.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

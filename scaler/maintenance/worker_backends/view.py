@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app.change_view import ChangeView
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -19,7 +20,7 @@ class WorkerBackendsView(ChangeView):
     def edits(self, cluster: Cluster, common: Iterable[PlannedEdit]) -> Iterator[PlannedEdit]:
         """Add each section of the load balancers that are corrected."""
         yield from common
-        corrected = self.plan.hosts_of("updates-worker-backends")
+        corrected = self.plan.hosts_of(Tag.UPDATES_WORKER_BACKENDS)
         for entry in cluster.settings.managed_backends:
             names = [host.name for host in cluster.balancers_of(entry) if host.name in corrected]
             yield names, f"section {entry.section}: list the workers that are in service"

@@ -7,26 +7,26 @@ from typing import TYPE_CHECKING, Literal
 from pydantic import Field
 
 from scaler.model.base import Value
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from scaler.model.inventory import Cluster
-    from scaler.plan.catalog.steps import Tag
 
 Group = Literal["nodes", "workers", "masters", "etcd", "load balancers", "balancers of the API", "balancers of workers"]
 
 # The groups that a step may change beside its own hosts.
 _CHANGED_GROUPS: dict[Tag, tuple[Group, ...]] = {
-    "updates-fence": ("masters", "etcd"),
-    "restarts-cni": ("nodes",),
-    "restarts-api-servers": ("masters", "balancers of the API"),
-    "pauses-api-servers": ("masters",),
-    "sets-backends": ("balancers of the API",),
-    "disables-backend": ("balancers of the API",),
-    "starts-service": ("balancers of workers",),
-    "stops-service": ("balancers of workers",),
-    "deletes-worker-backends": ("balancers of workers",),
+    Tag.UPDATES_FENCE: ("masters", "etcd"),
+    Tag.RESTARTS_CNI: ("nodes",),
+    Tag.RESTARTS_API_SERVERS: ("masters", "balancers of the API"),
+    Tag.PAUSES_API_SERVERS: ("masters",),
+    Tag.SETS_BACKENDS: ("balancers of the API",),
+    Tag.DISABLES_BACKEND: ("balancers of the API",),
+    Tag.STARTS_SERVICE: ("balancers of workers",),
+    Tag.STOPS_SERVICE: ("balancers of workers",),
+    Tag.DELETES_WORKER_BACKENDS: ("balancers of workers",),
 }
 
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan.known_steps import step_matches
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from scaler.model.findings import Finding
     from scaler.model.status import RunTraces
-    from scaler.plan.catalog.steps import Tag
 
 # The causes of the problems of a host that the run is changing.
 _OF_CHANGED_HOST = {"node-cordoned", "node-out-of-service", "pods-not-ready"}
@@ -43,15 +43,15 @@ _OF_HALT = {
 }
 # The problems that a run with one of these steps causes or repairs.
 _BY_STEP: Mapping[str, tuple[Tag, ...]] = {
-    "backend-disabled": ("disables-backend", "restarts-api-servers", "sets-backends"),
-    "bypasses-endpoint": ("moves-kubeconfigs", "reboots"),
-    "cni-etcd-list-differs": ("restarts-cni",),
-    "dns-behind": ("upgrades-node",),
-    "labels-differ": ("sets-marks",),
-    "masters-differ-in-version": ("upgrades-node",),
-    "node-behind": ("upgrades-node",),
-    "settings-outdated": ("configures-node", "upgrades-node"),
-    "worker-backends-differ": ("starts-service", "stops-service"),
+    "backend-disabled": (Tag.DISABLES_BACKEND, Tag.RESTARTS_API_SERVERS, Tag.SETS_BACKENDS),
+    "bypasses-endpoint": (Tag.MOVES_KUBECONFIGS, Tag.REBOOTS),
+    "cni-etcd-list-differs": (Tag.RESTARTS_CNI,),
+    "dns-behind": (Tag.UPGRADES_NODE,),
+    "labels-differ": (Tag.SETS_MARKS,),
+    "masters-differ-in-version": (Tag.UPGRADES_NODE,),
+    "node-behind": (Tag.UPGRADES_NODE,),
+    "settings-outdated": (Tag.CONFIGURES_NODE, Tag.UPGRADES_NODE),
+    "worker-backends-differ": (Tag.STARTS_SERVICE, Tag.STOPS_SERVICE),
 }
 
 
@@ -64,4 +64,4 @@ def explains(traces: RunTraces, problem: Finding) -> bool:
         return True
     if cause in _OF_HALT and traces.is_halted:
         return True
-    return any(has_tag(step, *_BY_STEP.get(cause, ())) for step in traces.steps)
+    return any(step_matches(step, *_BY_STEP.get(cause, ())) for step in traces.steps)

@@ -4,9 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.install.builds import TEMPLATES, MasterBuild
 from scaler.plan.catalog.untouched import spare
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import add_master, hooks, member_by_member, together
+from scaler.plan.recipes import add_master, etcd_members, hooks, together
+from scaler.steps.cluster.inventory import WRITE_INVENTORY
+from scaler.steps.control_plane.membership import VERIFY_MEMBERSHIP
+from scaler.steps.control_plane.restart_api_servers import RESTART_API_SERVERS
+from scaler.steps.control_plane.stage_master import STAGE_MASTER
+from scaler.steps.etcd.health import WAIT_FOR_ETCD
+from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
+from scaler.steps.load_balancers.update import UPDATE_LOAD_BALANCERS
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -18,12 +26,12 @@ if TYPE_CHECKING:
 def _runbook(hosts: Sequence[str], new: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the steps for ``hosts``; a host that is not ``new`` already votes in etcd."""
     return (
-        *together(new, "etcd_steady", "etcd_snapshot", "master_staged"),
+        *together(new, WAIT_FOR_ETCD, SNAPSHOT_ETCD, STAGE_MASTER),
         # Nothing is rolled back on a host after its promotion.
-        *member_by_member(new, *add_master.JOIN_ETCD),
+        *etcd_members.join(new),
         # No file of a load balancer changes: this only enables a master that an interrupted run left disabled.
-        *together(hosts, "balancers_updated"),
-        *together(hosts, "etcd_lists_rolled", "sets_equal", "inventory_written"),
+        *together(hosts, UPDATE_LOAD_BALANCERS),
+        *together(hosts, RESTART_API_SERVERS, VERIFY_MEMBERSHIP, WRITE_INVENTORY),
     )
 
 
@@ -34,7 +42,7 @@ def plan(
     voters: Collection[str],
     allow_even: bool,
     warnings: Sequence[Finding] = (),
-    build: add_master.MasterBuild = add_master.TEMPLATES,
+    build: MasterBuild = TEMPLATES,
 ) -> Plan:
     """Return the plan that makes ``hosts`` etcd members; empty if all of them are members already."""
     known = {host.name for host in cluster.etcd}

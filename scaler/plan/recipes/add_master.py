@@ -10,13 +10,29 @@ from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError, PreflightError
+from scaler.install.builds import TEMPLATES, MasterBuild
 from scaler.model.findings import Finding
-from scaler.model.rejoin import BEFORE_ANNOTATION
+from scaler.model.rejoin import BEFORE_ANNOTATION, RUN_ANNOTATION
 from scaler.plan import quorum
 from scaler.plan.catalog.untouched import spare
 from scaler.plan.endpoint import single_point_warnings
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import add_node, hooks, member_by_member, service, together
+from scaler.plan.recipes import add_node, etcd_members, hooks, join_node, service, together
+from scaler.plan.step import Tag
+from scaler.steps.cluster.inventory import WRITE_INVENTORY
+from scaler.steps.control_plane.detour import BEGIN_DETOUR, END_DETOUR
+from scaler.steps.control_plane.membership import VERIFY_MEMBERSHIP
+from scaler.steps.control_plane.restart_api_servers import RESTART_API_SERVERS
+from scaler.steps.control_plane.stage_master import STAGE_MASTER
+from scaler.steps.control_plane.start_control_plane import START_CONTROL_PLANE
+from scaler.steps.control_plane.validate_apiserver import VALIDATE_APISERVER
+from scaler.steps.drain.cordon import CORDON_NODES
+from scaler.steps.etcd.health import WAIT_FOR_ETCD
+from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
+from scaler.steps.load_balancers.members import ADD_BALANCERS
+from scaler.steps.load_balancers.update import UPDATE_LOAD_BALANCERS, VALIDATE_LOAD_BALANCERS
+from scaler.steps.rejoin.local_balancer import STOP_LOCAL_BALANCER
+from scaler.steps.workers.entries import ADD_ENTRIES
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -24,29 +40,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.rejoin import Rejoin
     from scaler.model.state import ClusterState
-    from scaler.plan.plan import FromMaster, FromModel, InheritedSettings, NodeEntries
-    from scaler.plan.recipes.add_node import NodeBuild
-
-
-class MasterBuild(NamedTuple):
-    """The installer's part of a plan that adds masters or etcd members; the defaults are for scaler's templates.
-
-    ``node`` says how a master's node is installed; it is None if masters are no Nodes.
-    ``leftovers`` are paths that a new host must not have yet. The plan records the two sources and the ``entries``.
-    """
-
-    node: NodeBuild | None = add_node.BUILD_FROM_TEMPLATES
-    source: FromMaster | None = None
-    node_source: FromModel | None = None
-    entries: NodeEntries | None = None
-    leftovers: tuple[str, ...] = ()
-    untouched: str = ""
-    warnings: tuple[Finding, ...] = ()
-
-
-TEMPLATES = MasterBuild()
-WITHOUT_NODE = MasterBuild(node=None)
-JOIN_ETCD = ("learner_added", "learner_started", "learner_caught_up", "member_promoted")
+    from scaler.plan.plan import InheritedSettings
 
 
 class _Targets(NamedTuple):
@@ -70,58 +64,58 @@ def _runbook(
     """
     # A worker has its network already. It gets a master's files last, since a rollback does not restore its own.
     new_nodes = [name for name in targets.masters if name not in targets.former_workers]
-    node_steps = together(new_nodes, "entries_added")
+    node_steps = together(new_nodes, ADD_ENTRIES)
     if build.node:
         joining = [name for name in new_nodes if name in targets.joining_as_nodes]
-        node_steps = add_node.join_steps(
+        node_steps = join_node.join_steps(
             joining,
             build.node,
             rejoins=rejoins,
             with_cni_step=with_cni_step,
             names_to_verify=new_nodes,
-            with_detour=True,
+            after_install=[BEGIN_DETOUR],
         )
     # A new node stays cordoned until its API server serves, so part 3 uncordons it.
-    opening_steps = [spec for spec in node_steps if spec.has("starts-service", "uncordons-new-node")]
+    opening_steps = [spec for spec in node_steps if spec.matches(Tag.STARTS_SERVICE, Tag.UNCORDONS_NEW_NODE)]
     steps: list[StepSpec] = []
 
     # 1. Install and test the hosts, while all of them can still be rolled back.
-    steps += together(targets.not_yet_serving, "etcd_steady", "master_staged", "balancers_rehearsed")
+    steps += together(targets.not_yet_serving, WAIT_FOR_ETCD, STAGE_MASTER, VALIDATE_LOAD_BALANCERS)
     steps += _drain_steps(cluster, targets)
     steps += [spec for spec in node_steps if spec not in opening_steps]
-    steps += together(targets.not_yet_serving, "apiserver_rehearsed")
+    steps += together(targets.not_yet_serving, VALIDATE_APISERVER)
 
     # 2. Join etcd. Nothing is rolled back on a host once its member is promoted from learner to voting member.
     if cluster.has_stacked_etcd:
-        steps += together(targets.not_yet_serving, "etcd_steady", "etcd_snapshot")
-        steps += member_by_member(targets.not_yet_serving, *JOIN_ETCD)
+        steps += together(targets.not_yet_serving, WAIT_FOR_ETCD, SNAPSHOT_ETCD)
+        steps += etcd_members.join(targets.not_yet_serving)
 
     # 3. Put the masters into service.
-    steps += together(targets.masters, "control_plane_started", "balancers_updated")
+    steps += together(targets.masters, START_CONTROL_PLANE, UPDATE_LOAD_BALANCERS)
     if build.node:
-        steps += together(new_nodes, "detour_ended")
+        steps += together(new_nodes, END_DETOUR)
         steps += opening_steps
-        steps += add_node.join_steps(targets.former_workers, build.node, rejoins=rejoins, with_cni_step=with_cni_step)
+        steps += join_node.join_steps(targets.former_workers, build.node, rejoins=rejoins, with_cni_step=with_cni_step)
     # After a resume, only the inventory shows which hosts were drained as workers.
     drained = {*targets.former_workers, *(host.name for host in cluster.working())}
     steps += hooks.steps_for_action(cluster, "undo-drain", [name for name in targets.masters if name in drained])
 
-    # 4. Restart the other API servers with the new --etcd-servers (etcd_lists_rolled), and verify the control-plane
-    # membership (sets_equal). This follows the joins, since no node gets a pod CIDR for 30 s after the restart.
-    steps += together(targets.masters, "etcd_lists_rolled", "sets_equal")
-    steps += together(targets.becoming_balancers, "balancers_added")
-    steps += together(targets.masters, "inventory_written")
+    # 4. Restart the other API servers with the new --etcd-servers, and verify the control-plane membership.
+    # This follows the joins, since no node gets a pod CIDR for 30 s after the restart.
+    steps += together(targets.masters, RESTART_API_SERVERS, VERIFY_MEMBERSHIP)
+    steps += together(targets.becoming_balancers, ADD_BALANCERS)
+    steps += together(targets.masters, WRITE_INVENTORY)
     return tuple(steps)
 
 
 def _drain_steps(cluster: Cluster, targets: _Targets) -> list[StepSpec]:
     """Return the steps that drain the workers which become masters."""
-    steps = list(together(targets.former_workers, "nodes_cordoned"))
+    steps = list(together(targets.former_workers, CORDON_NODES))
     for name in targets.former_workers:
         steps += service.take_out([name])
     steps += together(targets.former_workers, *service.backend_deletion(cluster))
     # A node's local load balancer listens on the port that the API server needs.
-    steps += together(targets.with_local_balancer, "local_balancer_stopped")
+    steps += together(targets.with_local_balancer, STOP_LOCAL_BALANCER)
     return steps
 
 
@@ -162,7 +156,7 @@ def has_worker_node(host: Host, cluster: Cluster, state: ClusterState) -> bool:
     if is_master_in_inventory:
         return False
     # scaler sets RUN_ANNOTATION during each join, and BEFORE_ANNOTATION only if the host was a node before.
-    is_joining = add_node.RUN_ANNOTATION in node.metadata.annotations
+    is_joining = RUN_ANNOTATION in node.metadata.annotations
     is_rejoining = BEFORE_ANNOTATION in node.metadata.annotations
     is_in_first_join = is_joining and not is_rejoining
     # A Node that is still in its first join has run no workloads.
@@ -181,7 +175,7 @@ def plan(  # noqa: PLR0913 - most arguments are keyword-only
     existing: InheritedSettings = add_node.NOTHING_INHERITED,
     build: MasterBuild = TEMPLATES,
     addresses: Collection[str] = (),
-    rejoins: Mapping[str, Rejoin] = add_node.NO_REJOINS,
+    rejoins: Mapping[str, Rejoin] = join_node.NO_REJOINS,
 ) -> Plan:
     """Return the plan that makes ``hosts`` masters; empty if all of them are masters already.
 

@@ -1,25 +1,25 @@
 """Add workers: all in one batch, but a failed host does not stop the others.
 
-    register the Node (cordoned) → issue credentials → install files and units → join the kubelet → [join the CNI]
-    → run smoke tests → put into service → uncordon → write the inventory
-
-The Node is created before its kubelet starts, so that its pod CIDR is known from the beginning. It stays cordoned until
-the smoke tests pass, so that no workload runs on an untested node. The CNI has a step only if it has an API, or
-daemons, of its own. The installer names the steps for credentials and files.
+[power on → preflight] → join the nodes → write the inventory
 """
 
 from __future__ import annotations
 
 from enum import Enum
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
+from scaler.install.builds import BUILD_FROM_TEMPLATES, NodeBuild
 from scaler.model.findings import Finding
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.plan import pod_cidrs
 from scaler.plan.catalog.untouched import spare
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.plan import InheritedSettings, Plan, StepSpec
-from scaler.plan.recipes import hooks, service, together
+from scaler.plan.recipes import hooks, together
+from scaler.plan.recipes.join_node import NO_REJOINS, join_steps
+from scaler.steps.cluster.inventory import WRITE_INVENTORY
+from scaler.steps.power.standby import POWER_ON_HOSTS, RUN_PREFLIGHT
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Mapping, Sequence
@@ -27,74 +27,10 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.rejoin import Rejoin
     from scaler.model.state import ClusterState, Node
-    from scaler.plan.plan import FromModel, NodeEntries
+    from scaler.plan.plan import FromModel
 
-RUN_ANNOTATION = "scaler.dev/joining-in-run"
 
 NOTHING_INHERITED = InheritedSettings()
-NO_REJOINS: Mapping[str, Rejoin] = {}
-
-
-class NodeBuild(NamedTuple):
-    """How new nodes get their credentials and files: the ``steps``, and the data that the steps need."""
-
-    steps: tuple[str, ...] = ("credentials_issued", "worker_installed")
-    source: FromModel | None = None
-    entries: NodeEntries | None = None
-    warnings: tuple[Finding, ...] = ()
-
-
-BUILD_FROM_TEMPLATES = NodeBuild()
-MODEL_STEPS = ("certificates_issued", "entries_added", "model_installed")
-
-
-def join_steps(
-    names: Sequence[str],
-    build: NodeBuild = BUILD_FROM_TEMPLATES,
-    *,
-    with_cni_step: bool,
-    rejoins: Mapping[str, Rejoin] = NO_REJOINS,
-    names_to_verify: Sequence[str] = (),
-    to_boot: Container[str] = (),
-    with_detour: bool = False,
-) -> tuple[StepSpec, ...]:
-    """Return the steps by which the hosts ``names`` become nodes; ``with_cni_step`` adds the CNI step.
-
-    The smoke tests run on ``names_to_verify``, by default on ``names``. The hosts in ``to_boot`` could not be
-    inspected and may still have the pod network of an earlier Node, so their pod network is reset.
-    ``with_detour`` is for masters whose API server does not run yet.
-    """
-    # A host that rejoins was a node before, and still has a kubelet. If it keeps its files, that is only restarted.
-    rejoining = [name for name in names if name in rejoins]
-    to_restart = [name for name in rejoining if rejoins[name].keeps_files]
-    to_install = [name for name in names if name not in to_restart]
-    with_new_endpoint = [name for name in rejoining if rejoins[name].moves_kubelet]
-    with_stale_network = [name for name in rejoining if rejoins[name].resets_pod_network]
-    to_reset = [name for name in names if name in with_stale_network or name in to_boot]
-    *preparing_steps, install_step = build.steps
-
-    # together(hosts, *steps) plans each step for all these hosts at once, and nothing if there are no hosts.
-    steps = together(names, "nodes_registered")
-    for step in preparing_steps:
-        # Every node needs its routes and /etc/hosts entries, also a node that keeps its files.
-        step_hosts = names if step == "entries_added" else to_install
-        steps += together(step_hosts, step)
-    steps += together(with_new_endpoint, "kubelet_moved")
-    steps += together(to_install, install_step)
-    if with_detour:
-        steps += together(names, "detour_begun")
-    steps += together(to_install, "kubelet_joined")
-    steps += together(to_restart, "kubelet_restarted")
-    steps += together(rejoining, "daemon_pods_deleted")
-    if with_cni_step:
-        steps += together(names, "network_joined")
-    steps += together(to_reset, "pod_network_reset")
-    to_verify = names_to_verify or names
-    steps += together(to_verify, "join_verified")
-    # The nodes get traffic and pods only after the smoke tests.
-    steps += service.put_back(names)
-    steps += together(names, "nodes_opened")
-    return steps
 
 
 class NodeState(Enum):
@@ -189,8 +125,8 @@ def plan(
 
     steps: list[StepSpec] = []
     if booting:
-        steps += together(booting, "hosts_powered_on")
-        steps += together(joining, "preflight_passed")
+        steps += together(booting, POWER_ON_HOSTS)
+        steps += together(joining, RUN_PREFLIGHT)
     steps += join_steps(
         joining,
         build,
@@ -199,7 +135,7 @@ def plan(
         names_to_verify=names_to_add,
         to_boot=to_boot,
     )
-    steps += together(names_to_add, "inventory_written")
+    steps += together(names_to_add, WRITE_INVENTORY)
 
     reference_node = build.source
     return Plan(

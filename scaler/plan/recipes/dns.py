@@ -5,11 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.plan.plan import StepSpec
+from scaler.plan.step import Tag
+from scaler.steps.cluster.dns import CHECK_DNS, SPREAD_DNS
+lazy from scaler.plan.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from scaler.plan.catalog.steps import Tag
     from scaler.plan.plan import Plan
 
 
@@ -18,32 +20,32 @@ def after_join(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
 
     The step comes as early as possible: once the API servers restart, the controllers may pause for half a minute.
     """
-    positions = _positions_after(plan, "smoke-tests", "uncordons-new-node")
+    positions = _positions_after(plan, Tag.SMOKE_TESTS, Tag.UNCORDONS_NEW_NODE)
     position = max(positions, default=len(plan.steps) - 1)
     return _insert(plan, position, evicts_on)
 
 
 def after_drains(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
     """Add the step where the last drained node is back."""
-    position = max(_positions_after(plan, "awaits-evicted-pods"))
+    position = max(_positions_after(plan, Tag.AWAITS_EVICTED_PODS))
     return _insert(plan, position, evicts_on)
 
 
 def after_upgrade(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
     """Add the step after the one that replaces the pods of CoreDNS."""
-    position = max(_positions_after(plan, "restarts-dns"))
+    position = max(_positions_after(plan, Tag.RESTARTS_DNS))
     return _insert(plan, position, evicts_on)
 
 
-def _positions_after(plan: Plan, *tags: Tag) -> list[int]:
-    """Return the position right after each step that has one of ``tags``."""
-    return [index + 1 for index, spec in enumerate(plan.steps) if spec.has(*tags)]
+def _positions_after(plan: Plan, *wanted: Step | Tag) -> list[int]:
+    """Return the position right after each step that matches one of ``wanted``."""
+    return [index + 1 for index, spec in enumerate(plan.steps) if spec.matches(*wanted)]
 
 
 def _insert(plan: Plan, position: int, evicts_on: Collection[str]) -> Plan:
     """Return ``plan`` with a step at ``position`` that evicts DNS pods from the nodes ``evicts_on``, or only checks."""
-    step = "dns_spread" if evicts_on else "dns_checked"
+    step = SPREAD_DNS if evicts_on else CHECK_DNS
     previous = plan.steps[position - 1]
     steps = list(plan.steps)
-    steps.insert(position, StepSpec(step=step, hosts=previous.hosts))
+    steps.insert(position, StepSpec(step=step.name, hosts=previous.hosts))
     return plan.model_copy(update={"steps": tuple(steps), "dns_nodes": tuple(sorted(evicts_on))})

@@ -5,8 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError
+from scaler.model.etcd_list import tool_action
 from scaler.model.findings import Finding
 from scaler.plan.plan import StepSpec
+from scaler.plan.step import Tag
+from scaler.steps.control_plane.restart_api_servers import RESTART_API_SERVERS
+from scaler.steps.etcd.clients import UPDATE_ETCD_CLIENTS
+from scaler.steps.etcd.remove_member import REMOVE_MEMBER
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -14,7 +19,6 @@ if TYPE_CHECKING:
     from scaler.model.etcd_list import EtcdList
     from scaler.plan.plan import Plan
 
-STEP = "etcd_clients_updated"
 _MANY_BATCHES = 30
 
 
@@ -63,12 +67,6 @@ def _with_manual_update(plan: Plan, etcd_list: EtcdList, staying: Sequence[str],
     return plan.with_warnings(list_action, tool_action(etcd_list, urls))
 
 
-def tool_action(etcd_list: EtcdList, urls: Collection[str]) -> Finding:
-    """Return how to give the CNI's command-line tool the members ``urls``."""
-    message = "scaler does not update its list of etcd members"
-    return Finding.action("cni-tool-outdated", message, fix=etcd_list.tool_update(urls), subject=etcd_list.tool)
-
-
 def _restart_impact(etcd_list: EtcdList, difference: str, restart_counts: Sequence[int]) -> Finding:
     """Return that the CNI's pods restart; ``restart_counts`` has their number for each update."""
     counts = " and later the ".join(map(str, restart_counts))
@@ -89,9 +87,9 @@ def _count_restarts(steps: Sequence[StepSpec], running_pods: int, existing_nodes
     counts = []
     joined: set[str] = set()
     for spec in steps:
-        if spec.has("adds-node"):
+        if spec.matches(Tag.ADDS_NODE):
             joined.update(spec.hosts)
-        elif spec.step == STEP:
+        elif spec.matches(UPDATE_ETCD_CLIENTS):
             new_nodes = joined.difference(existing_nodes)
             counts.append(running_pods + len(new_nodes))
     return counts
@@ -104,14 +102,14 @@ def _steps_with_update(plan: Plan, *, list_works: bool) -> tuple[StepSpec, ...]:
     """
     is_repair = not plan.adds_to and not plan.removes_from
     if is_repair:
-        return (*plan.steps, StepSpec(step=STEP, hosts=plan.present))
+        return (*plan.steps, StepSpec(step=UPDATE_ETCD_CLIENTS.name, hosts=plan.present))
     steps = list(plan.steps)
     last_position = {spec.step: position for position, spec in enumerate(steps)}
     if plan.joining or not plan.dead:
         # When the API servers restart, all new members vote, and no running member has left.
-        position = last_position["etcd_lists_rolled"]
-        steps.insert(position, StepSpec(step=STEP, hosts=steps[position].hosts))
+        position = last_position[RESTART_API_SERVERS.name]
+        steps.insert(position, StepSpec(step=UPDATE_ETCD_CLIENTS.name, hosts=steps[position].hosts))
     if plan.dead and not (plan.joining and list_works):
         # The lost member is removed first, so that etcd's quorum does not wait for the pods to restart.
-        steps.insert(last_position["member_removed"] + 1, StepSpec(step=STEP, hosts=plan.dead))
+        steps.insert(last_position[REMOVE_MEMBER.name] + 1, StepSpec(step=UPDATE_ETCD_CLIENTS.name, hosts=plan.dead))
     return tuple(steps)

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, get_args
+from typing import TYPE_CHECKING
 
-from scaler.model.hooks import BeforeAction
+from scaler.model.hooks import UNDO, BeforeAction
 from scaler.plan.plan import StepSpec
+from scaler.steps.cluster.hooks import HOOK_STEPS
+from scaler.steps.cluster.inventory import REMOVE_FROM_INVENTORY, WRITE_INVENTORY
+from scaler.steps.drain.drain_nodes import DRAIN_NODES
+from scaler.steps.service.traffic import STOP_TRAFFIC
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -13,12 +17,10 @@ if TYPE_CHECKING:
     from scaler.model.hooks import HookAction
     from scaler.model.inventory import Cluster
 
-# The step of a before-hook also runs the hooks for its undo.
-UNDO: dict[str, Any] = {action: action.replace("before", "undo") for action in get_args(BeforeAction)}
 _ACTION_AFTER_STEP: dict[str, HookAction] = {
-    "nodes_drained": "after-drain",
-    "inventory_written": "after-add",
-    "inventory_pruned": "after-remove",
+    DRAIN_NODES.name: "after-drain",
+    WRITE_INVENTORY.name: "after-add",
+    REMOVE_FROM_INVENTORY.name: "after-remove",
 }
 
 
@@ -31,8 +33,7 @@ def steps_for_action(cluster: Cluster, action: HookAction, names: Sequence[str])
     needs_step = bool(hook_names) or has_undo_hooks
     if not names or not needs_step:
         return ()
-    step = "hooks_" + action.replace("-", "_")
-    return (StepSpec(step=step, hosts=tuple(names), hooks=hook_names),)
+    return (StepSpec(step=HOOK_STEPS[action].name, hosts=tuple(names), hooks=hook_names),)
 
 
 def around(
@@ -47,7 +48,7 @@ def around(
     host_names: list[str] = []
     for spec in steps:
         host_names += spec.hosts
-        if spec.step == "traffic_stopped":
+        if spec.matches(STOP_TRAFFIC):
             with_hooks += steps_for_action(cluster, "before-drain", spec.hosts)
         with_hooks.append(spec)
         if spec.step in _ACTION_AFTER_STEP:

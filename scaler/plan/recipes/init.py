@@ -7,7 +7,11 @@ from typing import TYPE_CHECKING
 from scaler.errors import InputError
 from scaler.model.findings import Finding
 from scaler.plan.plan import Plan
-from scaler.plan.recipes import add_node, only_if, together
+from scaler.plan.recipes import join_node, only_if, together
+from scaler.steps.cluster.first_hosts import INSTALL_ETCD, INSTALL_MASTER, WAIT_FOR_API
+from scaler.steps.cluster.objects import CREATE_CLUSTER_OBJECTS, INSTALL_NETWORK
+from scaler.steps.cluster.pki import CREATE_PKI
+from scaler.steps.load_balancers.update import UPDATE_LOAD_BALANCERS
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
@@ -32,11 +36,11 @@ def plan(cluster: Cluster, *, network: bool = False) -> Plan:
         )
     master, member = (cluster.masters[0].name,), (cluster.etcd[0].name,)
     steps = (
-        *together(master, "pki_made"),
-        *together(member, *only_if(not cluster.has_stacked_etcd, "etcd_installed")),
-        *together(master, "master_installed", "balancers_updated", "api_answers", "cluster_objects"),
-        *together(master, *only_if(cluster.settings.network_manifests, "network_applied")),
-        *add_node.join_steps(master, with_cni_step=network),
+        *together(master, CREATE_PKI),
+        *together(member, *only_if(not cluster.has_stacked_etcd, INSTALL_ETCD)),
+        *together(master, INSTALL_MASTER, UPDATE_LOAD_BALANCERS, WAIT_FOR_API, CREATE_CLUSTER_OBJECTS),
+        *together(master, *only_if(cluster.settings.network_manifests, INSTALL_NETWORK)),
+        *join_node.join_steps(master, with_cni_step=network),
     )
     return Plan(
         change="init",

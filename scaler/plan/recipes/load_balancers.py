@@ -6,19 +6,18 @@ from typing import TYPE_CHECKING
 
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import only_if, together
+from scaler.steps.cluster.inventory import REMOVE_FROM_INVENTORY, WRITE_INVENTORY
+from scaler.steps.load_balancers.members import ADD_BALANCERS, REMOVE_PEERS, RESET_BALANCERS
+from scaler.steps.load_balancers.vip import MOVE_VIP, RELEASE_VIP
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Cluster, Host
 
+ADD = (ADD_BALANCERS, WRITE_INVENTORY)
+REMOVE = (MOVE_VIP, RESET_BALANCERS, RELEASE_VIP, REMOVE_PEERS, REMOVE_FROM_INVENTORY)
 _UNTOUCHED = "API servers, etcd, kubelets and their kubeconfigs"
-
-
-def with_balancers(cluster: Cluster, hosts: Sequence[Host]) -> Cluster:
-    """Return ``cluster`` with ``hosts`` among its load balancers."""
-    group = {host.name: host for host in (*cluster.loadbalancers, *hosts)}
-    return cluster.model_copy(update={"loadbalancers": tuple(group.values())})
 
 
 def addition(cluster: Cluster, hosts: Sequence[Host], present: Sequence[str] = ()) -> Plan:
@@ -27,7 +26,7 @@ def addition(cluster: Cluster, hosts: Sequence[Host], present: Sequence[str] = (
         change="add-loadbalancer",
         cluster=cluster.name,
         hosts=tuple(hosts),
-        steps=together([host.name for host in hosts], "balancers_added", "inventory_written"),
+        steps=together([host.name for host in hosts], *ADD),
         present=tuple(present),
         untouched=_UNTOUCHED,
         on_failure="undo-all",
@@ -44,10 +43,10 @@ def removal(cluster: Cluster, hosts: Sequence[Host], *, dead: bool, sets_peers: 
         cluster=cluster.name,
         hosts=tuple(hosts),
         steps=(
-            *together(holders, "vip_moved"),
-            *together(names, "balancers_reset"),
-            *together(holders, "vip_let_go"),
-            *together(members, *only_if(sets_peers and cluster.settings.vip, "peers_removed"), "inventory_pruned"),
+            *together(holders, MOVE_VIP),
+            *together(names, RESET_BALANCERS),
+            *together(holders, RELEASE_VIP),
+            *together(members, *only_if(sets_peers and cluster.settings.vip, REMOVE_PEERS), REMOVE_FROM_INVENTORY),
         ),
         untouched=_UNTOUCHED,
         on_failure="undo",

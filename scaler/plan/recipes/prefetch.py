@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.plan.plan import Plan, StepSpec
+from scaler.steps.workers.prefetch_hosts import PREFETCH_HOSTS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -20,7 +21,7 @@ def plan(cluster: Cluster, hosts: Sequence[Host], *, present: Iterable[str], war
         change="prefetch",
         cluster=cluster.name,
         hosts=tuple(hosts),
-        steps=(StepSpec(step="hosts_prefetched", hosts=names),) if names else (),
+        steps=(StepSpec(step=PREFETCH_HOSTS.name, hosts=names),) if names else (),
         present=tuple(present),
         warnings=tuple(warnings),
         untouched="the cluster: nothing joins, and no unit is started or stopped",

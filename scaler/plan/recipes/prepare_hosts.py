@@ -5,17 +5,22 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.plan.plan import StepSpec
+from scaler.steps.cluster.hooks import BEFORE_ADD
+from scaler.steps.etcd.fence import UPDATE_FENCE
+from scaler.steps.power.standby import POWER_ON_HOSTS, RUN_PREFLIGHT
+from scaler.steps.rejoin.aside import MOVE_ASIDE
+from scaler.steps.workers.prepare_hosts import PREPARE_HOSTS, planned_preparations
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
     from scaler.model.aside import Aside
     from scaler.model.preparation import Preparation
-    from scaler.plan.plan import AnyPlan, Plan
+    from scaler.plan.plan import Plan
 
-_PREPARATION_STEP = "hosts_prepared"
 # A hook may refuse the host before it is changed, and a host that is off must boot first.
-_EARLIER = {"hooks_before_add", "hosts_powered_on", "preflight_passed"}
+_EARLIER = {BEFORE_ADD, POWER_ON_HOSTS, RUN_PREFLIGHT}
+STEPS = (MOVE_ASIDE, PREPARE_HOSTS, UPDATE_FENCE)
 
 
 def add_step(plan: Plan, needed: Mapping[str, Preparation], to_boot: Collection[str] = ()) -> Plan:
@@ -24,7 +29,7 @@ def add_step(plan: Plan, needed: Mapping[str, Preparation], to_boot: Collection[
     if not names or plan.empty:
         return plan
     preparations = {name: needed[name] for name in names if name in needed}
-    spec = StepSpec(step=_PREPARATION_STEP, hosts=names, preparations=preparations)
+    spec = StepSpec(step=PREPARE_HOSTS.name, hosts=names, preparations=preparations)
     return _with_first(plan, spec)
 
 
@@ -40,7 +45,7 @@ def add_fence_step(plan: Plan, fenced: Collection[str]) -> Plan:
     names = tuple(host.name for host in plan.joining if joins_control_plane or host.address in fenced)
     if not names:
         return plan
-    return _with_first(plan, StepSpec(step="fence_updated", hosts=names))
+    return _with_first(plan, StepSpec(step=UPDATE_FENCE.name, hosts=names))
 
 
 def add_aside_step(plan: Plan, asides: Mapping[str, Aside]) -> Plan:
@@ -48,21 +53,13 @@ def add_aside_step(plan: Plan, asides: Mapping[str, Aside]) -> Plan:
     planned = {host.name: asides[host.name] for host in plan.joining if host.name in asides}
     if not planned or plan.empty:
         return plan
-    return _with_first(plan, StepSpec(step="installations_moved_aside", hosts=tuple(planned), asides=planned))
-
-
-def planned_asides(plan: AnyPlan) -> dict[str, Aside]:
-    """Return what ``plan`` moves aside, by host; it has no actions yet for a host that must boot first."""
-    asides: dict[str, Aside] = {}
-    for spec in plan.steps:
-        asides |= spec.asides
-    return asides
+    return _with_first(plan, StepSpec(step=MOVE_ASIDE.name, hosts=tuple(planned), asides=planned))
 
 
 def _with_first(plan: Plan, new_step: StepSpec) -> Plan:
     """Return ``plan`` with ``new_step`` as early as possible: only hooks, the boot and its preflight come before."""
     steps = list(plan.steps)
-    position = next(index for index, spec in enumerate(steps) if spec.step not in _EARLIER)
+    position = next(index for index, spec in enumerate(steps) if not spec.matches(*_EARLIER))
     steps.insert(position, new_step)
     return plan.model_copy(update={"steps": tuple(steps)})
 
@@ -76,18 +73,7 @@ def extend_step(plan: Plan, needed: Mapping[str, Preparation]) -> Plan:
             merged[name] |= preparation
         else:
             merged[name] = preparation
-    other_steps = tuple(spec for spec in plan.steps if spec.step != _PREPARATION_STEP)
+    other_steps = tuple(spec for spec in plan.steps if not spec.matches(PREPARE_HOSTS))
     without_step = plan.model_copy(update={"steps": other_steps})
     # Hosts that must boot first have no preparation yet, but stay in the step.
     return add_step(without_step, merged, to_boot=already_planned)
-
-
-def planned_preparations(plan: AnyPlan) -> dict[str, Preparation | None]:
-    """Return the preparation of each host that ``plan`` prepares; None for a host that must boot first."""
-    preparations = {}
-    for spec in plan.steps:
-        if spec.step == _PREPARATION_STEP:
-            for name in spec.hosts:
-                # A host that is powered off cannot be inspected during planning, so it has no entry.
-                preparations[name] = spec.preparations.get(name)
-    return preparations

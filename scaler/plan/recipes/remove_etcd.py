@@ -6,7 +6,14 @@ from typing import TYPE_CHECKING
 
 from scaler.plan.catalog.untouched import spare
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import hooks, remove_master, together
+from scaler.plan.recipes import etcd_members, hooks, remove_master, together
+from scaler.steps.cluster.inventory import REMOVE_FROM_INVENTORY
+from scaler.steps.control_plane.membership import VERIFY_MEMBERSHIP
+from scaler.steps.control_plane.restart_api_servers import RESTART_API_SERVERS
+from scaler.steps.etcd.health import WAIT_FOR_ETCD
+from scaler.steps.etcd.remove_member import REMOVE_MEMBER
+from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
+from scaler.steps.workers.reset_hosts import RESET_HOSTS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -15,8 +22,8 @@ if TYPE_CHECKING:
     from scaler.plan.recipes.remove_master import Removal
 
 
-_FINISH = ("hosts_wiped", "sets_equal", "inventory_pruned")
-_FOR_LOST = ("etcd_steady", "etcd_snapshot", "etcd_lists_rolled", "member_removed", *_FINISH)
+_FINISH = (RESET_HOSTS, VERIFY_MEMBERSHIP, REMOVE_FROM_INVENTORY)
+_FOR_LOST = (WAIT_FOR_ETCD, SNAPSHOT_ETCD, RESTART_API_SERVERS, REMOVE_MEMBER, *_FINISH)
 
 
 def _runbook(removal: Removal, names: Sequence[str]) -> tuple[StepSpec, ...]:
@@ -24,10 +31,10 @@ def _runbook(removal: Removal, names: Sequence[str]) -> tuple[StepSpec, ...]:
     if removal.dead:
         return together(names, *(_FOR_LOST if removal.api else remove_master.WITHOUT_API))
     return (
-        *together([name for name in names if name in removal.voting], "etcd_steady", "etcd_snapshot"),
-        *together(names, "etcd_lists_rolled"),
+        *together([name for name in names if name in removal.voting], WAIT_FOR_ETCD, SNAPSHOT_ETCD),
+        *together(names, RESTART_API_SERVERS),
         # Nothing is rolled back after a member is removed.
-        *remove_master.leave_etcd(names, removal),
+        *etcd_members.leave(names, removal.voting),
         *together(names, *_FINISH),
     )
 

@@ -9,8 +9,26 @@ from scaler.model.findings import Finding
 from scaler.plan import quorum
 from scaler.plan.catalog.untouched import Spared, spare
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import hooks, member_by_member, only_if, service, together
-from scaler.plan.recipes.remove_node import pod_start_steps, reset_steps
+from scaler.plan.recipes import etcd_members, hooks, only_if, service, together
+from scaler.plan.recipes.remove_node import reset_steps
+from scaler.plan.recipes.service import pod_start_steps
+from scaler.steps.cluster.defer_rest import DEFER_REST
+from scaler.steps.cluster.inventory import REMOVE_FROM_INVENTORY
+from scaler.steps.control_plane.membership import VERIFY_MEMBERSHIP
+from scaler.steps.control_plane.move_endpoint import MOVE_ENDPOINT
+from scaler.steps.control_plane.restart_api_servers import RESTART_API_SERVERS
+from scaler.steps.control_plane.stop_control_plane import STOP_CONTROL_PLANE
+from scaler.steps.drain.cordon import CORDON_NODES
+from scaler.steps.drain.drain_nodes import DRAIN_NODES
+from scaler.steps.etcd.health import WAIT_FOR_ETCD
+from scaler.steps.etcd.remove_member import REMOVE_MEMBER
+from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
+from scaler.steps.load_balancers.update import REMOVE_FROM_LOAD_BALANCERS
+from scaler.steps.load_balancers.vip import MOVE_VIP, RELEASE_VIP
+from scaler.steps.service.traffic import STOP_TRAFFIC
+from scaler.steps.workers.delete_nodes import DELETE_NODES
+from scaler.steps.workers.stop_kubelets import STOP_KUBELETS
+lazy from scaler.plan.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -22,7 +40,7 @@ if TYPE_CHECKING:
     from scaler.plan.pods import Leaving
 
 # etcd does not need the API; nothing else can be changed without it.
-WITHOUT_API = ("etcd_steady", "etcd_snapshot", "member_removed", "rest_left")
+WITHOUT_API = (WAIT_FOR_ETCD, SNAPSHOT_ETCD, REMOVE_MEMBER, DEFER_REST)
 
 
 class Removal(NamedTuple):
@@ -47,16 +65,6 @@ class Removal(NamedTuple):
     endpoint_moves: tuple[EndpointMove, ...] = ()
 
 
-def leave_etcd(names: Sequence[str], removal: Removal) -> tuple[StepSpec, ...]:
-    """Return the steps by which the running hosts called ``names`` leave etcd; the members go one at a time."""
-    voting = [name for name in names if name in removal.voting]
-    return (
-        *together([name for name in names if name not in voting], "member_stopped"),
-        *member_by_member(voting, "leader_moved", "member_removed", "member_stopped"),
-        *together(names, "etcd_steady"),
-    )
-
-
 def _runbook(cluster: Cluster, removal: Removal, names: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the steps for the running masters called ``names``."""
     has_stacked_etcd = cluster.has_stacked_etcd
@@ -67,40 +75,40 @@ def _runbook(cluster: Cluster, removal: Removal, names: Sequence[str]) -> tuple[
     endpoints = [name for name in names if any(move.master == name for move in removal.endpoint_moves)]
     return (
         *pod_start_steps(names, removal.pods),
-        *together(voting, "etcd_steady", "etcd_snapshot"),
-        *together(former, "member_removed"),
+        *together(voting, WAIT_FOR_ETCD, SNAPSHOT_ETCD),
+        *together(former, REMOVE_MEMBER),
         # While these masters still serve: later, a single remaining master could not be disabled for its restart.
-        *together(names, *only_if(has_stacked_etcd, "etcd_lists_rolled")),
-        *together(endpoints, "endpoint_moved"),
-        *together(names, *only_if(cluster.settings.vip, "vip_moved"), "balancers_without"),
-        *together(nodes, "nodes_cordoned"),
+        *together(names, *only_if(has_stacked_etcd, RESTART_API_SERVERS)),
+        *together(endpoints, MOVE_ENDPOINT),
+        *together(names, *only_if(cluster.settings.vip, MOVE_VIP), REMOVE_FROM_LOAD_BALANCERS),
+        *together(nodes, CORDON_NODES),
         *service.take_out(nodes, stops=True),
         # An API server needs its host's network for webhooks and aggregated APIs, so kube-proxy stops after it.
-        *together(names, "control_plane_stopped", "kubelet_stopped"),
+        *together(names, STOP_CONTROL_PLANE, STOP_KUBELETS),
         # Nothing is rolled back on a host after its member is removed.
-        *leave_etcd(names if has_stacked_etcd else (), removal),
-        *together(names, "nodes_deleted", *service.backend_deletion(cluster)),
+        *etcd_members.leave(names if has_stacked_etcd else (), removal.voting),
+        *together(names, DELETE_NODES, *service.backend_deletion(cluster)),
         *together(names, *reset_steps(removal.entries, network=removal.network)),
-        *together(names, *only_if(cluster.settings.vip, "vip_let_go"), "sets_equal", "inventory_pruned"),
+        *together(names, *only_if(cluster.settings.vip, RELEASE_VIP), VERIFY_MEMBERSHIP, REMOVE_FROM_INVENTORY),
     )
 
 
-def _runbook_for_lost(cluster: Cluster, removal: Removal) -> tuple[str, ...]:
+def _runbook_for_lost(cluster: Cluster, removal: Removal) -> tuple[Step, ...]:
     """Return the steps for permanently lost masters, which are never contacted."""
     names = {host.name for host in removal.hosts}
     return (
-        *only_if(any(move.master in names for move in removal.endpoint_moves), "endpoint_moved"),
-        *only_if(cluster.has_stacked_etcd, "etcd_steady", "etcd_snapshot"),
+        *only_if(any(move.master in names for move in removal.endpoint_moves), MOVE_ENDPOINT),
+        *only_if(cluster.has_stacked_etcd, WAIT_FOR_ETCD, SNAPSHOT_ETCD),
         # Before the restarts: a load balancer does not count as serving while one of its backends is down.
-        "balancers_without",
-        *only_if(cluster.has_stacked_etcd, "etcd_lists_rolled", "member_removed"),
-        "traffic_stopped",
-        "nodes_drained",
-        "nodes_deleted",
+        REMOVE_FROM_LOAD_BALANCERS,
+        *only_if(cluster.has_stacked_etcd, RESTART_API_SERVERS, REMOVE_MEMBER),
+        STOP_TRAFFIC,
+        DRAIN_NODES,
+        DELETE_NODES,
         *service.backend_deletion(cluster),
         *reset_steps(removal.entries, network=removal.network),
-        "sets_equal",
-        "inventory_pruned",
+        VERIFY_MEMBERSHIP,
+        REMOVE_FROM_INVENTORY,
     )
 
 

@@ -12,17 +12,30 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.plan.catalog.untouched import spare
-from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import hooks, service, together
+from scaler.plan.plan import Plan
+from scaler.plan.recipes import hooks, only_if, service, together
+from scaler.steps.cluster.inventory import REMOVE_FROM_INVENTORY
+from scaler.steps.control_plane.routed_masters import MOVE_ROUTES
+from scaler.steps.drain.cordon import CORDON_NODES
+from scaler.steps.power.standby import POWER_OFF_HOSTS
+from scaler.steps.power.volumes import RELEASE_VOLUMES
+from scaler.steps.workers.delete_nodes import DELETE_NODES
+from scaler.steps.workers.entries import REMOVE_ENTRIES
+from scaler.steps.workers.network import LEAVE_NETWORK
+from scaler.steps.workers.reset_hosts import RESET_HOSTS
+from scaler.steps.workers.stop_kubelets import STOP_KUBELETS
+lazy from scaler.plan.step import Step
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
 
     from scaler.model.drain import Drain
     from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import NodeEntries, RecordedIdentity
     from scaler.plan.pods import Leaving
+
+RESET = (RESET_HOSTS, REMOVE_ENTRIES, LEAVE_NETWORK)
 
 
 class RequestedHosts(NamedTuple):
@@ -56,17 +69,17 @@ def plan(  # noqa: PLR0913 - all but two are named
     """
     names = [host.name for host in requested.hosts]
     batches = [tuple(names[at : at + max_unavailable]) for at in range(0, len(names), max_unavailable)]
-    steps = [*pod_start_steps(names, pods, dead=requested.dead), *together(names, "nodes_cordoned")]
+    steps = [*service.pod_start_steps(names, pods, dead=requested.dead), *together(names, CORDON_NODES)]
     reset = (*service.backend_deletion(cluster), *reset_steps(entries, network=network))
     for batch in batches:
         if entries and entries.without_node:
-            steps += together(batch, "routes_moved")
+            steps += together(batch, MOVE_ROUTES)
         steps += service.take_out(batch, stops=True)
-        steps += together([name for name in batch if name in requested.off], "volumes_released")
-        steps += together(batch, "kubelet_stopped", "nodes_deleted", *reset, "inventory_pruned")
+        steps += together([name for name in batch if name in requested.off], RELEASE_VOLUMES)
+        steps += together(batch, STOP_KUBELETS, DELETE_NODES, *reset, REMOVE_FROM_INVENTORY)
     kept_on = {*requested.dead, *(host.name for host in cluster.loadbalancers)}
     idle = [host.name for host in requested.hosts if host.off_on_standby and host.name not in kept_on]
-    steps += together(idle, "hosts_powered_off")
+    steps += together(idle, POWER_OFF_HOSTS)
     return Plan(
         change="remove-node",
         cluster=cluster.name,
@@ -86,14 +99,6 @@ def plan(  # noqa: PLR0913 - all but two are named
     )
 
 
-def reset_steps(entries: NodeEntries | None, *, network: bool) -> tuple[str, ...]:
+def reset_steps(entries: NodeEntries | None, *, network: bool) -> tuple[Step, ...]:
     """Return the reset of a host, then the steps that free its addresses: no pod may still use them by then."""
-    return ("hosts_wiped", *(["entries_removed"] if entries else []), *(["network_left"] if network else []))
-
-
-def pod_start_steps(
-    names: Sequence[str], pods: Sequence[Leaving], *, dead: Collection[str] = ()
-) -> tuple[StepSpec, ...]:
-    """Return the step that checks whether new pods start, for each node whose pods move to other nodes."""
-    moving = {pod.node for pod in pods if pod.starts_elsewhere} - set(dead)
-    return together([name for name in names if name in moving], "pods_start")
+    return (RESET_HOSTS, *only_if(entries, REMOVE_ENTRIES), *only_if(network, LEAVE_NETWORK))

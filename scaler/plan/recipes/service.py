@@ -9,37 +9,48 @@ The nodes are cordoned before the first sequence, and pass their smoke tests bef
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
+lazy from collections.abc import Collection
 
-from scaler.plan.recipes import hooks, only_if, together
+from scaler.plan.recipes import only_if, together
+from scaler.steps.cluster.hooks import AFTER_DRAIN, BEFORE_DRAIN
+from scaler.steps.drain.check_pod_start import CHECK_POD_START
+from scaler.steps.drain.drain_nodes import DRAIN_NODES
+from scaler.steps.service.backends import DELETE_BACKENDS
+from scaler.steps.service.end_daemons import END_DAEMON_PODS
+from scaler.steps.service.start_daemons import START_DAEMON_PODS
+from scaler.steps.service.traffic import START_TRAFFIC, STOP_TRAFFIC
+lazy from scaler.plan.pods import Leaving
+lazy from scaler.plan.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.hooks import HookAction
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import StepSpec
+
+DRAIN = (CHECK_POD_START, STOP_TRAFFIC, DRAIN_NODES)
+DRAIN_WITH_HOOKS = (*DRAIN, BEFORE_DRAIN, AFTER_DRAIN)
+PUT_BACK = (START_DAEMON_PODS, START_TRAFFIC)
 
 
 def take_out(names: Sequence[str], *, drains: bool = True, stops: bool = False) -> tuple[StepSpec, ...]:
     """Return the steps that take the nodes out of service; with ``stops``, the pods of DaemonSets end too."""
-    return together(names, "traffic_stopped", *only_if(drains, "nodes_drained"), *only_if(stops, "daemon_pods_ended"))
+    return together(names, STOP_TRAFFIC, *only_if(drains, DRAIN_NODES), *only_if(stops, END_DAEMON_PODS))
 
 
-def backend_deletion(cluster: Cluster) -> tuple[str, ...]:
+def backend_deletion(cluster: Cluster) -> tuple[Step, ...]:
     """Return the step that deletes the server lines of nodes, if scaler keeps any."""
-    return only_if(cluster.settings.managed_backends, "worker_backends_deleted")
+    return only_if(cluster.settings.managed_backends, DELETE_BACKENDS)
 
 
 def put_back(names: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the steps after which the tested nodes get traffic."""
-    return together(names, "daemon_pods_started", "traffic_started")
+    return together(names, *PUT_BACK)
 
 
-def begin_maintenance(cluster: Cluster, names: Sequence[str]) -> tuple[StepSpec, ...]:
-    """Return the steps that cordon the nodes and take them out of service, with their hooks."""
-    return (*together(names, "nodes_cordoned_for_reboot"), *hooks.around(cluster, take_out(names)))
-
-
-def end_maintenance(cluster: Cluster, names: Sequence[str], action: HookAction = "undo-drain") -> tuple[StepSpec, ...]:
-    """Return the steps that put the tested nodes back and uncordon them; the hooks of ``action`` run last."""
-    return (*put_back(names), *together(names, "nodes_uncordoned"), *hooks.steps_for_action(cluster, action, names))
+def pod_start_steps(
+    names: Sequence[str], pods: Sequence[Leaving], *, dead: Collection[str] = ()
+) -> tuple[StepSpec, ...]:
+    """Return the step that checks whether new pods start, for each node whose pods move to other nodes."""
+    moving = {pod.node for pod in pods if pod.starts_elsewhere} - set(dead)
+    return together([name for name in names if name in moving], CHECK_POD_START)

@@ -4,19 +4,24 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class DeferRest(FixedDescription, NoUndo):
+class DeferRest(NoUndo):
     """End the run as incomplete, because only etcd has removed the host so far."""
 
+    name = "rest_left"
     title = "Defer remaining steps until the API is reachable"
+    phase = "Finish"
+    words = "end unfinished; run the command again once the API answers"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = ("End the run as unfinished. Once the API answers, the same command does the remaining steps.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
@@ -10,7 +9,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes
 from scaler.gateways.timeouts import limit_text
 from scaler.model.findings import Finding
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Right, Tag
 from scaler.steps.workers.flush import flush_nodes
 from scaler.verify import dns_placement
 
@@ -19,7 +18,8 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host
     from scaler.model.state import Node
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
     from scaler.verify.dns_placement import DnsPlacement, DnsPod
 
 # The new node may have to pull the image.
@@ -28,12 +28,18 @@ _TAINT_SECONDS = 10.0
 _CONDITION_TAINTS = {"node.kubernetes.io/unschedulable", "node.kubernetes.io/not-ready"}
 
 
-@dataclass
-class SpreadDns(FixedDescription, NoUndo):
+class SpreadDns(NoUndo):
     """Spread the DNS pods of the nodes that the plan names, and warn if DNS still runs on one node."""
 
-    title: str
-    description: tuple[str, ...]
+    name = "dns_spread"
+    title = "Spread DNS over nodes"
+    phase = "DNS"
+    words = "spread CoreDNS over nodes"
+    tags: tuple[Tag, ...] = (Tag.EVICTS_DNS, Tag.DEPENDS_ON_PODS, Tag.ACTS_ELSEWHERE)
+    rights: tuple[Right, ...] = (Right.EVICT_DNS,)
+    description = (
+        "If all CoreDNS pods run on one node, evict one at a time, and wait until its replacement is Ready.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Spread the DNS pods if they all run on one node; an error fails no host, since the hosts work."""
@@ -134,8 +140,16 @@ def _replace(context: StepContext, placement: DnsPlacement, pod: DnsPod) -> DnsP
     return placement
 
 
-CHECK_DNS = SpreadDns("Check where DNS runs", ("Warn if all DNS pods run on one node.",))
-SPREAD_DNS = SpreadDns(
-    "Spread DNS over nodes",
-    ("If all CoreDNS pods run on one node, evict one at a time, and wait until its replacement is Ready.",),
-)
+class CheckDns(SpreadDns):
+    """Only warn, since the plan names no node from which pods may be evicted."""
+
+    name = "dns_checked"
+    title = "Check where DNS runs"
+    words = "check where it runs"
+    tags = (Tag.DEPENDS_ON_PODS, Tag.ACTS_ELSEWHERE)
+    rights = ()
+    description = ("Warn if all DNS pods run on one node.",)
+
+
+SPREAD_DNS = SpreadDns()
+CHECK_DNS = CheckDns()

@@ -8,7 +8,8 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
 from scaler.install.binaries import etcd_binaries, master_binaries
 from scaler.install.workers import roles_of
-from scaler.steps.base import NoUndo, failures_on
+from scaler.plan.step import NoUndo, Tag
+from scaler.steps.base import failures_on
 from scaler.steps.control_plane.place_files import install_hosts
 from scaler.steps.etcd.bootstrap import end_bootstrap
 from scaler.steps.etcd.health import client_url
@@ -19,7 +20,8 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 PLAYBOOK = "master_install.yml"
 SECONDS = 60.0
@@ -32,7 +34,10 @@ def _end_bootstrap(context: StepContext, hosts: Sequence[Host]) -> Failures:
 class InstallEtcd(NoUndo):
     """Ensure that etcd runs on its own host."""
 
+    name = "etcd_installed"
     title = "Install etcd on its own host"
+    phase = "Create"
+    words = "etcd"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -51,7 +56,10 @@ INSTALL_ETCD = InstallEtcd()
 class InstallMaster(NoUndo):
     """Ensure that etcd and the control plane run on the host."""
 
+    name = "master_installed"
     title = "Install etcd and the control plane"
+    phase = "Create"
+    words = "the control plane"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -77,7 +85,11 @@ INSTALL_MASTER = InstallMaster()
 class WaitForApi(NoUndo):
     """Ensure that /readyz is ok through the load balancer."""
 
+    name = "api_answers"
     title = "Wait for the API"
+    phase = "Set up"
+    words = "wait for the API"
+    tags = (Tag.AWAITS_FIRST_API,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -13,10 +13,10 @@ from scaler.gateways.kube.kubeconfig_export import is_default, pinned_environmen
 from scaler.gateways.local import process
 from scaler.gateways.timeouts import Exact
 from scaler.model.findings import Finding
+from scaler.model.hooks import UNDO
 from scaler.model.journal_facts import Fact, HookRan
 from scaler.model.redaction import SECRETS
-from scaler.plan.recipes.hooks import UNDO
-from scaler.steps.base import NoUndo
+from scaler.plan.step import NoUndo, Step, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     from scaler.model.hooks import Hook, HookAction
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.plan.plan import AnyPlan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 class _HookContext(Protocol):
@@ -45,12 +46,18 @@ class _HookContext(Protocol):
     def plan(self) -> AnyPlan: ...
 
 
-class RunHooks:
+class RunHooks(Step):
     """Describe a step that runs the hooks of ``action``."""
 
-    def __init__(self, action: HookAction) -> None:
+    phase = "Hooks"
+
+    def __init__(self, name: str, action: HookAction, *tags: Tag) -> None:
+        self.name = name
         self.action = action
         self.title = f"Run {action} hooks"
+        self.words = action
+        self.tags = (Tag.RUNS_HOOKS, *tags)
+        super().__init__()
 
     def describe(self, plan: AnyPlan, settings: Settings | ManagedCluster) -> Sequence[str]:
         """Name each hook of the action and of its undo, without its arguments, which can have a token."""
@@ -68,8 +75,6 @@ class RunHooks:
 class HooksBefore(RunHooks):
     """Fail each host that a hook refuses; the later hooks do not run for it."""
 
-    commits = ""
-
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run the hooks."""
         return {each.subject: each.advice for each in _run_hooks(context, self.action, hosts)}
@@ -78,7 +83,7 @@ class HooksBefore(RunHooks):
         """Run the hooks that undo it; not undo-add for a host that stays a member, since it may delete the machine."""
         if self.action == "before-add" and context.was_member(host):
             return
-        HooksAfter(UNDO[self.action]).apply(context, [host])
+        context.warn(*_run_hooks(context, UNDO[self.action], [host]))
 
 
 class HooksAfter(RunHooks, NoUndo):
@@ -204,11 +209,24 @@ def _group_of(context: StepContext, host: Host) -> str:
     return "workers"
 
 
-BEFORE_ADD = HooksBefore("before-add")
-AFTER_ADD = HooksAfter("after-add")
-BEFORE_DRAIN = HooksBefore("before-drain")
-AFTER_DRAIN = HooksAfter("after-drain")
-BEFORE_REMOVE = HooksBefore("before-remove")
-AFTER_REMOVE = HooksAfter("after-remove")
-UNDO_DRAIN = HooksAfter("undo-drain")
-AFTER_REBOOT = HooksAfter("after-reboot")
+BEFORE_ADD = HooksBefore("hooks_before_add", "before-add")
+AFTER_ADD = HooksAfter("hooks_after_add", "after-add", Tag.LEAVES_NO_TRACE)
+BEFORE_DRAIN = HooksBefore("hooks_before_drain", "before-drain", Tag.STOPS_SERVICE)
+AFTER_DRAIN = HooksAfter("hooks_after_drain", "after-drain")
+BEFORE_REMOVE = HooksBefore("hooks_before_remove", "before-remove")
+AFTER_REMOVE = HooksAfter("hooks_after_remove", "after-remove", Tag.LEAVES_NO_TRACE)
+UNDO_DRAIN = HooksAfter("hooks_undo_drain", "undo-drain", Tag.LEAVES_NO_TRACE)
+AFTER_REBOOT = HooksAfter("hooks_after_reboot", "after-reboot", Tag.LEAVES_NO_TRACE)
+HOOK_STEPS = {
+    step.action: step
+    for step in (
+        BEFORE_ADD,
+        AFTER_ADD,
+        BEFORE_DRAIN,
+        AFTER_DRAIN,
+        BEFORE_REMOVE,
+        AFTER_REMOVE,
+        UNDO_DRAIN,
+        AFTER_REBOOT,
+    )
+}

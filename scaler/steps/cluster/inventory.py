@@ -7,14 +7,16 @@ from typing import TYPE_CHECKING
 from scaler.drivers import installer
 from scaler.drivers.installer.base import RoleChange
 from scaler.gateways import inventory
-from scaler.steps.base import NoUndo, hosts_except
+from scaler.plan.step import NoUndo, Tag
+from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 _NOT_EDITED = "Record the change in the journal; the inventory has it already, and is not edited."
 
@@ -22,7 +24,12 @@ _NOT_EDITED = "Record the change in the journal; the inventory has it already, a
 class WriteInventory(NoUndo):
     """Ensure that the inventory has the hosts in their group."""
 
+    name = "inventory_written"
     title = "Write the inventory"
+    phase = "Finish"
+    words = "write the inventory"
+    tags = (Tag.ADDS_TO_INVENTORY,)
+    completes_join = ("etcd", "masters", "workers")
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -57,7 +64,7 @@ def _joined_groups(plan: Plan, cluster: Cluster) -> set[str]:
     if plan.adds_to == "masters" and cluster.has_stacked_etcd:
         groups.add("etcd")
     # plan.batches returns one item for each step that has the given tag.
-    has_step_that_adds_balancer = plan.has_step("adds-balancer")
+    has_step_that_adds_balancer = plan.has_step(Tag.ADDS_BALANCER)
     if has_step_that_adds_balancer:
         groups.add("loadbalancers")
     return groups
@@ -65,7 +72,7 @@ def _joined_groups(plan: Plan, cluster: Cluster) -> set[str]:
 
 def check_additions(plan: Plan, cluster: Cluster) -> None:
     """Raise InputError if the inventory cannot be written once the hosts of ``plan`` have joined."""
-    names_to_add = set(plan.hosts_of("adds-to-inventory"))
+    names_to_add = set(plan.hosts_of(Tag.ADDS_TO_INVENTORY))
     hosts = [host for host in plan.hosts if host.name in names_to_add]
     if hosts:
         # With write=False, this only raises the error that the edit would.
@@ -98,7 +105,11 @@ WRITE_INVENTORY = WriteInventory()
 class RemoveFromInventory(NoUndo):
     """Ensure that the inventory does not list the hosts in the groups that they left."""
 
+    name = "inventory_pruned"
     title = "Remove hosts from the inventory"
+    phase = "Finish"
+    words = "write the inventory"
+    tags = (Tag.ENDS_MEMBERSHIP, Tag.REMOVES_FROM_INVENTORY)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -132,7 +143,7 @@ class RemoveFromInventory(NoUndo):
 
 def check_removals(plan: Plan, cluster: Cluster) -> None:
     """Raise InputError if the inventory cannot be written once the hosts of ``plan`` have left."""
-    names_to_remove = set(plan.hosts_of("removes-from-inventory"))
+    names_to_remove = set(plan.hosts_of(Tag.REMOVES_FROM_INVENTORY))
     hosts = [host for host in plan.hosts if host.name in names_to_remove]
     if hosts and not cluster.listed:
         # A removed host stays in the file, as a standby host or in its other groups. Only a lost host is deleted.

@@ -14,20 +14,25 @@ from scaler.gateways.timeouts import limit_text
 from scaler.install.binaries import kubectl_binary
 from scaler.install.node_access import KUBELET_API_BINDING, allow_renewal, role_binding
 from scaler.install.workers import bootstrap_binding
-from scaler.steps.base import NoUndo
+from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 class CreateClusterObjects(NoUndo):
     """Allow kubelets to request and renew certificates, and API servers to connect to kubelets."""
 
+    name = "cluster_objects"
     title = "Create cluster-wide objects"
+    phase = "Set up"
+    words = "create RBAC and DNS"
+    tags = (Tag.ACTS_ELSEWHERE,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -62,7 +67,11 @@ KINDS_SECONDS = 60.0
 class InstallNetwork(NoUndo):
     """Ensure that the objects of the inventory's ``network_manifests`` are in the API."""
 
+    name = "network_applied"
     title = "Install the network"
+    phase = "Set up"
+    words = "CNI"
+    tags = (Tag.ACTS_ELSEWHERE,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Return the files that will be applied."""

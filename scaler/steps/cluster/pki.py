@@ -24,7 +24,7 @@ from scaler.pki.certificates import (
     new_service_account_key,
     public_key,
 )
-from scaler.steps.base import NoUndo
+from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -32,7 +32,8 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 def warnings(settings: Settings) -> Iterator[Finding]:
@@ -53,7 +54,11 @@ def warnings(settings: Settings) -> Iterator[Finding]:
 class CreatePki(NoUndo):
     """Ensure that ``pki_dir`` has CAs, service-account keys and encryption key, and that an admin kubeconfig exists."""
 
+    name = "pki_made"
     title = "Create the cluster's CAs"
+    phase = "Create"
+    words = "CAs and keys"
+    tags = (Tag.ACTS_ELSEWHERE,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -17,7 +17,8 @@ from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text
 from scaler.install.reference.master import host_pattern
 from scaler.model.frontends import ANY_IPV4, ANY_IPV6
-from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.plan.step import NoUndo, Step
+from scaler.steps.base import failures_on
 from scaler.steps.control_plane.api_servers import other_ready_masters
 from scaler.steps.units import log_excerpt
 
@@ -25,7 +26,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 _KUBELET_SECONDS = 60.0
 _LOOPBACK = ("127.0.0.1", "localhost", "[::1]")
@@ -68,11 +70,13 @@ def wait_for_kubelet(context: StepContext, host: Host) -> None:
         raise StepError(f"{host.name}: its kubelet does not answer after {limit_text(_KUBELET_SECONDS)}: {why}{log}")
 
 
-class BeginDetour(FixedDescription):
+class BeginDetour(Step):
     """Ensure that the node needs no API server on its own host."""
 
+    name = "detour_begun"
     title = "Connect the node to a running master"
-    commits = ""
+    phase = "Join the node"
+    words = "use a running master"
     description = ("If the kubelet or kube-proxy uses the host's own API server, point it at a running master.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -84,10 +88,13 @@ class BeginDetour(FixedDescription):
         end(context, host)
 
 
-class EndDetour(FixedDescription, NoUndo):
+class EndDetour(NoUndo):
     """Ensure that the node uses the API server that its files named."""
 
+    name = "detour_ended"
     title = "Connect the node to its own API server"
+    phase = "Serve"
+    words = "let the node use its own API server"
     description = ("Restore the kubeconfigs of the kubelet and kube-proxy, and restart them.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -9,7 +9,8 @@ from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
 from scaler.plan import membership
-from scaler.steps.base import FixedDescription, NoUndo, hosts_except
+from scaler.plan.step import NoUndo, Tag
+from scaler.steps.base import hosts_except
 from scaler.steps.etcd.health import client_url
 from scaler.steps.load_balancers.backends import driver_of, read_backends
 
@@ -19,7 +20,8 @@ if TYPE_CHECKING:
     from scaler.model.etcd import Member
     from scaler.model.inventory import Host
     from scaler.plan.membership import MembershipRow, MembershipTable
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 def inspect(
@@ -140,10 +142,14 @@ _MEMBERSHIP_TABLE_KEY = "sets"
 TIMEOUT_SECONDS = 20.0
 
 
-class MembershipConsistent(FixedDescription, NoUndo):
+class MembershipConsistent(NoUndo):
     """Ensure that control-plane membership is consistent, and that etcd has no learner."""
 
+    name = "sets_equal"
     title = "Verify control-plane membership"
+    phase = "Finish"
+    words = "verify control-plane membership"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = (
         (
             "Verify that etcd's voting members, the masters, the load balancer backends and --etcd-servers "

@@ -11,6 +11,7 @@ from scaler.gateways.kube import endpoint, lease
 from scaler.gateways.kube.errors import TunnelError
 from scaler.gateways.timeouts import limit_text
 from scaler.model.findings import Finding
+from scaler.plan.step import Step, Tag
 from scaler.steps.control_plane.api_servers import READY_SECONDS
 
 if TYPE_CHECKING:
@@ -20,14 +21,18 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.plan.endpoint import Setting
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class EndpointMoved:
+class EndpointMoved(Step):
     """Ensure that neither ``api_endpoint`` nor scaler's kubeconfig names a leaving master."""
 
+    name = "endpoint_moved"
     title = "Move scaler's API endpoint"
-    commits = ""
+    phase = "Reconfigure"
+    words = "move scaler's API endpoint"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.MOVES_ENDPOINT)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

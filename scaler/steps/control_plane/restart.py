@@ -38,7 +38,8 @@ if TYPE_CHECKING:
     from scaler.drivers.lb import Balancer
     from scaler.model.etcd import EtcdState
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
     # Gets the error of a restart. It returns the host's failure once the host works again, or raises an error.
     Remedy = Callable[[ScalerError], Failures]

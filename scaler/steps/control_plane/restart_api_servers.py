@@ -12,7 +12,8 @@ from scaler.errors import StepError
 from scaler.facts import running
 from scaler.model.findings import Finding
 from scaler.plan import may_stop
-from scaler.steps.base import FixedDescription, hosts_except, run_playbook
+from scaler.plan.step import Step, Tag
+from scaler.steps.base import hosts_except, run_playbook
 from scaler.steps.control_plane import api_endpoints
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
@@ -24,7 +25,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 POSTPONED_RESTART = Finding.unmet(
     "api-server-not-restarted",
@@ -33,11 +35,14 @@ POSTPONED_RESTART = Finding.unmet(
 )
 
 
-class ApiServersRestarted(FixedDescription):
+class ApiServersRestarted(Step):
     """Ensure that each API server's ``--etcd-servers`` has every voting member, in any order."""
 
+    name = "etcd_lists_rolled"
     title = "Restart API servers with new --etcd-servers"
-    commits = ""
+    phase = "Reconfigure"
+    words = "update --etcd-servers"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.RESTARTS_API_SERVERS)
     description = (
         (
             "On each master whose --etcd-servers changes, one at a time: disable its load balancer backend, "

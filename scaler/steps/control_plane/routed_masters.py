@@ -12,14 +12,16 @@ from scaler.model.entry_lines import is_pod_cidr
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.master_routes import into, routes_in, to_nodes, without_gateways
 from scaler.plan.plan import NodeEntries
-from scaler.steps.base import NoUndo, failures_on
+from scaler.plan.step import NoUndo, Tag
+from scaler.steps.base import failures_on
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 def add(context: StepContext, master: Host, pod_cidrs: Mapping[str, str]) -> None:
@@ -89,7 +91,11 @@ def _staying_addresses(context: StepContext) -> list[str]:
 class MoveRoutes(NoUndo):
     """Ensure that API servers reach Services and other nodes' pods without the nodes that leave."""
 
+    name = "routes_moved"
     title = "Move the masters' routes to another node"
+    phase = "Drain"
+    words = "move the masters' routes"
+    tags = (Tag.ACTS_ELSEWHERE,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -111,7 +117,10 @@ MOVE_ROUTES = MoveRoutes()
 class RepairRoutes(NoUndo):
     """Ensure that a master that has missed a change of the nodes has the routes of the others."""
 
+    name = "routes_repaired"
     title = "Repair the routes to pods and Services"
+    phase = "Finish"
+    words = "repair the routes"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

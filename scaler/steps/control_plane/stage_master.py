@@ -12,6 +12,7 @@ from scaler.gateways.ssh import https, on_each
 from scaler.gateways.timeouts import limit_text
 from scaler.install.installer import choose
 from scaler.pki import names
+from scaler.plan.step import Step, Tag
 from scaler.steps import send_ahead
 from scaler.steps.base import failures_on, hosts_except, run_checked
 from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts, joined_group, reset_host
@@ -23,18 +24,22 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh.https import HttpResponse
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 LISTEN_SECONDS = 20.0
 # etcd ignores what follows the question mark, and its members never send it: it identifies scaler's requests.
 _PROBE_PATH = "/version?scaler"
 
 
-class MasterStaged:
+class MasterStaged(Step):
     """Ensure that files and units are installed, nothing runs, and the certificates are complete and work with etcd."""
 
+    name = "master_staged"
     title = "Install files and certificates (no services started)"
-    commits = ""
+    phase = "Prepare"
+    words = "install files"
+    tags = (Tag.INSTALLS_MEMBER, Tag.NEEDS_DRAIN)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -11,7 +11,8 @@ from scaler.gateways.ssh import https
 from scaler.gateways.timeouts import limit_text
 from scaler.install.masters import COMPONENTS, CONTROLLER_PORTS
 from scaler.model.frontends import ANY_IPV4, ANY_IPV6
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
+from scaler.plan.step import NoUndo
+from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.control_plane import abilities, inherited
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
@@ -25,15 +26,19 @@ if TYPE_CHECKING:
 
     from scaler.drivers.lb import Balancer
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 HEALTHY_SECONDS = 60.0
 
 
-class ControlPlaneStarted(FixedDescription, NoUndo):
+class ControlPlaneStarted(NoUndo):
     """Ensure that the API server is ready, with the local etcd member first, and the controllers on it are healthy."""
 
+    name = "control_plane_started"
     title = "Start the control plane"
+    phase = "Serve"
+    words = "start the control plane"
     description = (
         "Start the API server with the host's etcd member first in --etcd-servers, and wait until it is ready.",
         "Start the controller manager and the scheduler, and wait until they are healthy.",

@@ -8,6 +8,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import scaled
+from scaler.plan.step import Step, Tag
 from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.control_plane import api_endpoints
 from scaler.steps.control_plane.api_servers import must_be_ready
@@ -20,16 +21,20 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 LEAVE_SECONDS = 20.0
 
 
-class ControlPlaneStopped:
+class ControlPlaneStopped(Step):
     """Ensure that its controllers and API server are stopped and disabled, and its address is no longer an endpoint."""
 
+    name = "control_plane_stopped"
     title = "Stop the control plane"
-    commits = ""
+    phase = "Stop"
+    words = "control plane"
+    tags = (Tag.NEEDS_DRAIN,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -14,7 +14,8 @@ from scaler.facts import running
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import host_script, https, is_unanswered, on_each
 from scaler.host.change.api_start import HIDDEN_FLAG
-from scaler.steps.base import FixedDescription, failures_on, hosts_except
+from scaler.plan.step import Step
+from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.control_plane import abilities, inherited
 from scaler.steps.control_plane.api_servers import client_for, must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, install_hosts, other_member_urls
@@ -24,16 +25,19 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 NAMESPACE = "kube-system"
 
 
-class ApiserverValidated(FixedDescription):
+class ApiserverValidated(Step):
     """Ensure that the API server is ready, set up like the others, reachable by every name, and reads and writes."""
 
+    name = "apiserver_rehearsed"
     title = "Test-start the API server"
-    commits = ""
+    phase = "Prepare"
+    words = "test-start the API server"
     description = (
         "Wait until the host reaches the pods and Services that the running masters reach.",
         "Start the API server with etcd's voting members. No load balancer and no Service leads to it.",

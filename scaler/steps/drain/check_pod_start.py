@@ -10,7 +10,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import each_node, nodes, resources
 from scaler.gateways.timeouts import limit_text
 from scaler.model.findings import Finding
-from scaler.steps.context import NoUndo
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps.drain.waiting_nodes import SILENT_NODES
 from scaler.steps.workers.smoke_tests import describe_namespace
 from scaler.verify.admission import Admission
@@ -24,7 +24,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Settings, Subject
     from scaler.model.state import Taint
     from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import Failures, RunContext
+    from scaler.plan.step import Failures
+    from scaler.steps.context import RunContext
 
 START_SECONDS = 60.0
 PODS = 3
@@ -33,7 +34,11 @@ PODS = 3
 class CheckPodStart(NoUndo):
     """Ensure that the cluster admits, schedules and starts a new pod on a node that stays."""
 
+    name = "pods_start"
     title = "Check that pods start"
+    phase = "Prepare"
+    words = "check that pods start elsewhere"
+    tags = (Tag.CHECKS_POD_START, Tag.DEPENDS_ON_PODS)
 
     def describe(self, plan: AnyPlan, settings: Settings | ManagedCluster) -> Sequence[str]:
         """Describe what the step will do."""

@@ -8,9 +8,8 @@ from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
 from scaler.install.installer import node_installer
 from scaler.model.findings import Finding
-from scaler.model.rejoin import BEFORE_ANNOTATION
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.model.rejoin import BEFORE_ANNOTATION, RUN_ANNOTATION
+from scaler.plan.step import NoUndo, Step, Tag
 from scaler.steps.drain import one_node
 from scaler.steps.host_identity import LEAVING_ANNOTATION, is_same, not_planned
 from scaler.steps.service import traffic
@@ -23,15 +22,18 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host, Settings, Subject
     from scaler.model.state import Node
     from scaler.plan.plan import Plan
+    from scaler.plan.step import Failures
     from scaler.steps.base import StepContext
-    from scaler.steps.context import Failures, RunContext
+    from scaler.steps.context import RunContext
 
 
-class CordonNodes(FixedDescription):
+class CordonNodes(Step):
     """Ensure that the nodes are cordoned; an annotation marks those that scaler cordoned."""
 
+    name = "nodes_cordoned"
     title = "Cordon nodes"
-    commits = ""
+    phase = "Cordon"
+    words = "stop scheduling pods"
     description = ("Cordon the node, so that no new pod is scheduled on it.",)
 
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
@@ -72,7 +74,12 @@ CORDON_NODES = CordonNodes()
 class UncordonNodes(NoUndo):
     """Ensure that the nodes are schedulable."""
 
+    name = "nodes_opened"
     title = "Uncordon nodes"
+    phase = "Join the node"
+    words = "uncordon"
+    tags = (Tag.UNCORDONS_NEW_NODE,)
+    completes_join = ("workers",)
     # From now on the node may run workloads.
     commits = "it has joined and stays; only what failed is missing"
 

@@ -13,7 +13,7 @@ from scaler.gateways.parallel import run_each
 from scaler.model.drain import Drain
 from scaler.plan import pods as plan_pods
 from scaler.plan.drain.annotations import node_obstacles
-from scaler.steps.context import NoUndo
+from scaler.plan.step import NoUndo, Right, Tag
 from scaler.steps.drain import drained
 from scaler.steps.drain.evicted import EVICTED
 from scaler.steps.drain.node_drain import NodeDrain, refusal
@@ -28,13 +28,19 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Subject
     from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import Failures, RunContext
+    from scaler.plan.step import Failures
+    from scaler.steps.context import RunContext
 
 
 class DrainNodes(NoUndo):
     """Ensure that only pods that end with their node are left on the nodes, and that no other volume is attached."""
 
+    name = "nodes_drained"
     title = "Drain nodes"
+    phase = "Drain"
+    words = "evict pods"
+    tags = (Tag.AWAITS_EVICTED_PODS, Tag.DRAINS)
+    rights = (Right.DRAIN,)
 
     def describe(self, plan: AnyPlan, settings: object) -> Sequence[str]:
         """Describe what happens to each pod."""

@@ -19,6 +19,7 @@ from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.plan.drain import batches, scheduling
+from scaler.plan.step import Tag
 from scaler.steps.drain import replacements
 from scaler.steps.drain.replacements import Controller
 from scaler.steps.host_identity import LEAVING_ANNOTATION
@@ -98,7 +99,7 @@ class EvictedWorkloads:
 
     def _read_annotations(self) -> dict[str, list[Controller]]:
         """Return, by node of the plan, the workloads that an earlier run has evicted."""
-        names = set(self._plan.hosts_of("awaits-evicted-pods")) - set(self._plan.dead)
+        names = set(self._plan.hosts_of(Tag.AWAITS_EVICTED_PODS)) - set(self._plan.dead)
         # A rollback must not wait for the pods that it is to bring back.
         if not names or self._plan.rolls_back:
             return {}

@@ -12,6 +12,7 @@ from scaler.gateways.parallel import run_each
 from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.model.state import WAITING_TAINT
+from scaler.plan.step import Tag
 from scaler.steps.service.signals import update_node
 
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ class WaitingNodes:
 
     def __init__(self, context: RunContext) -> None:
         self._context = context
-        self._names = context.plan.hosts_of("drains")
+        self._names = context.plan.hosts_of(Tag.DRAINS)
         self._are_tainted = False
 
     def begin_drain(self, nodes: Collection[Node], *, moves_pods: bool) -> None:

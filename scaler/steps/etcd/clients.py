@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 from scaler.drivers import cni
 from scaler.errors import StepError
 from scaler.gateways.kube import resources
-from scaler.model.etcd_list import RESTART_ANNOTATION
+from scaler.model.etcd_list import RESTART_ANNOTATION, tool_action
 from scaler.model.journal_facts import EtcdEndpointsChanged
-from scaler.plan.recipes.etcd_clients import tool_action
+from scaler.plan.step import Step, Tag
 from scaler.steps.base import hosts_except
 from scaler.steps.etcd.client_pods import ClientPods, PodRestart
 from scaler.steps.etcd.health import client_url, peer_url
@@ -21,14 +21,18 @@ if TYPE_CHECKING:
     from scaler.model.etcd_list import EtcdList
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class UpdateEtcdClients:
+class UpdateEtcdClients(Step):
     """Ensure that the network's pods run with exactly the voting members that stay."""
 
+    name = "etcd_clients_updated"
     title = "Update the CNI's list of etcd members"
-    commits = ""
+    phase = "Reconfigure"
+    words = "update the CNI's list of etcd members"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.RESTARTS_CNI)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

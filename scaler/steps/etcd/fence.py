@@ -9,14 +9,16 @@ from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh import host_script, on_each
 from scaler.model.base import Value
 from scaler.model.findings import Finding
-from scaler.steps.base import FixedDescription, hosts_except
+from scaler.plan.step import Step, Tag
+from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 def block(ssh: Ssh, host: Host, addresses: Iterable[str]) -> None:
@@ -25,11 +27,14 @@ def block(ssh: Ssh, host: Host, addresses: Iterable[str]) -> None:
     host_script.change(ssh, host, "etcd.fence.block", {"addresses": sorted(addresses)}, Value, failed=failed)
 
 
-class UpdateFence(FixedDescription):
+class UpdateFence(Step):
     """Ensure that the new hosts' addresses are not fenced, and that new masters and members block the other ones."""
 
+    name = "fence_updated"
     title = "Update the fence against lost hosts"
-    commits = ""
+    phase = "Prepare"
+    words = "update the fence"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.UPDATES_FENCE)
     description = ("Lift the fence for the host's address on all masters and members, and in fenced.txt.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -16,7 +16,7 @@ from scaler.model.findings import Finding
 from scaler.model.journal_facts import QuorumChanged
 from scaler.model.run_state import RunState
 from scaler.plan import may_stop, quorum
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     from scaler.gateways.etcd import Etcd
     from scaler.model.etcd import Member
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 # etcd itself refuses a change of members until they have been connected for 5 s (HealthInterval). A member's time as
@@ -493,10 +494,14 @@ def data_difference(etcd: Etcd, state: EtcdState) -> str:
     return f"the members' data differs at revision {revision}: {listing}"
 
 
-class WaitForEtcd(FixedDescription, NoUndo):
+class WaitForEtcd(NoUndo):
     """Ensure that all voting members are healthy and in sync, with one leader, no alarm and no learner of others."""
 
+    name = "etcd_steady"
     title = "Wait for etcd to be stable"
+    phase = "Prepare"
+    words = "check etcd"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.GUARDS_ETCD)
     description = (f"Wait until all voting members have been healthy for {HOLD_SECONDS:g} s without an election.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

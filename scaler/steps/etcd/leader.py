@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.gateways.timeouts import limit_text
 from scaler.model.journal_facts import MoveLeaderIntent
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps.etcd.health import peer_url, retry_until_done
 from scaler.steps.etcd.pause import pause_api_servers
 
@@ -17,16 +17,21 @@ if TYPE_CHECKING:
 
     from scaler.model.etcd import EtcdState, Member
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 MOVE_SECONDS = 30.0
 
 
-class MoveEtcdLeader(FixedDescription, NoUndo):
+class MoveEtcdLeader(NoUndo):
     """Ensure that the leader is a healthy voting member that stays."""
 
+    name = "leader_moved"
     title = "Move etcd's leader"
+    phase = "Leave etcd"
+    words = "hand over if it leads"
+    tags = (Tag.PAUSES_API_SERVERS,)
     description = (
         "If the host is etcd's leader, move the leadership to the most up-to-date healthy member.",
         "Pause the API servers for a quarter of a second meanwhile, so that no write is dropped.",

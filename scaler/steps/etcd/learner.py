@@ -16,7 +16,7 @@ from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.journal_facts import AddLearnerIntent, MemberAdded, RemoveLearnerIntent, RemoveMemberIntent
 from scaler.model.run_state import RunState
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Step
 from scaler.steps.control_plane.place_files import ETCD_UNIT, INITIAL_CLUSTER, install_hosts
 from scaler.steps.etcd.health import peer_url, retry_until_done
 from scaler.steps.units import log_excerpt
@@ -27,7 +27,8 @@ if TYPE_CHECKING:
     from scaler.model.etcd import Member
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 # etcd refuses a membership change for 5 s after a member was restarted. After each refusal scaler reads the member list
@@ -73,11 +74,13 @@ def _set_start_timeout(context: StepContext, host: Host, *, unlimited: bool) -> 
     host_script.must_change(context.ssh, host, "etcd.start.set_unlimited", request, failed=error_text)
 
 
-class AddLearner(FixedDescription):
+class AddLearner(Step):
     """Ensure that the member list has exactly one learner, with the host's peer URL, and the journal has its ID."""
 
+    name = "learner_added"
     title = "Add the member to etcd as a learner"
-    commits = ""
+    phase = "Join etcd"
+    words = "add as a learner"
     description = ("Add the host to etcd as a learner, and record its ID in the journal.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -198,7 +201,10 @@ class StartLearner(NoUndo):
     The member answers only when it has caught up; the next step waits for that.
     """
 
+    name = "learner_started"
     title = "Start the learner"
+    phase = "Join etcd"
+    words = "start"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

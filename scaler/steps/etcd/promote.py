@@ -17,7 +17,7 @@ from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text, scaled_int, seconds_for
 from scaler.model.base import Value
 from scaler.model.journal_facts import LeaderChanged, PromoteIntent
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.place_files import ETCD_UNIT
 from scaler.steps.etcd import health
@@ -30,7 +30,8 @@ if TYPE_CHECKING:
     from scaler.model.etcd import EtcdState, Member
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 # etcd itself accepts nine tenths as "in sync": with ten million entries, that is a million behind.
@@ -50,7 +51,10 @@ class WaitForLearner(NoUndo):
     Close means at most a thousand entries behind, or one second of writes if that is more.
     """
 
+    name = "learner_caught_up"
     title = "Wait for the learner to catch up"
+    phase = "Join etcd"
+    words = "catch up"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -209,10 +213,14 @@ class _CatchUpWatch:
 WAIT_FOR_LEARNER = WaitForLearner()
 
 
-class PromoteMember(FixedDescription, NoUndo):
+class PromoteMember(NoUndo):
     """Ensure that the member list and the member itself report a voting member."""
 
+    name = "member_promoted"
     title = "Promote the learner"
+    phase = "Join etcd"
+    words = "promote to voting member"
+    completes_join = ("etcd",)
     commits = (
         "it is a voting member of etcd, which is never removed automatically; its files and its member stay. "
         "Run the same command again: it continues from the cluster's state"

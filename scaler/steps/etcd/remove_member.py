@@ -12,7 +12,7 @@ from scaler.errors import StepError
 from scaler.gateways.timeouts import limit_text
 from scaler.model.journal_facts import RemoveMemberIntent
 from scaler.plan import quorum
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Step, Tag
 from scaler.steps.control_plane.place_files import ETCD_UNIT
 from scaler.steps.etcd.health import measure_two_voter_period, peer_url, quorum_members, report_quorum, retry_until_done
 from scaler.steps.units import stop
@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
     from scaler.model.etcd import EtcdState, Member
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 # etcd refuses a membership change for 5 s after an unhealthy moment. After each refusal scaler reads etcd's state and
@@ -30,10 +31,14 @@ if TYPE_CHECKING:
 SECONDS = 60.0
 
 
-class RemoveMember(FixedDescription):
+class RemoveMember(Step):
     """Ensure that no member that stays lists the removed one, and that the healthy voting members are a quorum."""
 
+    name = "member_removed"
     title = "Remove the etcd member"
+    phase = "Leave etcd"
+    words = "remove the member"
+    tags = (Tag.ENDS_MEMBERSHIP, Tag.NEEDS_DRAIN)
     commits = (
         "its member was removed from etcd, which is never rolled back automatically. "
         "Run the same command again: it continues from the cluster's state"
@@ -97,13 +102,16 @@ def _lists(context: StepContext, voter: Member, url: str) -> bool:
 REMOVE_MEMBER = RemoveMember()
 
 
-class StopMember(FixedDescription, NoUndo):
+class StopMember(NoUndo):
     """Ensure that etcd is stopped and disabled on the host.
 
     Only a later step deletes its data, and only because the member list no longer has the member.
     """
 
+    name = "member_stopped"
     title = "Stop etcd"
+    phase = "Leave etcd"
+    words = "stop etcd"
     description = ("Check again that the member is removed, then stop and disable etcd on the host.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

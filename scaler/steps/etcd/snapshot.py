@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
 from scaler.errors import FileError, StepError
@@ -13,7 +12,7 @@ from scaler.host import disk
 from scaler.model.etcd import MemberStatus
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import SnapshotTaken
-from scaler.steps.base import NoUndo
+from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -24,7 +23,8 @@ if TYPE_CHECKING:
     from scaler.model.etcd import SnapshotStatus
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 # A snapshot has all Secrets. These also match its record, and a copy that is not complete yet.
 _IGNORED_BY_GIT = ("*snapshot-*.db*", "*etcd-*.db*")
@@ -79,7 +79,11 @@ def save(
 class SnapshotSaved(NoUndo):
     """Ensure that this machine has a complete snapshot that is not older than the last known revision."""
 
+    name = "etcd_snapshot"
     title = "Take a snapshot of etcd"
+    phase = "Prepare"
+    words = "snapshot"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.GUARDS_ETCD)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -108,27 +112,18 @@ class SnapshotSaved(NoUndo):
             before_upgrade_from=versions_before_upgrade,
         )
         context.note(SnapshotTaken(snapshot=str(target), revision=saved.revision, hash=saved.hash))
-        if _changes_versions(context.plan):
+        if context.plan.kind.snapshot_versions:
             # This snapshot is the only way back to the old versions, so the run's result names it.
             context.measures["snapshot"] = str(target)
             context.warn(Finding.note("snapshot-taken", f"this run's snapshot of etcd is {target}"))
         snapshots.rotate(directory.glob(_OF_CHANGES), newest=target, keep=context.cluster.settings.etcd_snapshots)
 
 
-def _changes_versions(plan: Plan) -> bool:
-    """Return whether ``plan`` changes the cluster's versions."""
-    # snapshot_versions is set only for upgrades. It names the "module:function" that reads the old versions.
-    version_reader_path = plan.kind.snapshot_versions
-    return bool(version_reader_path)
-
-
 def _versions_before_upgrade(context: StepContext) -> str:
     """Return the versions from which the run upgrades the cluster; empty if the run changes no version."""
-    # snapshot_versions is set only for upgrades. It names the "module:function" that reads the old versions.
-    version_reader_path = context.plan.kind.snapshot_versions
-    if version_reader_path is None:
+    if context.plan.kind.snapshot_versions is None:
         return ""
-    read_versions: Callable[[StepContext], str] = resolve_name(f"scaler.{version_reader_path}")
+    read_versions = context.plan.kind.snapshot_versions()
     return read_versions(context)
 
 

@@ -32,7 +32,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 RECEIPT = "/var/lib/scaler/loadbalancer.json"
 SECONDS = 20.0

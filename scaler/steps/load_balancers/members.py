@@ -8,8 +8,8 @@ from scaler.drivers.lb import Balancer
 from scaler.errors import ScalerError
 from scaler.gateways.ssh import on_each
 from scaler.model.findings import Finding
-from scaler.plan.recipes.load_balancers import with_balancers
-from scaler.steps.base import FixedDescription, NoUndo, hosts_except
+from scaler.plan.step import NoUndo, Step, Tag
+from scaler.steps.base import hosts_except
 from scaler.steps.load_balancers import keepalived
 from scaler.steps.load_balancers.backends import driver_clients, driver_of, read_backends
 from scaler.steps.load_balancers.install import install_balancers, is_installed, reset_balancers, undo_install
@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 def _served_masters(context: StepContext) -> list[Host]:
@@ -55,10 +56,14 @@ def _restore_peers_after_last_reset(context: StepContext, reset_host: Host) -> N
     install_balancers(context, cluster, _served_masters(context))
 
 
-class AddBalancers(FixedDescription):
+class AddBalancers(Step):
     """Ensure that the hosts serve the masters, and can take over the VIP."""
 
+    name = "balancers_added"
     title = "Add load balancers"
+    phase = "Load balancers"
+    words = "configure, start, test"
+    tags = (Tag.ADDS_BALANCER, Tag.SETS_PEERS)
     commits = "it is a load balancer, and may have clients"
     description = (
         "With a VIP, add the host to the peers of Keepalived on the other load balancers; the VIP does not move.",
@@ -67,7 +72,7 @@ class AddBalancers(FixedDescription):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the load balancers."""
-        target = with_balancers(context.cluster, hosts)
+        target = context.cluster.with_balancers(hosts)
         install_balancers(context, target, _served_masters(context))
         keepalived.must_pass(context, target, hosts)
         return {}
@@ -82,10 +87,14 @@ class AddBalancers(FixedDescription):
             context.warn(Finding.note("stale-keepalived-peer", message, subject=host.name))
 
 
-class ResetBalancers(FixedDescription, NoUndo):
+class ResetBalancers(NoUndo):
     """Ensure that scaler's load balancer and Keepalived are removed from the hosts."""
 
+    name = "balancers_reset"
     title = "Reset the load balancer"
+    phase = "Remove"
+    words = "reset the load balancer"
+    tags = (Tag.RESETS_BALANCER, Tag.SKIPS_LOST_HOSTS)
     commits = "its load balancer is reset"
     description = ("Stop the load balancer and Keepalived, and restore their files. Its clients connect again.",)
 
@@ -94,10 +103,14 @@ class ResetBalancers(FixedDescription, NoUndo):
         return reset_balancers(context, context.plan.reachable(hosts))
 
 
-class RemovePeers(FixedDescription, NoUndo):
+class RemovePeers(NoUndo):
     """Ensure that Keepalived on the remaining load balancers has only those as peers."""
 
+    name = "peers_removed"
     title = "Update Keepalived's peers"
+    phase = "Remove"
+    words = "update Keepalived's peers"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.SETS_PEERS)
     description = ("Configure and reload Keepalived on the other load balancers; the VIP does not move.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -11,7 +11,8 @@ from scaler.drivers.lb import must_set_backends
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.ansible.playbooks import is_lost
 from scaler.gateways.parallel import run_each
-from scaler.steps.base import NoUndo, hosts_except
+from scaler.plan.step import NoUndo, Step, Tag
+from scaler.steps.base import hosts_except
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers.backends import (
     describe_update,
@@ -34,7 +35,8 @@ if TYPE_CHECKING:
     from scaler.drivers.lb import Balancer
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 # If every worker has a load balancer, one is updated first, then batches of this fraction of them.
 BATCH = 0.1
@@ -43,7 +45,11 @@ BATCH = 0.1
 class ValidateLoadBalancers(NoUndo):
     """Ensure that the program of each load balancer that serves accepts the configuration with the new master."""
 
+    name = "balancers_rehearsed"
     title = "Validate load balancer configurations"
+    phase = "Prepare"
+    words = "validate load balancers"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.VALIDATES_BACKENDS)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -84,7 +90,12 @@ VALIDATE_LOAD_BALANCERS = ValidateLoadBalancers()
 class UpdateLoadBalancers(NoUndo):
     """Ensure that all masters are backends of each load balancer, all up, and that the API answers through it."""
 
+    name = "balancers_updated"
     title = "Update load balancer backends"
+    phase = "Serve"
+    words = "update load balancers"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.SETS_BACKENDS)
+    completes_join = ("masters",)
     commits = "it is a backend of the load balancers"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
@@ -223,11 +234,14 @@ def _not_serving(context: StepContext, balancers: dict[str, Balancer], masters: 
 UPDATE_LOAD_BALANCERS = UpdateLoadBalancers()
 
 
-class RemoveFromLoadBalancers:
+class RemoveFromLoadBalancers(Step):
     """Ensure that each load balancer's backends are exactly the masters that stay, and the API answers through it."""
 
+    name = "balancers_without"
     title = "Remove backends from load balancers"
-    commits = ""
+    phase = "Reconfigure"
+    words = "update load balancers"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.SETS_BACKENDS)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

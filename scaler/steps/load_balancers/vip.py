@@ -17,7 +17,7 @@ from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.gateways.timeouts import limit_text
 from scaler.model.findings import Finding
-from scaler.steps.base import NoUndo
+from scaler.plan.step import NoUndo, Step, Tag
 from scaler.steps.load_balancers.backends import serving_balancers, wait_for_api_endpoint
 from scaler.steps.load_balancers.takeover import holds_vip, other_balancers
 from scaler.steps.units import start, stop
@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 KEEPALIVED = "keepalived.service"
 # Keepalived notifies the others when it stops, so they do not wait for missing advertisements.
@@ -94,11 +95,13 @@ def _run_operation(context: StepContext, host: Host, operation: str, request: Ma
     return ""
 
 
-class MoveVip:
+class MoveVip(Step):
     """Ensure that Keepalived is stopped on the host, another load balancer has the VIP, and the API answers there."""
 
+    name = "vip_moved"
     title = "Move the VIP"
-    commits = ""
+    phase = "Reconfigure"
+    tags = (Tag.MOVES_VIP,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -191,7 +194,9 @@ MOVE_VIP = MoveVip()
 class ReleaseVip(NoUndo):
     """Ensure that the former holder no longer has the VIP, and that no load balancer forwards connections to it."""
 
+    name = "vip_let_go"
     title = "Release the VIP"
+    phase = "Remove"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -17,15 +17,17 @@ from scaler.gateways.timeouts import Exact
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import PowerOnIntent, facts_of_type
 from scaler.model.run_state import RunState
+from scaler.plan.step import NoUndo, Step, Tag
 from scaler.preflight import asides, refusals, warnings_in
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
+from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.rejoin.aside import FOUND_AFTER_BOOT
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 # The key in a run's measures of the hosts that did not boot, or then failed preflight: others can take their place.
 UNUSABLE = "unusable"
@@ -37,11 +39,14 @@ _POWERED_ON = RunState[set[str]](
 )
 
 
-class PowerOnHosts(FixedDescription):
+class PowerOnHosts(Step):
     """Ensure that the hosts have booted and answer SSH."""
 
+    name = "hosts_powered_on"
     title = "Power on hosts"
-    commits = ""
+    phase = "Boot"
+    words = "power on, wait for SSH"
+    tags = (Tag.POWERS_ON,)
     description = ("Power on the host if it is off. Wait until SSH answers, for at most the host's power_timeout.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -58,10 +63,13 @@ class PowerOnHosts(FixedDescription):
                 POWER_OFF_HOSTS.apply(context, [host])
 
 
-class RunPreflight(FixedDescription, NoUndo):
+class RunPreflight(NoUndo):
     """Ensure that the hosts pass preflight, which could not run on all of them before the plan."""
 
+    name = "preflight_passed"
     title = "Run preflight"
+    phase = "Boot"
+    words = "run preflight"
     description = ("Run the preflight checks of a new worker.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -72,15 +80,19 @@ class RunPreflight(FixedDescription, NoUndo):
         context.warn(*warnings_in(findings))
         with_fixes = [replace(finding, message=f"{finding.message} ({finding.fix})") for finding in findings]
         context[FOUND_AFTER_BOOT] = asides(findings)
-        unplanned = context[FOUND_AFTER_BOOT].keys() - context.plan.hosts_of("moves-aside")
+        unplanned = context[FOUND_AFTER_BOOT].keys() - context.plan.hosts_of(Tag.MOVES_ASIDE)
         why = "leftovers: it has an earlier installation, and this plan moves nothing aside (add --prepare)"
         return _record_unusable(context, dict.fromkeys(unplanned, why) | refusals(with_fixes))
 
 
-class PowerOffHosts(FixedDescription, NoUndo):
+class PowerOffHosts(NoUndo):
     """Ensure that the hosts on standby with ``standby_power: off`` are off; a failure does not undo the removal."""
 
+    name = "hosts_powered_off"
     title = "Shut down hosts"
+    phase = "Power off"
+    words = "shut down"
+    tags = (Tag.LEAVES_NO_TRACE, Tag.POWERS_OFF)
     description = ("Run systemctl poweroff on the host if its BMC answers, and wait until that reports it as off.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -10,24 +10,28 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes, pods, resources
 from scaler.gateways.timeouts import limit_text
 from scaler.model.findings import Finding
-from scaler.steps.base import FixedDescription, failures_on
+from scaler.plan.step import Step
+from scaler.steps.base import failures_on
 from scaler.steps.host_identity import is_same
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "value": "scaler", "effect": "NoExecute"}
 _SECONDS = 60.0
 
 
-class ReleaseVolumes(FixedDescription):
+class ReleaseVolumes(Step):
     """Ensure that Kubernetes detaches the nodes' volumes without waiting for their kubelets."""
 
+    name = "volumes_released"
     title = "Release volumes"
-    commits = ""
+    phase = "Drain"
+    words = "release volumes"
     description = (
         "Check again that the host is off. Taint its Node as out of service, and wait for volumes to detach.",
     )

@@ -10,15 +10,17 @@ from scaler.model.aside import DIRECTORY, Aside
 from scaler.model.base import Value
 from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
-from scaler.plan.recipes.prepare_hosts import planned_asides
-from scaler.steps.base import FixedDescription, failures_on
+from scaler.plan.step import Step, Tag
+from scaler.steps.base import failures_on
 from scaler.steps.host_identity import recorded_identity
+lazy from scaler.plan.plan import AnyPlan
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 # What preflight has found on the hosts that were off during planning.
 FOUND_AFTER_BOOT = RunState[dict[str, Aside]](lambda _: {})
@@ -29,11 +31,14 @@ class _Restored(Value):
     stay: tuple[str, ...]
 
 
-class MoveAside(FixedDescription):
+class MoveAside(Step):
     """Ensure that no file or service of an earlier installation is in the way."""
 
+    name = "installations_moved_aside"
     title = "Move earlier installations aside"
-    commits = ""
+    phase = "Prepare"
+    words = "move an earlier installation aside"
+    tags = (Tag.MOVES_ASIDE,)
     description = (
         "Verify that no pod and no component of Kubernetes runs. Stop and disable the services that are in the way.",
         f"Move the files to {DIRECTORY}, or to .scaler-aside at the mount point of another file system.",
@@ -71,6 +76,14 @@ def record_removal(context: StepContext, host: Host) -> None:
     request = {"cluster_uid": kube.cluster_uid(context.kube), "machine_id": machine_id}
     failed = "its removal cannot be recorded"
     host_script.must_change(context.ssh, host, "node.aside.record_removal", request, failed=failed)
+
+
+def planned_asides(plan: AnyPlan) -> dict[str, Aside]:
+    """Return what ``plan`` moves aside, by host; it has no actions yet for a host that must boot first."""
+    asides: dict[str, Aside] = {}
+    for spec in plan.steps:
+        asides |= spec.asides
+    return asides
 
 
 MOVE_ASIDE = MoveAside()

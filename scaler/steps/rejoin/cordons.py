@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.model.rejoin import BEFORE_ANNOTATION, CORDONED
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.model.rejoin import BEFORE_ANNOTATION, CORDONED, RUN_ANNOTATION
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:

@@ -10,8 +10,9 @@ from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text
 from scaler.model.base import Value
+from scaler.plan.step import NoUndo
 from scaler.steps import units
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
+from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 from scaler.steps.workers.readiness import watched_nodes
 
@@ -19,13 +20,17 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class MoveKubelets(FixedDescription, NoUndo):
+class MoveKubelets(NoUndo):
     """Ensure that the kubelet's kubeconfig has the right API endpoint; the installation then restarts the kubelet."""
 
+    name = "kubelet_moved"
     title = "Set the kubelet's API endpoint"
+    phase = "Join the node"
+    words = "set the API endpoint"
     description = ("Write the API endpoint into the kubelet's kubeconfig.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -41,10 +46,13 @@ class MoveKubelets(FixedDescription, NoUndo):
         return failures_on(hosts, move)
 
 
-class RestartKubelets(FixedDescription, NoUndo):
+class RestartKubelets(NoUndo):
     """Ensure that the kubelet of another installer reports for its Node."""
 
+    name = "kubelet_restarted"
     title = "Restart kubelets"
+    phase = "Join the node"
+    words = "restart the kubelet"
     description = ("Restart the kubelet and kube-proxy with the files that they have. Wait until the node is Ready.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

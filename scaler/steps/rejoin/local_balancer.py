@@ -5,23 +5,28 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.install.etcd_servers import UNIT as API_SERVER
+from scaler.plan.step import Step, Tag
 from scaler.steps import units
-from scaler.steps.base import FixedDescription, failures_on, hosts_except
+from scaler.steps.base import failures_on, hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 _UNIT = "kube-lb.service"
 
 
-class StopLocalBalancer(FixedDescription):
+class StopLocalBalancer(Step):
     """Ensure that the local load balancer is stopped and disabled."""
 
+    name = "local_balancer_stopped"
     title = "Stop the local load balancer"
-    commits = ""
+    phase = "Prepare"
+    words = "stop the local load balancer"
+    tags = (Tag.NEEDS_DRAIN,)
     description = ("Stop the local load balancer. The drained node has no API until its own API server runs.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -13,7 +13,8 @@ from scaler.gateways.timeouts import limit_text
 from scaler.model.base import Value
 from scaler.model.node_marks import marks_of
 from scaler.plan.drain.scheduling import tolerates
-from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.plan.step import NoUndo
+from scaler.steps.base import failures_on
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -21,17 +22,21 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.model.pods import Pod
     from scaler.model.state import Node
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 _DELETE_SECONDS = 90.0
 # The agent of a CNI installs its configuration there.
 _CNI_DIRECTORY = "/etc/cni/net.d"
 
 
-class DeleteDaemonPods(FixedDescription, NoUndo):
+class DeleteDaemonPods(NoUndo):
     """Ensure that the CNI's agent has read the Node, which it does at its start, and that a master's taints hold."""
 
+    name = "daemon_pods_deleted"
     title = "Delete outdated pods of DaemonSets"
+    phase = "Join the node"
+    words = "delete outdated pods of DaemonSets"
     description = (
         "Restart the CNI's pod on the node, if it has one.",
         "On a master, delete the pods of DaemonSets that do not tolerate its taints.",
@@ -82,10 +87,13 @@ class _Reset(Value):
     restarted: int
 
 
-class ResetPodNetwork(FixedDescription, NoUndo):
+class ResetPodNetwork(NoUndo):
     """Ensure that no bridge and no pod of the host has a pod address outside the Node's pod CIDRs."""
 
+    name = "pod_network_reset"
     title = "Reset the pod network"
+    phase = "Join the node"
+    words = "clear old pod addresses"
     description = (
         "Delete a bridge with another pod CIDR than the Node's, and restart its pods; their volumes stay.",
         "Add the route to the host's own pods if it is missing.",

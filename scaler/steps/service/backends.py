@@ -17,7 +17,8 @@ from scaler.model import traffic_signal
 from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.model.summaries import without_name
-from scaler.steps.base import FixedDescription, StepContext, hosts_except
+from scaler.plan.step import Step, Tag
+from scaler.steps.base import StepContext, hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
@@ -25,7 +26,8 @@ if TYPE_CHECKING:
     from scaler.drivers.worker_backends.sections import ServerSection
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import Plan
-    from scaler.steps.context import Failures, RunContext
+    from scaler.plan.step import Failures
+    from scaler.steps.context import RunContext
 
 CATCH_UP = "when it is back, update its worker backends: scaler apply"
 _UP_SECONDS = 30.0
@@ -38,11 +40,14 @@ _POSTPONED = RunState[set[str]](lambda _: set())
 _DRAINING = RunState[list[tuple["ServerSection", "Host", float]]](lambda _: [])
 
 
-class DeleteBackends(FixedDescription):
+class DeleteBackends(Step):
     """Ensure that no managed section lists a removed node, or a worker that has become a master and serves no more."""
 
+    name = "worker_backends_deleted"
     title = "Delete worker backends"
-    commits = ""
+    phase = "Remove"
+    words = "delete its backends"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.DELETES_WORKER_BACKENDS)
     description = ("Delete the node's server lines from the sections in worker_backends.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -16,6 +16,7 @@ from scaler.model.findings import Finding
 from scaler.model.node_agents import DaemonRole
 from scaler.model.services import as_selector, is_serving
 from scaler.plan.drain.annotations import loses_empty_dirs
+from scaler.plan.step import Step, Tag
 from scaler.steps.host_identity import is_same
 from scaler.steps.service import placeholders, traffic
 from scaler.steps.service.exposure import EXPOSURE
@@ -29,7 +30,8 @@ if TYPE_CHECKING:
     from scaler.model.pods import Pod
     from scaler.model.state import Node
     from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import Failures, RunContext
+    from scaler.plan.step import Failures
+    from scaler.steps.context import RunContext
     from scaler.verify.daemonsets import SiteDaemonSet
 
 # After a pod's grace period, the kubelet kills it and tears its network down.
@@ -39,11 +41,14 @@ _REPORT_SECONDS = 20.0
 _AT_ONCE = 8
 
 
-class EndDaemonPods:
+class EndDaemonPods(Step):
     """Ensure that the pods of DaemonSets have ended on the nodes, and that no others start there."""
 
+    name = "daemon_pods_ended"
     title = "End the pods of DaemonSets"
-    commits = ""
+    phase = "Drain"
+    words = "end DaemonSet pods"
+    tags = (Tag.NEEDS_DRAIN, Tag.SKIPS_LOST_HOSTS, Tag.STOPS_SERVICE)
 
     def describe(self, plan: AnyPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""

@@ -8,7 +8,8 @@ from scaler.gateways.kube import nodes, pods
 from scaler.gateways.timeouts import Exact
 from scaler.model import traffic_signal
 from scaler.model.drain import Drain
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.model.rejoin import RUN_ANNOTATION
+from scaler.plan.step import Step, Tag
 from scaler.steps.drain import evicted
 from scaler.steps.service import end_daemons, placeholders, traffic
 from scaler.steps.service.exposure import EXPOSURE
@@ -21,7 +22,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Subject
     from scaler.model.state import Node
     from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import Failures, RunContext
+    from scaler.plan.step import Failures
+    from scaler.steps.context import RunContext
     from scaler.verify.daemonsets import SiteDaemonSet
 
 
@@ -48,11 +50,13 @@ def _waits_for_tests(context: RunContext, daemonset: SiteDaemonSet) -> bool:
     return daemonset.ready > 0 and context[EXPOSURE].has_remote_clients(daemonset.template)
 
 
-class StartDaemonPods:
+class StartDaemonPods(Step):
     """Ensure that all DaemonSets may run on the nodes, and that those which load balancers reach are Ready."""
 
+    name = "daemon_pods_started"
     title = "Start the pods of DaemonSets"
-    commits = ""
+    phase = "Join the node"
+    tags = (Tag.STARTS_SERVICE,)
 
     def describe(self, plan: AnyPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""

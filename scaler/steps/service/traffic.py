@@ -6,10 +6,9 @@ from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import nodes, released_pods
 from scaler.model import traffic_signal
-from scaler.model.rejoin import BEFORE_ANNOTATION
+from scaler.model.rejoin import BEFORE_ANNOTATION, RUN_ANNOTATION
 from scaler.model.run_state import RunState
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.steps.context import FixedDescription
+from scaler.plan.step import Step, Tag
 from scaler.steps.host_identity import is_same, not_planned
 from scaler.steps.service import backends, placeholders, signals
 from scaler.steps.service.exposure import EXPOSURE
@@ -21,7 +20,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Settings, Subject
     from scaler.model.state import Node
     from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import Failures, RunContext
+    from scaler.plan.step import Failures
+    from scaler.steps.context import RunContext
 
 # The nodes that still get traffic, since no other node could take it before their drain.
 _STILL_NEEDED = RunState[set[str]](lambda _: set())
@@ -29,11 +29,14 @@ _STILL_NEEDED = RunState[set[str]](lambda _: set())
 _STARTED_AT = RunState[dict[str, float]](lambda _: {})
 
 
-class StopTraffic:
+class StopTraffic(Step):
     """Ensure that load balancers send the nodes nothing new, and that running requests had time to end."""
 
+    name = "traffic_stopped"
     title = "Stop traffic to nodes"
-    commits = ""
+    phase = "Drain"
+    words = "stop traffic"
+    tags = (Tag.STOPS_SERVICE,)
 
     def describe(self, plan: AnyPlan, settings: Settings | ManagedCluster) -> Sequence[str]:
         """Describe what the step will do."""
@@ -58,11 +61,14 @@ class StopTraffic:
         start(context, [host.name])
 
 
-class StartTraffic(FixedDescription):
+class StartTraffic(Step):
     """Ensure that load balancers may use the nodes."""
 
+    name = "traffic_started"
     title = "Send traffic to nodes"
-    commits = ""
+    phase = "Join the node"
+    words = "send traffic"
+    tags = (Tag.STARTS_SERVICE,)
     description = ("Remove the taint and the label that keep load balancers away from the node.",)
 
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:

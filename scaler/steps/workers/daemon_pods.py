@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.gateways.kube import Kube
-    from scaler.steps.context import Failures, RunContext
+    from scaler.plan.step import Failures
+    from scaler.steps.context import RunContext
     from scaler.verify.daemonsets import SiteDaemonSet, UnreadyPod
 
 REQUIRED = "Wait until each DaemonSet that is Ready on another node is Ready on a new node too."

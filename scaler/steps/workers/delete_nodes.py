@@ -10,6 +10,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import csrs, nodes, pods, resources
 from scaler.gateways.timeouts import limit_text
 from scaler.plan.drain.fates import describe_finalizers
+from scaler.plan.step import Right, Step, Tag
 from scaler.steps.base import hosts_except
 from scaler.steps.host_identity import is_same, not_planned
 from scaler.steps.workers import kept_marks
@@ -20,16 +21,22 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 # If a deletion gets no response, scaler has to wait until the API answers again to see whether it was executed.
 API_SECONDS = 60.0
 
 
-class DeleteNodes:
+class DeleteNodes(Step):
     """Ensure that the API has no Nodes, pending certificate requests or CNI objects of the hosts."""
 
+    name = "nodes_deleted"
     title = "Delete nodes"
+    phase = "Remove"
+    words = "delete the Node"
+    tags = (Tag.ENDS_MEMBERSHIP, Tag.NEEDS_DRAIN)
+    rights = (Right.DENY_REMOVED_NODES,)
     commits = "its node is deleted; the removal can only be finished"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:

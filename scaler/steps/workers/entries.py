@@ -19,7 +19,8 @@ from scaler.model.entry_lines import node_line
 from scaler.model.findings import Finding
 from scaler.model.worker_model import NodeValues, fill_placeholders, is_for_peers, peer_values, placeholder
 from scaler.plan.plan import NodeEntries
-from scaler.steps.base import NoUndo, failures_on
+from scaler.plan.step import NoUndo, Step, Tag
+from scaler.steps.base import failures_on
 from scaler.steps.control_plane import routed_masters
 from scaler.steps.host_identity import recorded_identity
 
@@ -28,7 +29,8 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -184,11 +186,14 @@ def _block_for_new_host(host: Host, entries: NodeEntries, new_masters: Sequence[
     return "\n".join(lines)
 
 
-class AddEntries:
+class AddEntries(Step):
     """Ensure that the API servers resolve the new names, and that the existing nodes reach the new pods."""
 
+    name = "entries_added"
     title = "Add host names and routes"
-    commits = ""
+    phase = "Join the node"
+    words = "add names and routes"
+    tags = (Tag.ADDS_ENTRIES,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -249,7 +254,11 @@ ADD_ENTRIES = AddEntries()
 class RemoveEntries(NoUndo):
     """Ensure that no node routes a pod CIDR to a host that has left: the next node may get it."""
 
+    name = "entries_removed"
     title = "Remove host names and routes"
+    phase = "Remove"
+    words = "delete names and routes"
+    tags = (Tag.REMOVES_ENTRIES,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

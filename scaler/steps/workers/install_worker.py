@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
@@ -13,6 +12,7 @@ from scaler.gateways.ssh import on_each
 from scaler.install import settings_record
 from scaler.install.installer import node_installer
 from scaler.model.findings import Finding
+from scaler.plan.step import Step, Tag
 from scaler.steps import send_ahead
 from scaler.steps.base import hosts_except, run_playbook
 from scaler.steps.workers.issue_credentials import delete_token_or_warn
@@ -23,18 +23,21 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 REMOVAL = "worker_remove.yml"
 _RECEIPT = "/var/lib/scaler/worker.json"
 
 
-@dataclass
-class InstallNode:
+class InstallWorker(Step):
     """Ensure that the host has the exact programs, units and configuration, and that the units run."""
 
-    title: str
-    commits = ""
+    name = "worker_installed"
+    title = "Install and start the node's services"
+    phase = "Join the node"
+    words = "install"
+    tags: tuple[Tag, ...] = (Tag.INSTALLS_WORKER,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -75,6 +78,14 @@ class InstallNode:
         variables = {host.name: {"scaler_pod_networks": pod_networks(context)}}
         if failures := run_playbook(context, REMOVAL, "workers", [host], variables):
             raise StepError(f"{host.name} could not be cleaned: {failures[host.name]}")
+
+
+class InstallModel(InstallWorker):
+    """Install a node of an adopted cluster like its reference node."""
+
+    name = "model_installed"
+    title = "Install and start the reference node's services"
+    tags = ()
 
 
 def _record_settings(context: StepContext, hosts: Sequence[Host]) -> None:
@@ -123,5 +134,5 @@ def _ownership_claim(context: StepContext, host: Host) -> dict[str, str]:
     return {"cluster": context.cluster.name, "node": host.name, "run": context.run, "ca": ca_digest}
 
 
-INSTALL_WORKER = InstallNode("Install and start the node's services")
-INSTALL_MODEL = InstallNode("Install and start the reference node's services")
+INSTALL_WORKER = InstallWorker()
+INSTALL_MODEL = InstallModel()

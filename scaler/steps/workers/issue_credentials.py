@@ -9,17 +9,18 @@ from scaler.gateways.kube import resources
 from scaler.install.installer import node_installer
 from scaler.install.workers import TOKEN_IDS
 from scaler.model.findings import Finding
-from scaler.steps.context import NoUndo
+from scaler.plan.step import NoUndo, Step
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class _Issue:
+class _Issue(Step):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
@@ -36,14 +37,19 @@ class _Issue:
 class IssueCertificates(_Issue, NoUndo):
     """Ensure that the private directory of each host has its certificates and kubeconfigs."""
 
+    name = "certificates_issued"
     title = "Issue certificates"
+    phase = "Join the node"
+    words = "issue certificates, allow their renewal if the cluster signs them"
 
 
 class IssueCredentials(_Issue):
     """Ensure that the private directory of each host has kubeconfigs, one of them with a bootstrap token."""
 
+    name = "credentials_issued"
     title = "Issue credentials"
-    commits = ""
+    phase = "Join the node"
+    words = "issue credentials"
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the token."""

@@ -17,6 +17,7 @@ from scaler.install.installer import node_installer
 from scaler.install.workers import TOKEN_GROUP, TOKEN_IDS, NoCertificateError
 from scaler.model.state import Csr
 from scaler.pki.approval import SERVING_SIGNER, Expected, refusal
+from scaler.plan.step import Step, Tag
 from scaler.steps.service import end_daemons
 from scaler.steps.units import failing_units, log_excerpt
 from scaler.steps.workers.issue_credentials import delete_token_or_warn
@@ -30,7 +31,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host, Settings
     from scaler.model.state import Node
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 JOIN_SECONDS = 120.0
 PROBE_EVERY = 5.0
@@ -42,11 +44,14 @@ _INSPECTED_AT_ONCE = 50
 CLOCK_SLACK = 3.0
 
 
-class JoinKubelets:
+class JoinKubelets(Step):
     """Ensure that each node has its certificates, and is Ready; the smoke tests verify that it stays so."""
 
+    name = "kubelet_joined"
     title = "Join kubelets"
-    commits = ""
+    phase = "Join the node"
+    words = "wait until Ready"
+    tags = (Tag.ADDS_NODE,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -11,14 +11,16 @@ from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.findings import Finding
-from scaler.steps.base import NoUndo, hosts_except
+from scaler.plan.step import NoUndo, Step
+from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 def _clients(context: StepContext) -> CniClients:
@@ -42,11 +44,13 @@ READY_SECONDS = 60.0
 OTHERS_SECONDS = 20.0
 
 
-class JoinNetwork:
+class JoinNetwork(Step):
     """Ensure that the CNI's objects for the nodes exist, and that the CNI runs on each node."""
 
+    name = "network_joined"
     title = "Join the CNI"
-    commits = ""
+    phase = "Join the node"
+    words = "join the CNI"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -97,7 +101,10 @@ JOIN_NETWORK = JoinNetwork()
 class LeaveNetwork(NoUndo):
     """Ensure that the CNI has no objects for the nodes; report those that stay."""
 
+    name = "network_left"
     title = "Remove nodes from the CNI"
+    phase = "Remove"
+    words = "leave the CNI"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

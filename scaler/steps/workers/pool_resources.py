@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.timeouts import Exact
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.resources import amount
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.workers import daemon_pods, readiness
 
 if TYPE_CHECKING:
@@ -16,7 +16,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host, Settings
     from scaler.model.state import Node
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 def describe(plan: Plan, settings: Settings) -> list[str]:

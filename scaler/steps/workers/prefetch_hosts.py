@@ -5,21 +5,26 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.install import installer
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps import send_ahead
-from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 class PrefetchHosts(NoUndo):
     """Ensure that the host's cache has exactly the binaries and images of a worker of this cluster."""
 
+    name = "hosts_prefetched"
     title = "Prefetch binaries and images"
+    phase = "Prepare"
+    words = "copy binaries and images"
+    tags = (Tag.PREFETCHES,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -12,15 +12,18 @@ from scaler.install import etc_hosts
 from scaler.model import kernel_packages, systems
 from scaler.model.base import Value
 from scaler.model.findings import Finding
-from scaler.plan.recipes import prepare_hosts
-from scaler.steps.base import FixedDescription, failures_on
+from scaler.model.preparation import Preparation
+from scaler.plan.step import Step
+from scaler.steps.base import failures_on
+lazy from scaler.plan.plan import AnyPlan
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
     from scaler.model.preparation import Preparation
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 # The wait for the package manager's locks does not shorten the time for the installation.
 _SECONDS = LOCK_SECONDS + 900
@@ -33,24 +36,26 @@ class _Result(Value):
     output: str = ""
 
 
-class PrepareHosts(FixedDescription):
+class PrepareHosts(Step):
     """Ensure that the hosts pass the preflight checks that asked for a preparation."""
 
+    name = "hosts_prepared"
     title = "Prepare hosts"
+    phase = "Prepare"
+    words = "prepare the host"
     description = (
         "Add names to /etc/hosts, install packages and turn swap off, as listed for the host.",
         "Repeat the related preflight checks.",
     )
-    commits = ""
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Prepare all hosts in parallel."""
-        planned = prepare_hosts.planned_preparations(context.plan)
+        planned = planned_preparations(context.plan)
         return failures_on(hosts, lambda host: _prepare(context, host, planned[host.name]))
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the names from /etc/hosts; the packages stay, and swap stays off."""
-        planned = prepare_hosts.planned_preparations(context.plan).get(host.name)
+        planned = planned_preparations(context.plan).get(host.name)
         if (planned is None or planned.hosts) and not context.was_member(host):
             etc_hosts.remove_site_names(context.ssh, host, context.warn)
 
@@ -113,6 +118,17 @@ def _must_pass_checks(context: StepContext, host: Host) -> None:
         why = "; ".join(f"{error.message} ({error.fix})" for error in errors)
         raise StepError(f"fails preflight after its preparation: {why}")
     context.warn(*preflight.warnings_in(findings))
+
+
+def planned_preparations(plan: AnyPlan) -> dict[str, Preparation | None]:
+    """Return the preparation of each host that ``plan`` prepares; None for a host that must boot first."""
+    preparations = {}
+    for spec in plan.steps:
+        if spec.matches(PREPARE_HOSTS):
+            for name in spec.hosts:
+                # A host that is powered off cannot be inspected during planning, so it has no entry.
+                preparations[name] = spec.preparations.get(name)
+    return preparations
 
 
 PREPARE_HOSTS = PrepareHosts()

@@ -15,7 +15,8 @@ from scaler.model.state import Node
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 WAIT_SECONDS = 120.0
 STABLE_SECONDS = 2.0

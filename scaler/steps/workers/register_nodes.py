@@ -18,11 +18,11 @@ from scaler.install.workers import POD_CIDRS, TOKEN_IDS
 from scaler.model.coredns import NO_DNS_LABEL
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks, MarksChange, all_marks
-from scaler.model.rejoin import ABSENT, BEFORE_ANNOTATION, CORDONED, SCHEDULABLE, overlaps
+from scaler.model.rejoin import ABSENT, BEFORE_ANNOTATION, CORDONED, RUN_ANNOTATION, SCHEDULABLE, overlaps
 from scaler.model.state import Node
 from scaler.pki.approval import is_from
 from scaler.plan import pool_marks
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.plan.step import Right, Step, Tag
 from scaler.steps import send_ahead
 from scaler.steps.base import hosts_except
 from scaler.steps.cluster.no_dns import keep_dns_off, resume_dns
@@ -40,17 +40,22 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host, Settings
     from scaler.model.machine_pools import Carried
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 # A controller manager that has just become the leader needs half a minute before it allocates pod CIDRs.
 CIDR_SECONDS = 60.0
 
 
-class RegisterNodes:
+class RegisterNodes(Step):
     """Ensure that the Node exists, is cordoned, and has its pod CIDR."""
 
+    name = "nodes_registered"
     title = "Register nodes, cordoned"
-    commits = ""
+    phase = "Join the node"
+    words = "register"
+    tags = (Tag.ADDS_NODE, Tag.NEEDS_ONLY_API)
+    rights = (Right.JOIN,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -14,8 +14,9 @@ from scaler.gateways.kube import pods
 from scaler.gateways.ssh import on_each
 from scaler.install import installer
 from scaler.model.findings import Finding
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps import send_ahead
-from scaler.steps.base import NoUndo, failures_on, hosts_except, run_playbook
+from scaler.steps.base import failures_on, hosts_except, run_playbook
 from scaler.steps.etcd import fence
 from scaler.steps.host_identity import is_detached, other_owner, read_identity, recorded_identity
 from scaler.steps.rejoin import aside
@@ -29,7 +30,8 @@ if TYPE_CHECKING:
     from scaler.install.installer import Installer
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 # In reverse order of the installation.
 _RESET_AS = {"workers": ("workers",), "masters": ("workers", "masters", "loadbalancers"), "etcd": ("etcd",)}
@@ -51,7 +53,11 @@ _HOLDS = {
 class ResetHosts(NoUndo):
     """Ensure that nothing of the cluster is left on the hosts: no unit, container, mount, key or firewall rule."""
 
+    name = "hosts_wiped"
     title = "Reset hosts"
+    phase = "Remove"
+    words = "reset the host"
+    tags = (Tag.RESETS, Tag.SKIPS_LOST_HOSTS)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
 from scaler.model.findings import Finding
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import host_list, shown
 from scaler.model.verification import Result
 from scaler.model.verify_pods import RUN_LABEL
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.plan.step import Step, Tag
 from scaler.steps.context import UntestedError
 from scaler.steps.service import start_daemons
 from scaler.steps.units import failing_units
@@ -33,8 +34,9 @@ if TYPE_CHECKING:
     from scaler.model.verification import NodeResult
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
+    from scaler.plan.step import Failures
     from scaler.steps.base import StepContext
-    from scaler.steps.context import Failures, RunContext
+    from scaler.steps.context import RunContext
     from scaler.verify.peers import Peers
 
 
@@ -397,11 +399,14 @@ def _keep_untested_cordoned(context: StepContext, names: Sequence[str]) -> Failu
     return failures
 
 
-class RunSmokeTests:
+class RunSmokeTests(Step):
     """Ensure that each node has run a pod that passed every check that can run, and stays Ready."""
 
+    name = "join_verified"
     title = "Run smoke tests"
-    commits = ""
+    phase = "Join the node"
+    words = "smoke test"
+    tags = (Tag.SMOKE_TESTS,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -6,24 +6,28 @@ from typing import TYPE_CHECKING
 
 from scaler.facts import node_parts
 from scaler.gateways.ssh import on_each
+from scaler.plan.step import Step, Tag
 from scaler.steps import units
-from scaler.steps.context import FixedDescription
 from scaler.steps.host_identity import is_detached
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 UNITS = ("kubelet.service", "kube-proxy.service")
 
 
-class StopKubelets(FixedDescription):
+class StopKubelets(Step):
     """Ensure that kubelet and kube-proxy are stopped, and do not start after a reboot."""
 
+    name = "kubelet_stopped"
     title = "Stop the kubelets"
-    commits = ""
+    phase = "Stop"
+    words = "kubelet"
+    tags = (Tag.NEEDS_DRAIN, Tag.SKIPS_LOST_HOSTS)
     description = ("Stop and disable kubelet and kube-proxy, so that the node does not register itself again.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

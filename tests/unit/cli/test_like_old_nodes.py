@@ -15,6 +15,8 @@ from scaler.engine.run import Engine
 from scaler.gateways.kube import KubeError
 from scaler.model.state import STARTUP_TAINT
 from scaler.plan.recipes import together
+from scaler.steps.drain.cordon import UNCORDON_NODES
+from scaler.steps.workers.register_nodes import REGISTER_NODES
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
 from scaler.verify import daemonsets
 from tests.fakes.kube import all_well
@@ -188,7 +190,7 @@ def test_a_node_that_stays_cordoned_like_its_reference_is_not_called_uncordoned(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], *, cordoned: bool
 ) -> None:
     context = joining(tmp_path, cordoned=cordoned).context
-    steps = together(["n1"], "nodes_registered", "nodes_opened")
+    steps = together(["n1"], REGISTER_NODES, UNCORDON_NODES)
     context.plan = context.plan.model_copy(update={"steps": steps})
     Engine(context, [ProgressPrinter(Report("add-master", Output.text))]).run()
     printed = capsys.readouterr().err

@@ -20,7 +20,8 @@ if TYPE_CHECKING:
 
     from scaler.model.etcd import Member
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 @pytest.fixture

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler import steps
 from scaler.drivers import power
 from scaler.errors import StepError
 from scaler.gateways.local.scaler_process import CommandResult, Envelope
@@ -18,6 +17,7 @@ from scaler.jobs import guards as job_guards
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
 from scaler.maintenance.reboot.steps.hosts import FENCE_HOSTS, WAIT_FOR_BOOT
+from scaler.plan import known_steps
 from scaler.plan.plan import NodeEntries
 from scaler.steps.power.standby import POWER_ON_HOSTS
 from scaler.steps.workers.register_nodes import REGISTER_NODES
@@ -63,7 +63,7 @@ def test_a_stop_during_the_last_step_of_a_run_starts_no_further_run(
     break_nodes(fleet, "w1", "w2")
     argv = ("repair", "--max-unhealthy", "2")
     last_step = run_json(*argv, "--plan")["data"]["plan"]["steps"][-1]["step"]
-    before(monkeypatch, steps.find(last_step), lambda: signal.raise_signal(signal.SIGTERM))
+    before(monkeypatch, known_steps.find(last_step), lambda: signal.raise_signal(signal.SIGTERM))
     assert (change(*argv)[0], fleet.log) == (10, ["w1"])
 
 

@@ -9,7 +9,7 @@ from scaler.app.workers import add as add_node
 from scaler.engine import history
 from scaler.errors import ScalerError
 from scaler.gateways import inventory
-from scaler.plan.catalog.changes import HOST_CHANGES
+from scaler.plan.changes import changes_of
 from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes import context
 from tests.messages import naming
@@ -132,7 +132,8 @@ def test_a_host_that_the_inventory_lacks_is_resumed_from_the_journal(live: FakeS
 
 def test_a_change_that_cannot_be_resumed_is_refused(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
     killed(live, 3, "n1")
-    monkeypatch.setitem(HOST_CHANGES, "add-node", HOST_CHANGES["add-node"]._replace(replan=None))
+    changes = changes_of(of_pools=False)
+    monkeypatch.setitem(changes, "add-node", changes["add-node"]._replace(replan=None))
     refused = envelope_of("runs", "resume", "--yes")
     assert "run the same command again" in refused["error"]["hint"]
 

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import steps
 from scaler.engine import history
 from scaler.gateways.kube import nodes
 from scaler.model.node_marks import marks_of
+from scaler.plan import known_steps
 from tests.unit.cli.commands import invoke_cli, opened
 from tests.unit.cli.pools import Pools, change
 from tests.unit.engine.faults import KilledError
@@ -40,7 +40,7 @@ def interrupt_join() -> None:
         raise KilledError
 
     with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(type(steps.find("credentials_issued")), "apply", kill)
+        patched.setattr(type(known_steps.find("credentials_issued")), "apply", kill)
         with pytest.raises(KilledError):
             invoke_cli("add-node", "w4", "--yes")
 

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import steps
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import HostKeyError, JumpHostError, LoginError, SudoError
+from scaler.plan import known_steps
 from tests.fakes.ingress import FakeIngress
 from tests.fakes.ssh import returned
 from tests.fakes.whole_cluster import WholeCluster
@@ -44,7 +44,7 @@ def build(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Build:
 
 @contextmanager
 def before_step(name: str, act: Callable[[], None]) -> Iterator[None]:
-    step = type(steps.find(name))
+    step = type(known_steps.find(name))
     original = step.apply
 
     def apply(*arguments: Any) -> dict[str, str]:

@@ -14,8 +14,7 @@ from sushy_tools.error import FishyError
 
 from scaler.drivers import power
 from scaler.gateways.local.process import run
-from scaler.maintenance.reboot.recipe import REPAIRED_ANNOTATION
-from scaler.maintenance.reboot.steps.hosts import FENCE_HOSTS, REQUEST_REBOOT
+from scaler.maintenance.reboot.steps.hosts import FENCE_HOSTS, REPAIRED_ANNOTATION, REQUEST_REBOOT
 from tests.fakes import context
 from tests.fakes.session import facts
 from tests.messages import naming

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler import steps
+from scaler.plan import known_steps
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
     from scaler.engine.events import Event
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
     from tests.fakes.control_plane import FakeControlPlane
 
 
@@ -64,7 +65,7 @@ def final_state(there: FakeControlPlane) -> dict[str, Any]:
 
 def break_step(monkeypatch: pytest.MonkeyPatch, name: str, host: str, *, done: bool) -> None:
     """Let a step fail for a host, before it has done anything or when all of it is done."""
-    step: Any = steps.find(name)
+    step: Any = known_steps.find(name)
     real = step.apply
 
     def fails(context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import steps
 from scaler.engine.events import Event
 from scaler.engine.journal import RESERVED_BYTES, Journal, read_facts
 from scaler.engine.run import Engine
 from scaler.errors import ScalerError
 from scaler.model.journal_facts import MemberAdded
-from scaler.steps.base import NoUndo
+from scaler.plan import known_steps
+from scaler.plan.step import NoUndo
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import RUN, Fakes, hosts
 
@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 class Noting(NoUndo):
@@ -74,7 +75,7 @@ def journal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Journal
 @pytest.fixture
 def noting(journal: Journal, monkeypatch: pytest.MonkeyPatch) -> Noting:
     step = Noting(journal)
-    monkeypatch.setattr(steps, "find", lambda _: step)
+    monkeypatch.setattr(known_steps, "find", lambda _: step)
     return step
 
 

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import steps
 from scaler.app.control_plane import add as add_master
 from scaler.app.control_plane.own_members import member_ids_added_by_scaler
 from scaler.engine.journal import read_facts
 from scaler.errors import StepError
+from scaler.plan import known_steps
 from tests.fakes.control_plane import END, MEMBER, OPENED, REHEARSAL, SERVICE, FakeControlPlane
 from tests.unit.engine.faults import break_step
 
@@ -20,7 +20,8 @@ if TYPE_CHECKING:
 
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 BEFORE = tuple(dict.fromkeys((*REHEARSAL, *MEMBER)))
 AFTER = (*SERVICE, *OPENED, *END)
@@ -114,7 +115,7 @@ def test_after_the_promotion_all_stays_and_the_same_command_finishes_it(
 def test_a_lost_learner_is_removed_from_etcd_and_reported_as_not_reset(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    step: Any = steps.find("learner_caught_up")
+    step: Any = known_steps.find("learner_caught_up")
 
     def dies(context: StepContext, hosts: Sequence[Host]) -> Failures:
         del context

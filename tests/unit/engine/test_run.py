@@ -10,14 +10,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scaler import steps
 from scaler.engine.run import Engine, Outcome
 from scaler.errors import AbortedError, LockedError, ScalerError, UnreachableError
 from scaler.gateways.ssh import SshResult
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import Intent, MemberAdded
+from scaler.plan import known_steps
 from scaler.plan.plan import StepSpec
-from scaler.steps.base import NoUndo
+from scaler.plan.step import NoUndo
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.ssh import FakeMachine
@@ -28,7 +28,8 @@ if TYPE_CHECKING:
     from scaler.engine.events import Event
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, Step, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 @dataclass
@@ -140,8 +141,8 @@ class Setup:
 
 @pytest.fixture
 def set_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Setup]:
-    def make(names: Sequence[str], trail: Trail, verbs: dict[str, Step], on_failure: str = "isolate") -> Setup:
-        monkeypatch.setattr(steps, "find", verbs.__getitem__)
+    def make(names: Sequence[str], trail: Trail, verbs: dict[str, object], on_failure: str = "isolate") -> Setup:
+        monkeypatch.setattr(known_steps, "find", verbs.__getitem__)
         fakes, recorder = Fakes(tmp_path, hosts(*names), *verbs, on_failure=on_failure), Recorder()
         return Setup(fakes, trail, recorder, Engine(fakes.context, [recorder]))
 
@@ -385,7 +386,7 @@ def test_every_host_succeeds_or_fails_and_is_then_undone_or_left(
     failing: set[tuple[str, str]], stuck: set[tuple[str, str]], commits: str | None
 ) -> None:
     trail = Trail()
-    verbs: dict[str, Step] = {
+    verbs: dict[str, object] = {
         step: Small(
             step,
             trail,
@@ -396,7 +397,7 @@ def test_every_host_succeeds_or_fails_and_is_then_undone_or_left(
         for step in _STEPS
     }
     with tempfile.TemporaryDirectory() as directory, pytest.MonkeyPatch.context() as patched:
-        patched.setattr(steps, "find", verbs.__getitem__)
+        patched.setattr(known_steps, "find", verbs.__getitem__)
         recorder = Recorder()
         fakes = Fakes(Path(directory), hosts(*_HOSTS), *_STEPS)
         outcome = Engine(fakes.context, [recorder]).run()

@@ -1,4 +1,4 @@
-"""A step, a change or a field that the catalogs lack fails a test. tests/declared_plans.py checks the runs."""
+"""A step, a change or a field that is not declared fails a test. tests/declared_plans.py checks the runs."""
 
 from __future__ import annotations
 
@@ -8,14 +8,12 @@ import json
 import re
 from datetime import UTC, datetime
 from pathlib import Path
-from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any, get_args, get_origin
 
 import pytest
 from pydantic import BaseModel, TypeAdapter
 
 import scaler
-from scaler import steps
 from scaler.app.change_view import ChangeView
 from scaler.cli.output import plan_view
 from scaler.engine import history
@@ -24,12 +22,13 @@ from scaler.engine.shared.content import NOT_SHARED, Filter
 from scaler.jobs.actions import Action
 from scaler.jobs.cronjob import rbac
 from scaler.model.drain import Drain
-from scaler.plan.catalog.changes import HOST_CHANGES, POOL_CHANGES
+from scaler.plan import known_steps
 from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS, SHARED_MAPPINGS
-from scaler.plan.catalog.steps import STEPS, Right, Tag
+from scaler.plan.changes import changes_of
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
-from scaler.plan.recipes import together
+from scaler.plan.recipes import add_node, together
+from scaler.plan.step import LOADED_STEPS, Right, Step, Tag
 from tests.declared_plans import undeclared_parts
 from tests.fakes import context
 from tests.unit.examples import cluster
@@ -40,6 +39,9 @@ if TYPE_CHECKING:
 
 ROOT = Path(scaler.__file__).parent
 RELEASED = Path(__file__).parents[2] / "released"
+HOST_CHANGES = changes_of(of_pools=False)
+POOL_CHANGES = changes_of(of_pools=True)
+STEPS = known_steps.all_steps()
 CHANGES = [*HOST_CHANGES.values(), *POOL_CHANGES.values()]
 CHANGE_NAMES = {*HOST_CHANGES, *POOL_CHANGES}
 
@@ -50,23 +52,29 @@ def sources(pattern: str = "") -> Iterator[tuple[str, str]]:
             yield name, path.read_text(encoding="utf-8")
 
 
-def test_the_catalog_has_each_step_that_is_implemented() -> None:
-    names = (
-        name.removesuffix(".py").replace("/", ".")
-        for name, _ in sources(r"(cloud/|maintenance/\w+/)?steps\b(?!.*__init__)")
-    )
-    values = [value for name in names for value in vars(importlib.import_module(f"scaler.{name}")).values()]
-    implemented = {
-        id(value): value.title for value in values if hasattr(type(value), "apply") and hasattr(value, "title")
-    }
-    assert implemented == {id(step): step.title for step in map(steps.find, STEPS)}
+def test_each_step_has_its_own_name_and_belongs_to_a_change() -> None:
+    implemented = set[Step]()
+    for path, text in sources():
+        if re.search(r"(?m)^from scaler\S*\.step import", text):
+            module = importlib.import_module(f"scaler.{path.removesuffix('.py').replace('/', '.')}")
+            implemented.update(value for value in vars(module).values() if isinstance(value, Step))
+    assert implemented == set(STEPS.values())
+    assert all(LOADED_STEPS[step.name] is step for step in implemented)
 
 
-def test_each_step_belongs_to_a_change() -> None:
-    assert {step for each in CHANGES for step in each.all_steps} == set(STEPS)
+def test_a_step_that_a_recipe_imports_is_a_step_of_its_change(monkeypatch: pytest.MonkeyPatch) -> None:
+    plan = context.plan(context.hosts("n1")).model_copy(update={"change": "add-node", "adds_to": "workers"})
+    assert "member_removed" not in plan.declared_steps("n1")
+    monkeypatch.setattr(add_node, "NEW_STEP", STEPS["member_removed"], raising=False)
+    assert "member_removed" in plan.declared_steps("n1")
 
 
-def test_the_catalog_has_each_change_that_a_recipe_names() -> None:
+def test_a_step_of_a_later_release_has_only_its_name() -> None:
+    assert known_steps.title_of("moon_reached") == "moon_reached"
+    assert not known_steps.step_matches("moon_reached", *Tag, *STEPS.values())
+
+
+def test_each_change_that_a_recipe_names_is_declared() -> None:
     named = {each for _, text in sources(".*recipe") for each in re.findall(r'(?:change=|CHANGE = )"(.*?)"', text)}
     assert {"add-node", "pool-delete"} < named <= CHANGE_NAMES
 
@@ -79,12 +87,12 @@ def test_each_resumable_change_has_an_example_plan_that_is_declared() -> None:
 
 def test_each_change_is_complete() -> None:
     for change in CHANGES:
-        for function in (change.replan, change.inventory_edits, change.snapshot_versions):
-            assert function is None or callable(resolve_name(f"scaler.{function}"))
-        assert issubclass(resolve_name(f"scaler.{change.view}"), ChangeView)
+        for function in (change.replan, change.inventory_edits, change.snapshot_versions, change.recovers_api):
+            assert function is None or callable(function())
+        assert change.view is None or issubclass(change.view(), ChangeView)
         assert bool(change.group) is bool(change.join_steps or change.leave_steps)
         assert bool(change.abandon_advice) is (change.effect == "maintenance")
-        assert {*change.words, *change.phases} <= change.all_steps
+        assert {*change.words(), *change.phases()} <= change.all_steps()
 
 
 def test_each_action_that_makes_a_run_has_a_change() -> None:
@@ -94,15 +102,15 @@ def test_each_action_that_makes_a_run_has_a_change() -> None:
 
 
 def test_each_right_has_rules_and_each_tag_has_a_step_and_a_reader() -> None:
-    assert {right for step in STEPS.values() for right in step.rights} == set(get_args(Right)) == set(rbac.GRANTS)
-    assert {tag for step in STEPS.values() for tag in step.tags} == set(get_args(Tag))
-    code = "".join(text for _, text in sources("(?!plan/catalog)"))
-    assert [tag for tag in get_args(Tag) if f'"{tag}"' not in code] == []
+    assert {right for step in STEPS.values() for right in step.rights} == set(Right) == set(rbac.GRANTS)
+    assert {tag for step in STEPS.values() for tag in step.tags} == set(Tag)
+    code = re.sub(r"(?m)^    tags\b[^(]*\([^)]*\)", "", "".join(text for _, text in sources()))
+    assert [tag for tag in Tag if not re.search(rf"\b{tag}\b", code)] == []
 
 
-def test_only_the_catalog_and_the_recipes_name_steps() -> None:
+def test_the_name_of_a_step_stands_once() -> None:
     quoted = re.compile(f"[\"']({'|'.join(STEPS)})[\"']")
-    assert {name: found for name, text in sources("(?!plan/catalog|.*recipe)") if (found := quoted.findall(text))} == {}
+    assert sorted(name for _, text in sources() for name in quoted.findall(text)) == sorted(STEPS)
 
 
 def test_shared_code_compares_no_name_of_a_change() -> None:
@@ -158,7 +166,7 @@ def test_a_released_journal_has_only_declared_steps_fields_and_facts(path: Path)
 
 
 def test_a_plan_with_a_step_or_a_field_of_another_change_is_found() -> None:
-    wrong = {"change": "reboot", "adds_to": "", "steps": together(["n1"], "member_removed"), "to_standby": True}
+    wrong = {"change": "reboot", "adds_to": "", "steps": together(["n1"], STEPS["member_removed"]), "to_standby": True}
     plan = context.plan(context.hosts("n1")).model_copy(update=wrong)
     assert undeclared_parts(plan) == {"member_removed of reboot", "to_standby of reboot"}
 
@@ -168,12 +176,12 @@ def test_an_undeclared_object_inside_a_shared_key_loses_its_values() -> None:
     assert json.loads(Filter().line(event))["data"] == {"host": {"password": NOT_SHARED}}
 
 
-def test_a_new_rolling_change_gets_its_text_from_the_catalog(
+def test_a_new_rolling_change_gets_its_text_from_its_declaration(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setitem(HOST_CHANGES, "patch", HOST_CHANGES["reboot"]._replace(result="patched"))
     hosts, names = tuple(context.hosts("n1", "n2")), ("nodes_cordoned_for_reboot", "nodes_drained", "nodes_uncordoned")
-    specs = tuple(spec for host in hosts for spec in together([host.name], *names))
+    specs = tuple(spec for host in hosts for spec in together([host.name], *map(known_steps.find, names)))
     plan_view.show(Plan(change="patch", cluster="prod", hosts=hosts, steps=specs, adds_to="", drain=Drain()), cluster())
     lines = set(capsys.readouterr().out.splitlines())
     assert {"Result: 2 hosts patched", "  1. n1, n2, 1 at a time: cordon, drain, uncordon"} <= lines

@@ -12,6 +12,7 @@ from scaler.model.drain import Drain
 from scaler.model.pools import Autoscaling, Instance, Pool, PoolSpec
 from scaler.plan.plan import RecordedIdentity, StepSpec
 from scaler.plan.pool_plan import NodeMachine
+from scaler.plan.step import Tag
 from tests.messages import causes
 
 if TYPE_CHECKING:
@@ -128,7 +129,7 @@ def test_nodes_leave_in_batches_and_the_size_is_what_is_left() -> None:
     ]
     assert plan.wants.sizes == {"np-1": 1}
     with_broken_node = recipes.shrink("prod", going._replace(not_ready={"n1"}), Drain(), max_unavailable=1)
-    assert with_broken_node.batches("terminates") == [("n3",), ("n1",), ("n2",)]
+    assert with_broken_node.batches(Tag.TERMINATES) == [("n3",), ("n1",), ("n2",)]
 
 
 def leaving(pools: int = 1, *, autoscaled: bool = True) -> MachineRemoval:

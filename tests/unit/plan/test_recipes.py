@@ -4,12 +4,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import steps
 from scaler.errors import InputError, PreflightError
+from scaler.install.builds import TEMPLATES, WITHOUT_NODE, MasterBuild, NodeBuild
 from scaler.model.findings import Finding
+from scaler.model.rejoin import RUN_ANNOTATION
+from scaler.plan import known_steps
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import add_etcd, add_master, add_node, init, remove_master
-from scaler.plan.recipes.add_node import RUN_ANNOTATION, NodeState
+from scaler.plan.recipes.add_node import NodeState
 from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes.control_plane import END, MEMBER, NODE, OPENED, SERVICE, STAGED, TESTED
 from tests.unit.examples import M1, N1, N2, W1, cluster, host, node, settings, state
@@ -115,34 +117,42 @@ def test_every_step_a_recipe_names_exists() -> None:
         init.plan(cluster(etcd=(host("e1", 41),)), network=True),
         add_node.plan(cluster(), state(*OLD), [N1]),
         add_etcd.plan(cluster(), [N1], voters=["m1"], allow_even=True),
-        add_one_master(add_master.TEMPLATES),
+        add_one_master(TEMPLATES),
     )
     for spec in (spec for plan in plans for spec in plan.steps):
-        assert steps.find(spec.step).title
+        assert known_steps.find(spec.step).title
 
 
-def add_one_master(build: add_master.MasterBuild, *nodes: Node) -> Plan:
+def add_one_master(build: MasterBuild, *nodes: Node) -> Plan:
     states = {"n1": add_master.MasterState.NEW}
     return add_master.plan(cluster(), state(*OLD, *nodes), [N1], states, voters=["m1"], allow_even=True, build=build)
 
 
-COPY = add_master.MasterBuild(node=add_node.NodeBuild(add_node.MODEL_STEPS))
-COPIED = ("nodes_registered", *add_node.MODEL_STEPS, "detour_begun", "kubelet_joined", "join_verified")
+COPY = MasterBuild(node=NodeBuild("model"))
+COPIED = (
+    "nodes_registered",
+    "certificates_issued",
+    "entries_added",
+    "model_installed",
+    "detour_begun",
+    "kubelet_joined",
+    "join_verified",
+)
 SERVED = (*TESTED, *MEMBER, *SERVICE)
 
 
 @pytest.mark.parametrize(
     ("build", "nodes", "expected"),
     [
-        (add_master.TEMPLATES, (), (*STAGED, *NODE, *SERVED, *OPENED)),
+        (TEMPLATES, (), (*STAGED, *NODE, *SERVED, *OPENED)),
         (COPY, (), (*STAGED, *COPIED, *SERVED, *OPENED)),
         (COPY, (node("n1", N1.address),), (*STAGED, "join_verified", *SERVED, "detour_ended")),
-        (add_master.WITHOUT_NODE, (), (*STAGED, "entries_added", *SERVED)),
+        (WITHOUT_NODE, (), (*STAGED, "entries_added", *SERVED)),
     ],
     ids=["templates", "reference", "reference, a node already", "reference that is no node"],
 )
 def test_a_masters_network_comes_before_its_api_server_with_each_installer(
-    build: add_master.MasterBuild, nodes: tuple[Node, ...], expected: tuple[str, ...]
+    build: MasterBuild, nodes: tuple[Node, ...], expected: tuple[str, ...]
 ) -> None:
     assert [spec.step for spec in add_one_master(build, *nodes).steps] == [*expected, *END]
 

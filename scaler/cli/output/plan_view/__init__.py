@@ -5,7 +5,6 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from scaler import steps
 from scaler.app.change_view import section, view_of
 from scaler.cli.output import findings_view
 from scaler.cli.output.console import out, paragraph
@@ -14,9 +13,10 @@ from scaler.cli.output.plan_view.edits import planned_edits
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
 from scaler.model.summaries import by_host, shown
-from scaler.plan import candidates
+from scaler.plan import candidates, known_steps
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -122,7 +122,7 @@ def _undo_lines(view: ChangeView, prepared: PreparedRollback) -> Iterator[str]:
         listed_steps = tuple(step for step in begun if view.verbose or has_undo([step]))
         hosts_by_steps.setdefault(listed_steps, []).append(host.display_name)
     for listed_steps, names in hosts_by_steps.items():
-        titles = "; ".join(steps.find(step).title for step in listed_steps) or "nothing: no step changed it"
+        titles = "; ".join(known_steps.find(step).title for step in listed_steps) or "nothing: no step changed it"
         yield f"  {view.format_hosts(names)}: roll back {titles}"
 
 
@@ -131,7 +131,11 @@ def _undone_steps(prepared: PreparedRollback) -> list[StepSpec]:
     undone: set[str] = set()
     for host in prepared.rolled_back:
         undone.update(step for step in prepared.begun[host.name] if has_undo([step]))
-    return [spec for spec in prepared.undone_plan.steps if spec.step in undone and not spec.has("restarts-api-servers")]
+    return [
+        spec
+        for spec in prepared.undone_plan.steps
+        if spec.step in undone and not spec.matches(Tag.RESTARTS_API_SERVERS)
+    ]
 
 
 def _show_changes_on_existing_hosts(view: ChangeView, plan: Plan, cluster: Cluster) -> None:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.app.change_view import view_of
 from scaler.host.static_routes import UNIT_PATH
 from scaler.model.summaries import host_list
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -31,24 +32,24 @@ def _common_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     The list of host names can be empty; the caller drops such a change.
     """
     # The fence is a set of firewall rules that keeps permanently lost hosts away from etcd and the API servers.
-    if plan.has_step("updates-fence"):
+    if plan.has_step(Tag.UPDATES_FENCE):
         yield _reachable(plan, [*cluster.masters, *cluster.etcd]), "update the rules of scaler-fence.service"
     yield from _backend_edits(plan, cluster)
     yield from _worker_backend_edits(plan, cluster)
     yield from _api_server_edits(plan, cluster)
     yield from _vip_edits(plan, cluster)
-    if plan.has_step("moves-endpoint"):
+    if plan.has_step(Tag.MOVES_ENDPOINT):
         for move in plan.endpoint_moves:
             yield ["this machine"], f"change {move.setting} from {move.old} to {move.new}"
     yield from _balancer_edits(plan, cluster)
     yield from _hosts_file_and_route_edits(plan)
     yield from _cni_edits(plan, cluster)
     yield from _reset_edits(plan, cluster)
-    yield plan.hosts_of("powers-off"), "shut down"
+    yield plan.hosts_of(Tag.POWERS_OFF), "shut down"
     nodes = {host.name for host in cluster.nodes}
     tainted = [name for name in plan.unhealthy_hosts if name in nodes]
     yield tainted, "left out; if its kubelet does not answer, its Node is tainted during the run and gets no pods"
-    if plan.has_step("evicts-dns"):
+    if plan.has_step(Tag.EVICTS_DNS):
         yield plan.dns_nodes, "evict CoreDNS pods one at a time"
 
 
@@ -78,11 +79,11 @@ def _backend_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """
     balancers = _running_balancers(plan, cluster)
     staying_masters = set(_staying_masters(plan, cluster))
-    disabled_masters = staying_masters.intersection(plan.hosts_of("disables-backend"))
+    disabled_masters = staying_masters.intersection(plan.hosts_of(Tag.DISABLES_BACKEND))
     # A host that runs only etcd is no backend, so adding it leaves the list unchanged.
-    if plan.has_step("sets-backends") and not plan.only_adds_etcd:
+    if plan.has_step(Tag.SETS_BACKENDS) and not plan.only_adds_etcd:
         yield balancers, _describe_new_backends(plan, cluster)
-    elif plan.has_step("restarts-api-servers") or disabled_masters:
+    elif plan.has_step(Tag.RESTARTS_API_SERVERS) or disabled_masters:
         yield balancers, "disable each master as a backend for its restart, then enable it"
 
 
@@ -102,9 +103,9 @@ def _describe_new_backends(plan: Plan, cluster: Cluster) -> str:
 
 def _worker_backend_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield (host names, description) for each section of ``worker_backends`` whose server lines may change."""
-    started = plan.hosts_of("starts-service")
-    deleted = plan.hosts_of("deletes-worker-backends")
-    paused = [name for name in plan.hosts_of("stops-service") if name not in deleted]
+    started = plan.hosts_of(Tag.STARTS_SERVICE)
+    deleted = plan.hosts_of(Tag.DELETES_WORKER_BACKENDS)
+    paused = [name for name in plan.hosts_of(Tag.STOPS_SERVICE) if name not in deleted]
     joining = [host for host in plan.joining if host.name in started]
     enabled = sorted(set(started) - {host.name for host in joining} - set(paused))
     condition = " if it takes masters" if plan.adds_to == "masters" else ""
@@ -126,10 +127,10 @@ def _worker_backend_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]
 def _api_server_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield the restarts and pauses of the API servers that stay."""
     masters = _staying_masters(plan, cluster)
-    if plan.has_step("restarts-api-servers"):
+    if plan.has_step(Tag.RESTARTS_API_SERVERS):
         pace = ", one at a time" if len(masters) > 1 else ""
         yield masters, f"restart the API server {_restart_reason(plan, cluster)}{pace}"
-    if plan.has_step("pauses-api-servers"):
+    if plan.has_step(Tag.PAUSES_API_SERVERS):
         yield masters, "pause the API server for less than a second, if etcd's leader moves or a member stops"
 
 
@@ -141,7 +142,7 @@ def _restart_reason(plan: Plan, cluster: Cluster) -> str:
     if not changes_etcd_members:
         return "if its --etcd-servers is wrong"
     # There is one batch of hosts for each occurrence of the step in the plan.
-    restarts = len(plan.batches("restarts-api-servers"))
+    restarts = len(plan.batches(Tag.RESTARTS_API_SERVERS))
     times = f" ({restarts} times)" if restarts > 1 else ""
     return f"with the new --etcd-servers{times}"
 
@@ -152,8 +153,8 @@ def _vip_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     if not vip:
         return
     balancers = [host.name for host in cluster.loadbalancers]
-    giving_up_vip = [name for name in balancers if name in plan.hosts_of("moves-vip")]
-    getting_vip_back = [name for name in balancers if name in plan.hosts_of("returns-vip")]
+    giving_up_vip = [name for name in balancers if name in plan.hosts_of(Tag.MOVES_VIP)]
+    getting_vip_back = [name for name in balancers if name in plan.hosts_of(Tag.RETURNS_VIP)]
     running = _running_balancers(plan, cluster)
     if giving_up_vip:
         yield giving_up_vip, f"stop Keepalived; VIP {vip} moves to another load balancer"
@@ -170,18 +171,18 @@ def _balancer_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     vip = cluster.settings.vip
     programs = "the load balancer and Keepalived" if vip else "the load balancer"
     # New hosts are not listed here; ``control_plane`` has the current masters, etcd members and load balancers.
-    added_on_existing_hosts = [name for name in plan.hosts_of("adds-balancer") if name in cluster.control_plane]
+    added_on_existing_hosts = [name for name in plan.hosts_of(Tag.ADDS_BALANCER) if name in cluster.control_plane]
     yield added_on_existing_hosts, f"configure and start {programs}"
 
     # The step "sets-peers" names the load balancers that join or leave, but it reconfigures those that stay.
-    joining_or_leaving = plan.hosts_of("sets-peers")
+    joining_or_leaving = plan.hosts_of(Tag.SETS_PEERS)
     if joining_or_leaving:
         excluded = {*joining_or_leaving, *plan.dead, *plan.skipped}
         staying_balancers = [host.name for host in cluster.loadbalancers if host.name not in excluded]
         text = "set Keepalived's peers and priority, reload" if vip else "reload, if its configuration is stale"
         yield staying_balancers, text
 
-    removed = [name for name in plan.hosts_of("resets-balancer") if name not in plan.dead]
+    removed = [name for name in plan.hosts_of(Tag.RESETS_BALANCER) if name not in plan.dead]
     yield removed, f"stop {programs}, restore the previous files; its clients connect again"
 
 
@@ -197,7 +198,7 @@ def _hosts_file_and_route_edits(plan: Plan) -> Iterator[PlannedEdit]:
     hosts_with_etc_hosts_lines = entries.names_on
     hosts_with_routes = entries.routes_in_file_on
 
-    added_nodes = plan.hosts_of("adds-entries")
+    added_nodes = plan.hosts_of(Tag.ADDS_ENTRIES)
     if added_nodes:
         added = host_list(added_nodes).summary
         yield hosts_with_etc_hosts_lines, f"add {added} to /etc/hosts"
@@ -205,7 +206,7 @@ def _hosts_file_and_route_edits(plan: Plan) -> Iterator[PlannedEdit]:
         yield entries.routes_on_masters, f"add the route to the pods of {added}, also in {UNIT_PATH}"
         yield list(entries.master_routes), f"add the other masters' routes to pods and Services, also in {UNIT_PATH}"
 
-    removed_nodes = plan.hosts_of("removes-entries")
+    removed_nodes = plan.hosts_of(Tag.REMOVES_ENTRIES)
     if removed_nodes:
         removed = host_list(removed_nodes).summary
         yield hosts_with_etc_hosts_lines, f"delete {removed} from /etc/hosts, except in lines written by hand"
@@ -218,7 +219,7 @@ def _hosts_file_and_route_edits(plan: Plan) -> Iterator[PlannedEdit]:
 
 def _cni_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield the restart, on all nodes, of a CNI that stores its data in etcd."""
-    if plan.has_step("restarts-cni"):
+    if plan.has_step(Tag.RESTARTS_CNI):
         masters = cluster.masters if cluster.settings.masters_are_nodes else ()
         nodes = _reachable(plan, [*masters, *cluster.workers])
         yield nodes, f"restart the pods of {cluster.settings.cni} with the new list of etcd members"
@@ -227,7 +228,7 @@ def _cni_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
 def _reset_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield (host names, description) for each group of leaving hosts that are reset in the same way."""
     hosts_by_text: dict[str, list[str]] = {}
-    for name in plan.hosts_of("resets"):
+    for name in plan.hosts_of(Tag.RESETS):
         text = _describe_reset(plan, name, cluster)
         hosts_by_text.setdefault(text, []).append(name)
     for text, names in hosts_by_text.items():

@@ -9,7 +9,8 @@ from scaler.model.node_marks import Marks
 from scaler.plan import pods
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
-from scaler.plan.recipes import prepare_hosts
+from scaler.plan.step import Tag
+from scaler.steps.workers.prepare_hosts import planned_preparations
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -94,7 +95,7 @@ def inherited_marks(view: ChangeView) -> Iterator[str]:
 def preparations(view: ChangeView) -> Iterator[str]:
     """Yield a line "HOSTS: PREPARATION" for each group of hosts that get the same preparation."""
     hosts_by_text: dict[str, list[str]] = {}
-    preparation_by_host = prepare_hosts.planned_preparations(view.plan)
+    preparation_by_host = planned_preparations(view.plan)
     for name, preparation in preparation_by_host.items():
         # The preparation of a host that must boot first is not known yet.
         text = preparation.text if preparation else _AFTER_BOOT
@@ -105,7 +106,7 @@ def preparations(view: ChangeView) -> Iterator[str]:
 
 def file_sources(plan: Plan, cluster: Cluster) -> Iterator[str]:
     """Yield the line that says which hosts serve binaries and images to the new hosts, if any do."""
-    new_hosts = plan.hosts_of("adds-node", "installs-member", "prefetches")
+    new_hosts = plan.hosts_of(Tag.ADDS_NODE, Tag.INSTALLS_MEMBER, Tag.PREFETCHES)
     # A host that joins again may still have its files.
     downloading = [name for name in new_hosts if not plan.keeps_files(name)]
     # For each CPU architecture, the plan can name one running worker as the source.

@@ -5,12 +5,12 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler import steps
 from scaler.app.change_view import format_count
 from scaler.cli.output import step_lines
-from scaler.plan.catalog.steps import SERIAL_PHASES
+from scaler.plan import known_steps
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import AnyPlan, StepSpec
+
+# The phases that change one host at a time.
+_SERIAL_PHASES = {"Join etcd", "Leave etcd", "Certificates", "Defragment"}
 
 
 class _Phase(NamedTuple):
@@ -33,7 +36,7 @@ def all_steps(plan: AnyPlan, cluster: Cluster | CloudCluster) -> Iterator[str]:
     """Yield each step with its hosts and its description."""
     described = set()
     for number, spec in enumerate(plan.steps, 1):
-        step = steps.find(spec.step)
+        step = known_steps.find(spec.step)
         yield f"{number:3}. {step_lines.planned(step.title, spec.step, spec.hosts)}"
         # The second master has the same steps as the first one, so they are only described once.
         if spec.step not in described:
@@ -80,9 +83,9 @@ def _batches(plan: AnyPlan) -> set[tuple[str, ...]]:
     resizes_cloud_pool = isinstance(plan, PoolPlan) and bool(plan.wants.sizes) and not plan.wants.replacement
     if resizes_cloud_pool:
         # Such a plan terminates all machines together, so only the drains show the batches.
-        return set(plan.batches("drains"))
+        return set(plan.batches(Tag.DRAINS))
     # Ignore the final hooks and shutdowns (tagged "leaves-no-trace"): they run after the change is complete.
-    main_steps = [spec for spec in plan.steps if not spec.has("leaves-no-trace")]
+    main_steps = [spec for spec in plan.steps if not spec.matches(Tag.LEAVES_NO_TRACE)]
     if not main_steps:
         return set()
     last_step_name = main_steps[-1].step
@@ -99,7 +102,7 @@ def _phase_lines(view: ChangeView) -> Iterator[str]:
         label = phase.name
         if names and set(names) != all_hosts:
             label += f" ({view.format_hosts(names)})"
-        if phase.name in SERIAL_PHASES and len(set(names)) > 1:
+        if phase.name in _SERIAL_PHASES and len(set(names)) > 1:
             label += ", one at a time"
         # A repeated phase continues the earlier one, except for hooks, which are independent of each other.
         if label in earlier_labels and phase.name != "Hooks":
@@ -127,8 +130,8 @@ def _phases_to_print(plan: AnyPlan) -> Iterator[tuple[_Phase, list[StepSpec]]]:
     previous_phase_name = ""
     for phase, specs in _split_into_phases(plan):
         # The serial phases, such as "Join etcd", change one etcd member at a time.
-        follows_member_change = previous_phase_name in SERIAL_PHASES
-        repeats_etcd_guards = follows_member_change and all(spec.has("guards-etcd") for spec in specs)
+        follows_member_change = previous_phase_name in _SERIAL_PHASES
+        repeats_etcd_guards = follows_member_change and all(spec.matches(Tag.GUARDS_ETCD) for spec in specs)
         if phase.step_labels and not repeats_etcd_guards:
             yield phase, specs
         previous_phase_name = phase.name
@@ -139,7 +142,7 @@ def _split_into_phases(plan: AnyPlan) -> Iterator[tuple[_Phase, list[StepSpec]]]
 
     def phase_and_direction(spec: StepSpec) -> tuple[str, bool]:
         for_leaving_hosts = all(plan.is_leaving(name) for name in spec.hosts)
-        return plan.kind.phase_of(spec.step), for_leaving_hosts
+        return plan.kind.phase_of(known_steps.find(spec.step)), for_leaving_hosts
 
     for (phase_name, for_leaving_hosts), group in groupby(plan.steps, phase_and_direction):
         specs = list(group)
@@ -176,22 +179,22 @@ def _host_order(view: ChangeView) -> list[str]:
 
 def _step_label(plan: AnyPlan, spec: StepSpec) -> str:
     """Return the label of a step in the plan's summary, such as "catch up"; empty if the step is left out."""
-    label = plan.kind.words_for(spec.step)
-    if getattr(plan, "applies_inventory", False) and spec.has("adds-to-inventory", "removes-from-inventory"):
+    label = plan.kind.words_for(known_steps.find(spec.step))
+    if getattr(plan, "applies_inventory", False) and spec.matches(Tag.ADDS_TO_INVENTORY, Tag.REMOVES_FROM_INVENTORY):
         return "record the change"
     if isinstance(plan, PoolPlan) and any(plan.wants.kept.values()):
-        if spec.has("terminates"):
+        if spec.matches(Tag.TERMINATES):
             label = "keep the instance" if all(plan.wants.kept.values()) else "keep or terminate the instance"
-        if spec.has("deletes-pool"):
+        if spec.matches(Tag.DELETES_POOL):
             label = "take the kept instances out, delete the pool with the others"
-    if spec.has("runs-hooks"):
+    if spec.matches(Tag.RUNS_HOOKS):
         if not spec.hooks:
             return ""
         hook_names = ", ".join(spec.hooks)
         return f"{label} ({hook_names})"
     # A command can override the default label of a step; ``kind.words`` has those labels by step name.
-    has_default_label = spec.step not in plan.kind.words
-    if spec.has("drains") and has_default_label:
+    has_default_label = known_steps.find(spec.step) not in plan.kind.words()
+    if spec.matches(Tag.DRAINS) and has_default_label:
         return _drain_label(plan, spec)
     return "" if _has_no_effect(plan, spec) else label
 
@@ -210,13 +213,13 @@ def _drain_label(plan: AnyPlan, spec: StepSpec) -> str:
 def _has_no_effect(plan: AnyPlan, spec: StepSpec) -> bool:
     """Return whether the plan already shows that a step will change nothing."""
     all_hosts_are_lost = set(spec.hosts) <= set(plan.dead)
-    if spec.has("skips-lost-hosts") and all_hosts_are_lost:
+    if spec.matches(Tag.SKIPS_LOST_HOSTS) and all_hosts_are_lost:
         return True
     if not isinstance(plan, Plan):
         return False
     # In an adopted cluster, a new node copies an existing node (the model), including its cordon.
     new_node_stays_cordoned = plan.from_model is not None and plan.from_model.cordoned
-    if spec.has("uncordons-new-node") and new_node_stays_cordoned:
+    if spec.matches(Tag.UNCORDONS_NEW_NODE) and new_node_stays_cordoned:
         return True
     # A host that runs only etcd is no backend of the load balancers.
-    return spec.has("sets-backends") and plan.only_adds_etcd
+    return spec.matches(Tag.SETS_BACKENDS) and plan.only_adds_etcd

@@ -10,6 +10,7 @@ from scaler.model.inventory import Cluster
 from scaler.model.summaries import FEW
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -108,7 +109,7 @@ def _promoted_worker_count(plan: Plan, cluster: Cluster, arrow: str) -> Iterator
 
 def _changes_balancer_hosts(plan: Plan, cluster: Cluster) -> bool:
     """Return whether a master that joins or leaves is a load balancer too."""
-    if plan.has_step("adds-balancer"):
+    if plan.has_step(Tag.ADDS_BALANCER):
         return True
     # While no API server answers, a plan changes only the members of etcd.
     changes_only_etcd = plan.without_api
@@ -122,7 +123,7 @@ def _balancer_count(plan: Plan, cluster: Cluster, arrow: str) -> str:
     """Return the number of load balancers before and after the plan."""
     before = {host.name for host in cluster.loadbalancers}
     leaving = {host.name for host in plan.leaving}
-    after = before.union(plan.hosts_of("adds-balancer")) - leaving
+    after = before.union(plan.hosts_of(Tag.ADDS_BALANCER)) - leaving
     return f"load balancers {len(before)} {arrow} {len(after)}"
 
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from scaler import steps
 from scaler.app.change_view import NO_ROLLBACK
 from scaler.cli.output import replacement_view
 from scaler.engine.undo import has_undo
 from scaler.model.summaries import host_list
+from scaler.plan import known_steps
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -74,7 +75,7 @@ def _steps_until_commit(plan: AnyPlan, names: set[str], *, are_leaving: bool) ->
     for spec in plan.steps:
         if names.isdisjoint(spec.hosts):
             continue
-        step = steps.find(spec.step)
+        step = known_steps.find(spec.step)
         if step.commits:
             # A joining host can still be rolled back while this step is unfinished; a leaving host cannot.
             if not are_leaving:
@@ -89,5 +90,5 @@ def _were_promoted(plan: AnyPlan, names: set[str]) -> bool:
     if not isinstance(plan, Plan) or plan.adds_to not in {"masters", "etcd"}:
         return False
     # A plan installs only the hosts that are not voting members of etcd yet.
-    not_yet_promoted = plan.hosts_of("installs-member")
+    not_yet_promoted = plan.hosts_of(Tag.INSTALLS_MEMBER)
     return names.isdisjoint(not_yet_promoted)

@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import jinja2
 
-from scaler import __version__, steps
+from scaler import __version__
 from scaler.cli.output import hints, step_lines
 from scaler.cli.output.run_report import membership, timeline
 from scaler.errors import InputError
 from scaler.gateways.local.files import write_atomically
 from scaler.model.redaction import SECRETS
 from scaler.model.summaries import host_list, shown, similar
+from scaler.plan import known_steps
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -132,7 +133,7 @@ def _duration(seconds: float) -> str:
 
 def _span_title(span: timeline.Span) -> str:
     """Return the line of a step in a lane, which names the step's own hosts already."""
-    title = steps.title_of(span.step)
+    title = known_steps.title_of(span.step)
     if span.undo:
         return f"Undo: {title}"
     if span.done:
@@ -156,6 +157,6 @@ def _environment() -> jinja2.Environment:
     env.filters["duration"] = _duration
     env.filters["hosts"] = lambda names: shown(host_list(names))
     env.filters["span_title"] = _span_title
-    env.filters["step_title"] = steps.title_of
+    env.filters["step_title"] = known_steps.title_of
     env.filters["utc"] = lambda time: f"{time.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     return env

@@ -10,7 +10,8 @@ from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.certs.steps import files
 from scaler.maintenance.certs.steps.services import APISERVER, ETCD, Restarts
 from scaler.plan import may_stop
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
+from scaler.plan.step import NoUndo, Right, Step, Tag
+from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.control_plane.api_servers import must_be_ready, probe_each
 from scaler.steps.control_plane.restart import HostRestart
 
@@ -19,16 +20,21 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 API_SECONDS = 90.0
 
 
-class RenewControlPlane(FixedDescription):
+class RenewControlPlane(Step):
     """Ensure that a master or an etcd member has its new certificates and uses them, while the others serve."""
 
+    name = "control_plane_certs_renewed"
     title = "Renew certificates of the control plane"
-    commits = ""
+    phase = "Renew"
+    words = "Control plane ({hosts}), one at a time: replace files, disable, restart, enable"
+    tags = (Tag.DISABLES_BACKEND, Tag.PAUSES_API_SERVERS, Tag.UNDO_RESTARTS_KUBELET)
+    rights = (Right.WITHDRAW_API_ENDPOINT,)
     description = (
         "Replace the certificates, and keep the previous ones; etcd needs a restart only for a new CA.",
         "Disable the master in the load balancers, restart its API server, wait until it is ready, and enable it.",
@@ -77,10 +83,14 @@ def _ready(context: StepContext) -> set[str]:
     return {name for name, why_not in probe_each(context, context.masters).items() if not why_not}
 
 
-class RecoverControlPlane(FixedDescription, NoUndo):
+class RecoverControlPlane(NoUndo):
     """Ensure that the masters and members whose certificates have expired serve again; ready ones keep running."""
 
+    name = "control_plane_recovered"
     title = "Recover the control plane"
+    phase = "Renew"
+    words = "Recover ({hosts}), all at once: replace files, restart the masters that are not ready"
+    tags = (Tag.REPLACES_EXPIRED,)
     commits = "its previous certificates had expired"
     description = (
         "Replace the certificates on all these hosts at once: one member of etcd alone has no quorum.",
@@ -116,7 +126,11 @@ class RecoverControlPlane(FixedDescription, NoUndo):
 class TakeLease(NoUndo):
     """Ensure that the API answers, and that the run holds the cluster's Lease from now on."""
 
+    name = "lease_taken"
     title = "Wait for the API and take the Lease"
+    phase = "Finish"
+    words = "Wait for the API, and take the Lease"
+    tags = (Tag.ACTS_ELSEWHERE,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -9,7 +9,8 @@ from scaler.gateways.ssh import on_each
 from scaler.maintenance.certs.steps import files
 from scaler.maintenance.certs.steps.services import Restarts
 from scaler.model.findings import Finding
-from scaler.steps.base import FixedDescription, NoUndo, hosts_except
+from scaler.plan.step import NoUndo, Step, Tag
+from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -17,14 +18,18 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class RenewLocalFiles:
+class RenewLocalFiles(Step):
     """Ensure that the administrator's kubeconfig, pki_dir and the worker model have the new certificates."""
 
+    name = "local_certs_renewed"
     title = "Renew certificates on this machine"
-    commits = ""
+    phase = "Renew"
+    words = "This machine: replace files"
+    tags = (Tag.ACTS_ELSEWHERE,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -44,11 +49,14 @@ class RenewLocalFiles:
         files.forget(context, None)
 
 
-class RenewWorkers:
+class RenewWorkers(Step):
     """Ensure that each worker that answers has its new certificates and uses them."""
 
+    name = "worker_certs_renewed"
     title = "Renew certificates of workers"
-    commits = ""
+    phase = "Renew"
+    words = "Workers ({hosts}), in batches: replace files, restart"
+    tags = (Tag.UNDO_RESTARTS_KUBELET,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -96,10 +104,12 @@ def on_reachable(
     return failures
 
 
-class DeletePrevious(FixedDescription, NoUndo):
+class DeletePrevious(NoUndo):
     """Ensure that no host keeps the certificates that were replaced."""
 
+    name = "previous_certs_deleted"
     title = "Delete the previous certificates"
+    phase = "Renew"
     commits = "the previous certificates are deleted"
     description = ("Delete the copies that were kept for a rollback.",)
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.steps.base import NoUndo, hosts_except
+from scaler.plan.step import NoUndo
+from scaler.steps.base import hosts_except
 from scaler.steps.workers.one_pod import start_pod
 from scaler.steps.workers.smoke_tests import describe_namespace
 
@@ -13,13 +14,17 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 class VerifyRenewal(NoUndo):
     """Ensure that the API servers reach a renewed kubelet, and that a pod starts there and gives its logs."""
 
+    name = "renewal_verified"
     title = "Start a pod and read its logs"
+    phase = "Renew"
+    words = "Verify: start a pod, read its logs"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 from scaler.maintenance.endpoint.steps.edits import change_in, is_final
 from scaler.maintenance.endpoint.steps.kubeconfigs import move_all_back
-from scaler.steps.base import FixedDescription, hosts_except
+from scaler.plan.step import Step, Tag
+from scaler.steps.base import hosts_except
 from scaler.steps.load_balancers import keepalived
 from scaler.steps.load_balancers.install import install_balancers, undo_install
 
@@ -14,14 +15,18 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class SetUpBalancers(FixedDescription):
+class SetUpBalancers(Step):
     """Ensure that the load balancers of the new endpoint serve all masters that answer."""
 
+    name = "endpoint_balancers_installed"
     title = "Set up the load balancers"
-    commits = ""
+    phase = "Load balancers"
+    words = "configure, start"
+    tags = (Tag.SERVES_ENDPOINT,)
     description = ("Configure and start the load balancer, and Keepalived for a VIP; wait until its backends are up.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -16,7 +16,7 @@ from scaler.maintenance.endpoint.steps.kubeconfigs import move_all_back
 from scaler.model.journal_facts import RestartIntent, facts_of_type
 from scaler.pki import bundles, names
 from scaler.plan import may_stop
-from scaler.steps.base import FixedDescription
+from scaler.plan.step import Step, Tag
 from scaler.steps.control_plane.restart import HostRestart
 
 if TYPE_CHECKING:
@@ -26,7 +26,8 @@ if TYPE_CHECKING:
 
     from scaler.facts.certificates import HostCertificates
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 # An API server notices a new file at once; before Kubernetes 1.22, within a minute.
@@ -44,11 +45,14 @@ def has_name(certificate: x509.Certificate | None, name: str) -> bool:
     return certificate is not None and not names.missing(bundles.as_pem(certificate), [name])
 
 
-class AddName(FixedDescription):
+class AddName(Step):
     """Ensure that the master's API server presents a certificate with the name of the new endpoint."""
 
+    name = "endpoint_name_added"
     title = "Add the name to the API server's certificate"
-    commits = ""
+    phase = "Certificates"
+    words = "add the new name"
+    tags = (Tag.ADDS_CERTIFICATE_NAME,)
     description = (
         "Sign the certificate again with the new name; its key, its end and its other names stay.",
         "Wait until the API server has reloaded it; otherwise restart the API server, out of the load balancers.",

@@ -15,7 +15,8 @@ from scaler.maintenance.endpoint.steps import edits
 from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.departure import Departure, group_hosts
-from scaler.steps.base import FixedDescription, NoUndo, hosts_except
+from scaler.plan.step import NoUndo
+from scaler.steps.base import hosts_except
 from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
@@ -23,13 +24,17 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host
     from scaler.plan.endpoint_change import EndpointChange
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class FinishMove(FixedDescription, NoUndo):
+class FinishMove(NoUndo):
     """Ensure that no host keeps a record of the move, and that the operator knows what is left."""
 
+    name = "endpoint_finished"
     title = "List what is left"
+    phase = "Finish"
+    words = "list what is left"
     description = (
         "Delete the records that were kept for a rollback.",
         "Name the clients that are connected to a master directly.",

@@ -11,16 +11,17 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https
 from scaler.gateways.timeouts import limit_text
 from scaler.host.read.certificates import SERVICES
-from scaler.maintenance.certs.recipe import restart_batches
 from scaler.maintenance.certs.steps.renew import on_reachable
 from scaler.maintenance.certs.steps.services import SETTLE_SECONDS, restart_service, was_down_before
 from scaler.maintenance.endpoint import facts
 from scaler.maintenance.endpoint.steps import edits
+from scaler.maintenance.rolling.restarts import restart_batches
 from scaler.model.endpoints import split_host_port
 from scaler.model.journal_facts import HostsMoved, facts_of_type
 from scaler.model.run_state import RunState
 from scaler.model.summaries import by_host
-from scaler.steps.base import FixedDescription, failures_on
+from scaler.plan.step import Step, Tag
+from scaler.steps.base import failures_on
 from scaler.steps.load_balancers.backends import ca_of
 from scaler.steps.units import log_excerpt
 
@@ -28,7 +29,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 REACH_SECONDS = 10.0
@@ -36,11 +38,14 @@ REACH_SECONDS = 10.0
 _MOVED_BACK = RunState[set[str]](lambda _: set())
 
 
-class MoveKubeconfigs(FixedDescription):
+class MoveKubeconfigs(Step):
     """Ensure that the components of each host that answers use the new endpoint."""
 
+    name = "kubeconfigs_moved"
     title = "Move hosts to the new endpoint"
-    commits = ""
+    phase = "Move hosts"
+    words = "one first, then batches: test the connection, change kubeconfigs, restart, verify"
+    tags = (Tag.MOVES_KUBECONFIGS, Tag.UNDO_RESTARTS_KUBELET)
     description = (
         "Request /readyz at the new endpoint from the host, then change server: in its components' kubeconfigs.",
         "Restart these components, and wait until the kubelet renews its Lease.",

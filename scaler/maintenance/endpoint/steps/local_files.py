@@ -17,7 +17,8 @@ from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.references import former_servers, mentions
 from scaler.model.endpoints import split_host_port
 from scaler.model.findings import Finding
-from scaler.steps.base import FixedDescription, NoUndo, hosts_except
+from scaler.plan.step import NoUndo, Tag
+from scaler.steps.base import hosts_except
 from scaler.steps.cluster.inventory import move_hosts
 
 if TYPE_CHECKING:
@@ -26,7 +27,8 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.endpoint_change import EndpointChange
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 def changed_files(cluster: Cluster, change: EndpointChange, new_hosts: Sequence[Host]) -> tuple[str, ...]:
@@ -80,10 +82,14 @@ def _edit(
     return target.model_copy(update={"hosts_digest": digest, "standby": standby}), files
 
 
-class WriteEndpoint(FixedDescription, NoUndo):
+class WriteEndpoint(NoUndo):
     """Ensure that scaler, and each host that it adds later, uses the new endpoint."""
 
+    name = "endpoint_written"
     title = "Write this machine's files"
+    phase = "Finish"
+    words = "write this machine's files"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = (
         "Write the new endpoint into the worker model, if there is one, and into scaler's kubeconfig.",
         "Write the inventory: first its variables, then the group 'loadbalancers'.",

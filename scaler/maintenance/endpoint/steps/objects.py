@@ -18,7 +18,7 @@ from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.model.etcd_list import ALL_PODS, RESTART_ANNOTATION
 from scaler.model.findings import Finding
 from scaler.model.network import network_driver
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps.etcd.client_pods import READY_SECONDS, ClientPods, PodRestart
 
 if TYPE_CHECKING:
@@ -27,7 +27,8 @@ if TYPE_CHECKING:
     from scaler.gateways.kube import JsonObject, Kube
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.endpoint_change import EndpointChange
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 STRATEGY_ANNOTATION = "scaler.dev/update-strategy"
 """On a workload whose template has changed, until its pods have restarted: its own updateStrategy, as JSON."""
@@ -157,10 +158,14 @@ def _read_keys(workload: JsonObject) -> list[tuple[str, str | None]]:
     return [(each["name"], item.get("key")) for each in sources if each for item in each.get("items") or [each]]
 
 
-class MoveObjects(FixedDescription, NoUndo):
+class MoveObjects(NoUndo):
     """Ensure that the objects of the plan name the new endpoint, and that their pods have started with it."""
 
+    name = "endpoint_objects_moved"
     title = "Update objects in the cluster"
+    phase = "Finish"
+    words = "update objects in the cluster"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = (
         "Write the new endpoint into the ConfigMaps and workloads that the plan names.",
         "Restart their pods one at a time, and stop at the first that is not Ready, except on nodes that are down.",

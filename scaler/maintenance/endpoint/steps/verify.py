@@ -9,7 +9,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
 from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.endpoint.steps.edits import change_in
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps.control_plane.move_endpoint import failure_at
 from scaler.steps.load_balancers.backends import UP_SECONDS
 
@@ -18,13 +18,18 @@ if TYPE_CHECKING:
 
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class WaitForEndpoint(FixedDescription, NoUndo):
+class WaitForEndpoint(NoUndo):
     """Ensure that the API of this cluster accepts scaler's credentials at the new endpoint."""
 
+    name = "endpoint_answers"
     title = "Test the new endpoint"
+    phase = "Test"
+    words = "use the new endpoint from this machine"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = ("Wait until this machine reaches the API at the new endpoint, and finds the same cluster there.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -44,7 +49,11 @@ class WaitForEndpoint(FixedDescription, NoUndo):
 class ConfirmEndpoint(WaitForEndpoint):
     """Ensure that the new endpoint still serves, now with the hosts as its clients."""
 
+    name = "endpoint_confirmed"
     title = "Confirm the new endpoint"
+    phase = "Finish"
+    words = "confirm the endpoint"
+    tags = (Tag.ACTS_ELSEWHERE,)
     commits = "pods and this machine may use the new endpoint already"
     description = ("Test the new endpoint again, before pods and this machine depend on it.",)
 

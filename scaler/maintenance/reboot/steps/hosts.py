@@ -16,14 +16,14 @@ from scaler.gateways.ssh import host_script, is_away
 from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.host.change.power import BOOT_ID, LOG
 from scaler.install import etc_hosts
-from scaler.maintenance.reboot.recipe import REPAIRED_ANNOTATION
 from scaler.maintenance.reboot.steps.service import hold_api_server, must_be_spared, release_api_server
 from scaler.model.base import Value
 from scaler.model.journal_facts import RebootIntent
 from scaler.model.run_state import RunState
 from scaler.plan.plan import Reboots
+from scaler.plan.step import NoUndo, Step, Tag
 from scaler.steps import units
-from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.base import failures_on
 from scaler.steps.control_plane import detour
 from scaler.steps.etcd import pause
 from scaler.steps.etcd.health import retry_until_done
@@ -34,12 +34,14 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 READY_SECONDS = 300.0
 _TIMED_OUT = {124, 137}
 # The boot ID of each host before its reboot.
 _BOOT_IDS = RunState[dict[str, str]](lambda _: {})
+REPAIRED_ANNOTATION = "scaler.dev/rebooted-for-repair"
 
 
 def _options(plan: Plan) -> Reboots:
@@ -81,11 +83,14 @@ def _run_command(context: StepContext, host: Host) -> None:
     raise StepError(f"the command {outcome}: {output}", hint=f"see {LOG} on {host.name}")
 
 
-class RunCommand:
+class RunCommand(Step):
     """Run the command of ``--run`` as root."""
 
+    name = "command_run"
     title = "Run the command"
-    commits = ""
+    phase = "Reboot"
+    words = "run the command"
+    tags = (Tag.NEEDS_DRAIN,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -109,7 +114,11 @@ RUN_COMMAND = RunCommand()
 class RequestReboot(NoUndo):
     """Ensure that each host reboots once; the journal has its old boot ID before that."""
 
+    name = "reboot_requested"
     title = "Reboot hosts"
+    phase = "Reboot"
+    words = "reboot"
+    tags = (Tag.NEEDS_DRAIN,)
     commits = "it was rebooted; its node is uncordoned only after it has passed the smoke tests"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
@@ -180,7 +189,11 @@ REQUEST_REBOOT = RequestReboot()
 class WaitForBoot(NoUndo):
     """Ensure that each host has another boot ID, and that its kubelet reports Ready with it."""
 
+    name = "hosts_booted"
     title = "Wait for the hosts to boot"
+    phase = "Reboot"
+    words = "wait for a new boot ID"
+    tags = (Tag.REBOOTS,)
     commits = RequestReboot.commits
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
@@ -235,10 +248,14 @@ def _wait(context: StepContext, host: Host) -> None:
 WAIT_FOR_BOOT = WaitForBoot()
 
 
-class FenceHosts(FixedDescription, NoUndo):
+class FenceHosts(NoUndo):
     """Ensure that the BMC of each host reports it as off."""
 
+    name = "hosts_fenced"
     title = "Cut the power"
+    phase = "Fence"
+    words = "cut the power"
+    tags = (Tag.FENCES,)
     description = ("Switch the host off without a shutdown, so that its pods cannot run twice.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -8,7 +8,8 @@ from scaler.errors import StepError
 from scaler.gateways.kube import nodes
 from scaler.gateways.timeouts import Exact
 from scaler.model.drain import Drain
-from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.plan.step import NoUndo, Tag
+from scaler.steps.base import failures_on
 from scaler.steps.drain.cordon import CORDON_NODES, CordonNodes
 from scaler.steps.drain.evicted import EVICTED, forget_hint
 from scaler.steps.drain.waiting_nodes import WAITING_NODES, WaitingNodes
@@ -19,11 +20,17 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host, Subject
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 class CordonForReboot(CordonNodes):
     """Ensure that the nodes are cordoned, and count the working pods of the controllers that have pods there."""
+
+    name = "nodes_cordoned_for_reboot"
+    phase = "Reboot"
+    words = "cordon"
+    tags = (Tag.CORDONS_FOR_MAINTENANCE,)
 
     def apply(self, context: Any, hosts: Sequence[Subject]) -> Failures:  # noqa: ANN401 - a StepContext
         """Cordon the nodes, except those that an operator or another change has cordoned."""
@@ -50,10 +57,14 @@ class CordonForReboot(CordonNodes):
 CORDON_FOR_REBOOT = CordonForReboot()
 
 
-class UncordonAfterReboot(FixedDescription, NoUndo):
+class UncordonAfterReboot(NoUndo):
     """Ensure that the nodes take pods again, and that pods which waited for them are Ready before the next drain."""
 
+    name = "nodes_uncordoned"
     title = "Uncordon nodes"
+    phase = "Reboot"
+    words = "uncordon"
+    tags = (Tag.AWAITS_EVICTED_PODS,)
     description = (
         "Uncordon the node if scaler cordoned it. Wait until its workloads have as many Ready pods as before.",
     )

@@ -11,7 +11,7 @@ from scaler.gateways.timeouts import limit_text, scaled_int
 from scaler.model.findings import Finding
 from scaler.model.run_state import RunState
 from scaler.plan import may_stop
-from scaler.steps.base import NoUndo
+from scaler.plan.step import NoUndo, Right, Step, Tag
 from scaler.steps.control_plane import abilities, api_endpoints, detour
 from scaler.steps.control_plane.api_servers import client_for, other_ready_masters
 from scaler.steps.control_plane.restart import HostRestart
@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 BACK_SECONDS = 300.0
 # If scaler was killed meanwhile, the API server starts by itself this long after the boot.
@@ -108,11 +109,15 @@ def _verify(context: StepContext, reboot: _Reboot) -> None:
         detour.wait_for_kubelet(context, host)
 
 
-class TakeOutOfService:
+class TakeOutOfService(Step):
     """Ensure that the others can serve, and that the host gets no new connection."""
 
+    name = "hosts_out_of_service"
     title = "Take the host out of service"
-    commits = ""
+    phase = "Reboot"
+    words = "take out of service"
+    tags = (Tag.DISABLES_BACKEND, Tag.MOVES_VIP)
+    rights = (Right.PROBE_API_SERVERS, Right.READ_API_ENDPOINTS, Right.WITHDRAW_API_ENDPOINT)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -140,7 +145,11 @@ TAKE_OUT_OF_SERVICE = TakeOutOfService()
 class PutInService(NoUndo):
     """Ensure that the host's member is healthy, that its API server is a backend, and that its load balancer serves."""
 
+    name = "hosts_in_service"
     title = "Put the host in service"
+    phase = "Reboot"
+    words = "put in service"
+    tags = (Tag.DISABLES_BACKEND, Tag.RETURNS_VIP)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

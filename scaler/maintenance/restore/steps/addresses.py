@@ -15,22 +15,27 @@ from scaler.maintenance.restore.steps.observe import READ_HOSTS, cni_clients, me
 from scaler.model.address_records import NetworkPod
 from scaler.model.base import Value
 from scaler.model.findings import Finding
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from scaler.model.address_records import AddressRecords
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 RESTART_SECONDS = 60.0
 
 
-class RenewPodAddresses(FixedDescription, NoUndo):
+class RenewPodAddresses(NoUndo):
     """Ensure that no pod keeps an address that the CNI counts as free, or as another pod's."""
 
+    name = "pod_addresses_renewed"
     title = "Compare the pods' addresses with the CNI's records"
+    phase = "Start"
+    words = "check pod addresses"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.RENEWS_POD_ADDRESSES)
     description = ("Restart each pod whose address the restored records lack; it keeps its name and its volumes.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.maintenance.restore.steps.unverified_settings import start_or_revert
+from scaler.plan.step import NoUndo
 from scaler.steps import units
-from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.base import failures_on
 from scaler.steps.control_plane import detour
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER
@@ -16,7 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 def start_api_server(context: StepContext, host: Host) -> None:
@@ -32,10 +34,13 @@ def _start(context: StepContext, host: Host) -> None:
     must_be_ready(context, host)
 
 
-class StartApiServers(FixedDescription, NoUndo):
+class StartApiServers(NoUndo):
     """Ensure that the API servers are ready."""
 
+    name = "api_servers_started"
     title = "Start the API servers"
+    phase = "Start"
+    words = "API servers"
     description = ("Start each API server, and wait until it is ready.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -14,14 +14,15 @@ from scaler.gateways.timeouts import seconds_for
 from scaler.host.change.etcd.restore import ARCHIVE, PROGRAM_SECONDS, SNAPSHOT, SOURCE
 from scaler.host.read.etcd.directories import WORK
 from scaler.maintenance.restore import replacement
-from scaler.maintenance.restore.recipe import new_revision
+from scaler.maintenance.restore.rules import new_revision
 from scaler.model.base import Value
 from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles, RestoreRecord
 from scaler.model.journal_facts import DataVerified
 from scaler.model.run_state import RunState
 from scaler.model.versions import parts
 from scaler.plan import etcd_versions
-from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.plan.step import NoUndo, Tag
+from scaler.steps.base import failures_on
 from scaler.steps.etcd.bootstrap import end_bootstrap
 from scaler.steps.etcd.health import peer_url
 
@@ -32,7 +33,8 @@ if TYPE_CHECKING:
     from scaler.facts.etcd_data import InstalledComponents, InstalledMember
     from scaler.model.etcd_data import Restore
     from scaler.model.inventory import Cluster, Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 # A script starts several programs in a row, and may first wait for the script of a killed run.
 _PROGRAMS_PER_SCRIPT = 10
@@ -186,10 +188,13 @@ def _must_fit(restore: Restore, name: str, member: InstalledMember, size_bytes: 
     )
 
 
-class ProveData(FixedDescription, NoUndo):
+class ProveData(NoUndo):
     """Ensure that the oldest member has a snapshot of the data, and that its etcd has started with that data."""
 
+    name = "data_proven"
     title = "Verify the restored data"
+    phase = "Prepare"
+    words = "start etcd on a copy of the data"
     description = (
         "Send the snapshot, or copy the survivor's database and its whole log.",
         "Start the members' oldest etcd on that copy, in a network namespace of its own.",
@@ -230,10 +235,13 @@ class ProveData(FixedDescription, NoUndo):
         return {}
 
 
-class StageData(FixedDescription, NoUndo):
+class StageData(NoUndo):
     """Ensure that each member has the proven data beside its own, with the same member list and revision."""
 
+    name = "data_staged"
     title = "Stage the data on each member"
+    phase = "Prepare"
+    words = "restore it into a new directory"
     description = ("Restore the proven data into a new directory, with a new cluster ID and a higher revision.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -271,10 +279,14 @@ class StageData(FixedDescription, NoUndo):
         return failures_on(hosts, stage)
 
 
-class SwapData(FixedDescription, NoUndo):
+class SwapData(NoUndo):
     """Ensure that each member has the restored data, and its old data beside it."""
 
+    name = "data_swapped"
     title = "Move the old data aside, and the restored data in"
+    phase = "Replace"
+    words = "swap the data"
+    tags = (Tag.SWAPS_DATA,)
     commits = "its data is replaced"
     description = ("Rename the directory 'member' to 'member.before-TIME'; it is never deleted.",)
 

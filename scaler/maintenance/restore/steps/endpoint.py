@@ -11,19 +11,24 @@ from scaler.maintenance.restore.steps.observe import planned_nodes
 from scaler.model.findings import Finding
 from scaler.plan.endpoint import find_owner
 from scaler.plan.endpoint_change import EndpointChange
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class MoveRestoredObjects(FixedDescription, NoUndo):
+class MoveRestoredObjects(NoUndo):
     """Ensure that no object of the system leads its pods to an endpoint that the cluster has left."""
 
+    name = "restored_objects_moved"
     title = "Update objects with a former API endpoint"
+    phase = "Reconfigure"
+    words = "replace former endpoints"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.MOVES_RESTORED_OBJECTS)
     description = (
         "Replace former endpoints and masters in the system's ConfigMaps and workloads, as set-endpoint does.",
         "Restart their pods one at a time.",

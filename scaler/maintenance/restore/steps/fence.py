@@ -20,7 +20,8 @@ from scaler.gateways.ssh import host_files, on_each
 from scaler.maintenance.restore.steps.data import installed_on, restore_of
 from scaler.model import edited_files
 from scaler.model.findings import Finding
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
+from scaler.plan.step import NoUndo, Tag
+from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.etcd.fence import block
 from scaler.steps.etcd.health import client_url
 from scaler.steps.load_balancers.backends import driver_clients, driver_of, reachable_balancers
@@ -32,7 +33,8 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 ETCD_SERVERS = "etcd-servers"
 
@@ -50,10 +52,14 @@ def must_be_silent(ssh: Ssh, hosts: Sequence[Host], lost: Mapping[str, str]) -> 
             )
 
 
-class FenceLostHosts(FixedDescription, NoUndo):
+class FenceLostHosts(NoUndo):
     """Ensure that no member, API server, load balancer or VIP leads to a lost host or accepts one."""
 
+    name = "lost_hosts_fenced"
     title = "Fence the lost hosts"
+    phase = "Replace"
+    words = "fence the lost hosts"
+    tags = (Tag.FENCES_LOST_HOSTS, Tag.SETS_BACKENDS)
     description = (
         "Drop connections from the lost hosts to etcd and the API servers; the unit scaler-fence repeats that at boot.",
         "Remove them from --etcd-servers and from the backends of all load balancers.",
@@ -123,10 +129,13 @@ def _keep_vip(context: StepContext, hosts: Sequence[Host]) -> None:
             context.changed_hosts.add(host.name)
 
 
-class RebuildVip(FixedDescription, NoUndo):
+class RebuildVip(NoUndo):
     """Ensure that the rebuilt master is a load balancer, and holds the VIP."""
 
+    name = "vip_rebuilt"
     title = "Set up the load balancer and the VIP"
+    phase = "Start"
+    words = "load balancer and VIP"
     description = ("Configure and start the load balancer and Keepalived, with the highest priority.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

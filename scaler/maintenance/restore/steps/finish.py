@@ -16,11 +16,12 @@ from scaler.maintenance.restore.steps.nodes import REPAIRED, join_command, leave
 from scaler.maintenance.restore.steps.observe import READ_HOSTS, member_hosts
 from scaler.maintenance.rolling import dns
 from scaler.model.findings import Finding
-from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
+from scaler.model.rejoin import RUN_ANNOTATION
+from scaler.plan.changes import ADD_COMMANDS, REMOVE_COMMANDS
 from scaler.plan.endpoint import find_owner
 from scaler.plan.quorum import tolerance
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
+from scaler.plan.step import NoUndo, Tag
+from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.workers.one_pod import start_pod
 
@@ -28,15 +29,20 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 ENDPOINT_SECONDS = 30.0
 
 
-class VerifyRestore(FixedDescription, NoUndo):
+class VerifyRestore(NoUndo):
     """Ensure that the API server decrypts the restored Secrets, and that pods start and reach each other."""
 
+    name = "restore_verified"
     title = "Read a Secret and run smoke tests"
+    phase = "Verify"
+    words = "read a Secret, smoke test"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.EVICTS_DNS)
     description = (
         "Read Secrets of the restored data, which verifies the encryption key.",
         "Wait for the API at its endpoint, start a pod on a worker or else on a master, and read its logs.",
@@ -95,10 +101,14 @@ def _if_endpoint_is_down(context: StepContext) -> Finding | None:
     )
 
 
-class FinishRestore(FixedDescription, NoUndo):
+class FinishRestore(NoUndo):
     """Ensure that the members have no temporary copies, and report what is left to do."""
 
+    name = "restore_finished"
     title = "List the differences from the inventory"
+    phase = "Verify"
+    words = "list what differs"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = (
         "Delete the temporary copies. List each Node that is missing, or should not exist, with its command.",
     )
@@ -108,7 +118,7 @@ class FinishRestore(FixedDescription, NoUndo):
         restore = restore_of(context)
         context.warn(*_missing_nodes(context), *_unexpected_nodes(context))
         context.warn(*_member_differences(context), *_dns_differences(context))
-        if context.plan.has_step("renews-pod-addresses"):
+        if context.plan.has_step(Tag.RENEWS_POD_ADDRESSES):
             context.warn(*addresses.unrecorded_pods(context))
 
         def finish(host: Host) -> None:
@@ -130,7 +140,7 @@ def _missing_nodes(context: StepContext) -> Iterator[Finding]:
     for host in hosts_except(member_hosts(context.cluster), {*names, *context.postponed}):
         name, fix = host.name, join_command(context, host.name)
         is_unread = name not in context[READ_HOSTS] and name not in context.plan.dead
-        if is_unread and context.plan.has_step("repairs-nodes"):
+        if is_unread and context.plan.has_step(Tag.REPAIRS_NODES):
             message = "the data has no Node for it, and its host cannot be read"
             yield Finding.unmet("node-not-created", message, fix=f"once it answers: {fix}", subject=name)
         else:

@@ -10,21 +10,27 @@ from scaler.gateways.kube import nodes
 from scaler.maintenance.restore.steps.nodes import REPAIRED, leave_cordoned
 from scaler.maintenance.restore.steps.observe import READ_HOSTS
 from scaler.model.findings import Finding
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps import units
-from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.base import failures_on
 from scaler.steps.rejoin.pods import DELETE_DAEMON_PODS, RESET_POD_NETWORK
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class ReconnectNodes(FixedDescription, NoUndo):
+class ReconnectNodes(NoUndo):
     """Ensure that the repaired nodes work with their new Nodes."""
 
+    name = "nodes_reconnected"
     title = "Reconnect the repaired nodes"
+    phase = "Reconfigure"
+    words = "reconnect repaired nodes"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = ("On each repaired node, restart the kubelet and the CNI's pod. Other pods keep running.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -20,14 +20,13 @@ from scaler.maintenance.restore.steps.data import restore_of
 from scaler.maintenance.restore.steps.observe import NodeSurvey, planned_nodes
 from scaler.maintenance.restore.steps.records import DELETE_LOST_NODES
 from scaler.model.findings import Finding
-from scaler.model.rejoin import BEFORE_ANNOTATION, CORDONED, SCHEDULABLE
+from scaler.model.rejoin import BEFORE_ANNOTATION, CORDONED, RUN_ANNOTATION, SCHEDULABLE
 from scaler.model.run_state import RunState
 from scaler.model.state import ClusterState
 from scaler.model.summaries import without_name
 from scaler.plan.plan import RecordedIdentity
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.plan.restored_nodes import Presence, plan_repairs
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.rejoin.cordons import cordoning_run, was_cordoned
 from scaler.steps.workers import kept_marks
@@ -40,7 +39,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.model.state import Node
     from scaler.plan.restored_nodes import NodeRepair, ObservedNode
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 # The cordoned nodes that this run tests and uncordons, by name.
 REPAIRED: RunState[dict[str, Host]] = RunState(lambda _: {})
@@ -75,10 +75,14 @@ def cordon_for_test(context: StepContext, node: Node) -> None:
     context.kube.patch(resources.NODES, node.name, changes)
 
 
-class RepairNodes(FixedDescription, NoUndo):
+class RepairNodes(NoUndo):
     """Ensure that each host has a Node with its pod CIDR and role, or a cordoned one, and a removed host none."""
 
+    name = "nodes_repaired"
     title = "Compare the Nodes with their hosts"
+    phase = "Start"
+    words = "repair Nodes"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.REPAIRS_NODES)
     description = (
         "Read each node's host. Create its Node, cordoned, if it is missing or has another pod CIDR or role.",
         "Delete the Nodes of removed hosts, and deny only these hosts a new Node.",

@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import KubeError, applied, journals, lease, nodes, pods, resources
 from scaler.gateways.kube.lease import LeaseChangedError
-from scaler.maintenance.restore.recipe import new_balancers
+from scaler.maintenance.restore.rules import new_balancers
 from scaler.maintenance.restore.steps.data import restore_of
 from scaler.model.findings import Finding
 from scaler.plan.plan import RecordedIdentity
-from scaler.steps.base import FixedDescription, NoUndo, hosts_except
+from scaler.plan.step import NoUndo, Tag
+from scaler.steps.base import hosts_except
 from scaler.steps.cluster.inventory import move_hosts
 from scaler.steps.workers.delete_nodes import delete_related
 from scaler.steps.workers.network import LEAVE_NETWORK
@@ -23,13 +24,18 @@ if TYPE_CHECKING:
 
     from scaler.gateways.kube.applied import AppliedRecord
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class TakeOverLease(FixedDescription, NoUndo):
+class TakeOverLease(NoUndo):
     """Ensure that this run holds the Lease: an earlier holder has not renewed it during the outage, and must stop."""
 
+    name = "lease_taken_over"
     title = "Take over the Lease"
+    phase = "Start"
+    words = "take the Lease"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = ("Release the Lease that the data has, and take it; until then only this machine is locked.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -42,10 +48,14 @@ class TakeOverLease(FixedDescription, NoUndo):
         return {}
 
 
-class DeleteOldJournals(FixedDescription, NoUndo):
+class DeleteOldJournals(NoUndo):
     """Ensure that no journal of the snapshot counts as an unfinished run, or as a change that the inventory lacks."""
 
+    name = "old_journals_deleted"
     title = "Delete the snapshot's outdated journals"
+    phase = "Start"
+    words = "delete outdated journals"
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = ("Delete the shared journals that are unfinished or outdated; each machine keeps its own.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -86,10 +96,14 @@ def _matches_inventory(context: StepContext, summary: journals.JournalSummary) -
     return not summary.endpoint
 
 
-class WriteRebuiltHosts(FixedDescription, NoUndo):
+class WriteRebuiltHosts(NoUndo):
     """Ensure that the inventory has each rebuilt host in the groups of its roles."""
 
+    name = "rebuilt_hosts_written"
     title = "Write the new hosts into the inventory"
+    phase = "Finish"
+    words = "write the inventory"
+    tags = (Tag.ADDS_TO_INVENTORY,)
     description = ("Move the host from 'standby' to its groups in the inventory.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -106,10 +120,13 @@ class WriteRebuiltHosts(FixedDescription, NoUndo):
         return {}
 
 
-class DeleteLostNodes(FixedDescription, NoUndo):
+class DeleteLostNodes(NoUndo):
     """Ensure that the lost hosts have no Node and no pod, so that their pods start elsewhere at once."""
 
+    name = "lost_nodes_deleted"
     title = "Delete the Nodes of the lost hosts"
+    phase = "Finish"
+    words = "delete the lost Nodes"
     description = ("Delete the Node with its pods and the CNI's objects, and deny its kubelet a new Node.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -23,8 +23,9 @@ from scaler.maintenance.restore.steps.unverified_settings import start_or_revert
 from scaler.model.etcd_data import MemberFiles
 from scaler.model.findings import Finding
 from scaler.plan.quorum import quorum
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps import units
-from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.base import failures_on
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.control_plane.network_first import bring_up_network
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
@@ -34,15 +35,19 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 QUORUM_SECONDS = 60.0
 
 
-class InstallControlPlane(FixedDescription, NoUndo):
+class InstallControlPlane(NoUndo):
     """Ensure that the rebuilt hosts have the files of a master or a member, and run nothing yet."""
 
+    name = "control_plane_installed"
     title = "Install the new host's files (no services started)"
+    phase = "Prepare"
+    words = "install files"
     description = ("Install binaries and units, with certificates and keys from the inventory's pki_dir.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -59,10 +64,14 @@ class InstallControlPlane(FixedDescription, NoUndo):
         return failures
 
 
-class HaltControlPlane(FixedDescription, NoUndo):
+class HaltControlPlane(NoUndo):
     """Ensure that no API server, controller or member runs, also after a reboot, and that no newer data is lost."""
 
+    name = "control_plane_halted"
     title = "Stop the control plane"
+    phase = "Replace"
+    words = "stop the control plane"
+    tags = (Tag.HALTS_CONTROL_PLANE,)
     description = (
         "Verify again that the lost hosts are silent, and that no quorum serves data that would be lost.",
         "Stop and disable the API servers, controller managers and schedulers, then etcd. Pods keep running.",
@@ -132,10 +141,13 @@ def _newer_source(
     return context.plan.host(newest.name) if newest and newest.log.position > proof.log.position else None
 
 
-class StartMembers(FixedDescription, NoUndo):
+class StartMembers(NoUndo):
     """Ensure that etcd has quorum, and that its members have the same data."""
 
+    name = "members_started"
     title = "Start etcd"
+    phase = "Start"
+    words = "etcd"
     description = ("Start the members together, wait for quorum, and compare the digests of their data.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -170,10 +182,13 @@ class StartMembers(FixedDescription, NoUndo):
         return {}
 
 
-class StartMasters(FixedDescription, NoUndo):
+class StartMasters(NoUndo):
     """Ensure that the API servers are ready, and that the controllers run."""
 
+    name = "masters_started"
     title = "Start the controllers"
+    phase = "Start"
+    words = "controllers"
     description = (
         "Start each master's controller manager and scheduler, once its API server is ready.",
         "Start the API server of a master that lacked its pod network, once it reaches what the others reach.",

@@ -10,8 +10,7 @@ from scaler.gateways.clock import wait_while
 from scaler.maintenance.restore.steps.nodes import REPAIRED, cordon_for_test, leave_cordoned
 from scaler.maintenance.restore.steps.observe import planned_nodes
 from scaler.model.findings import Finding
-from scaler.model.rejoin import BEFORE_ANNOTATION
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.model.rejoin import BEFORE_ANNOTATION, RUN_ANNOTATION
 from scaler.steps.cluster import dns
 from scaler.steps.context import UntestedError
 from scaler.steps.rejoin.cordons import was_cordoned
@@ -22,7 +21,8 @@ from scaler.verify.peers import candidates
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
 def wait_for_repaired(context: StepContext) -> None:

@@ -7,7 +7,6 @@ anything to undo here.
 from __future__ import annotations
 
 from contextlib import nullcontext
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -17,7 +16,8 @@ from scaler.gateways.parallel import catch_error
 from scaler.maintenance.settings.steps import files
 from scaler.model.findings import Finding
 from scaler.plan import may_stop
-from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext, hosts_except
+from scaler.plan.step import Failures, NoUndo, Right, Tag
+from scaler.steps.base import StepContext, hosts_except
 from scaler.steps.control_plane import clients
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.control_plane.restart import HostRestart
@@ -141,13 +141,11 @@ def _roll_back(restart: HostRestart, group: ServiceGroup, cause: ScalerError) ->
     return {name: f"{cause.message}\n{name} has its previous files back; {files.ADVICE}"}
 
 
-@dataclass
-class ConfigureServices(FixedDescription, NoUndo):
+class ConfigureServices(NoUndo):
     """Ensure that one ``group`` of services works with the new settings, or else with the previous ones."""
 
     group: ServiceGroup
-    title: str
-    description: tuple[str, ...]
+    phase = "Configure"
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Change the settings on the only host."""
@@ -174,13 +172,16 @@ class ConfigureServices(FixedDescription, NoUndo):
         return failures
 
 
-class RecoverSettings(FixedDescription, NoUndo):
+class RecoverSettings(NoUndo):
     """Ensure that the services whose change was interrupted work, with either settings.
 
     The previous files stay kept, so the next plan continues on this host.
     """
 
+    name = "settings_recovered"
     title = "Bring the API back"
+    phase = "Recover"
+    words = "bring the API back"
     description = (
         "Start the load balancer, etcd member or API server whose change was interrupted, and wait until it is ready.",
         f"{_RESTORES} Enable the master in the load balancers.",
@@ -204,31 +205,63 @@ class RecoverSettings(FixedDescription, NoUndo):
         return {}
 
 
-CONFIGURE_BALANCER = ConfigureServices(
-    "loadbalancer",
-    "Configure the load balancer",
-    ("Validate and write its files, reload it, and wait until the API answers through it.", _RESTORES),
-)
-CONFIGURE_MEMBER = ConfigureServices(
-    "etcd",
-    "Configure etcd",
-    (
+RECOVER_SETTINGS = RecoverSettings()
+
+
+class ConfigureBalancer(ConfigureServices):
+    """Configure the load balancer of one host."""
+
+    name = "balancer_configured"
+    title = "Configure the load balancer"
+    words = "configure the load balancer"
+    group = "loadbalancer"
+    description = ("Validate and write its files, reload it, and wait until the API answers through it.", _RESTORES)
+
+
+class ConfigureMember(ConfigureServices):
+    """Configure etcd of one host."""
+
+    name = "member_configured"
+    title = "Configure etcd"
+    words = "configure etcd"
+    tags = (Tag.DISABLES_BACKEND, Tag.PAUSES_API_SERVERS)
+    group = "etcd"
+    description = (
         "Check that etcd keeps its quorum. Move etcd's leader, and disable a master in the load balancers.",
         f"Write the files, restart etcd, and wait until the member has caught up. {_RESTORES}",
-    ),
-)
-CONFIGURE_API_SERVER = ConfigureServices(
-    "apiserver",
-    "Configure the API server",
-    (
+    )
+
+
+class ConfigureApiServer(ConfigureServices):
+    """Configure the API server of one host."""
+
+    name = "apiserver_configured"
+    title = "Configure the API server"
+    words = "configure the API server"
+    tags = (Tag.DISABLES_BACKEND,)
+    rights = (Right.PROBE_API_SERVERS, Right.WITHDRAW_API_ENDPOINT)
+    group = "apiserver"
+    description = (
         "Check that another API server is ready, if there is one, and disable the master in the load balancers.",
         f"Write the files, restart the API server, and test that it is ready, reads and writes. {_RESTORES}",
         "Test that it admits kubelets, controllers and the load balancers' check, and enable the master again.",
-    ),
-)
-CONFIGURE_CONTROLLERS = ConfigureServices(
-    "controllers",
-    "Configure the controllers",
-    ("Write the files, restart the controller manager or the scheduler, and wait until it is healthy.", _RESTORES),
-)
-RECOVER_SETTINGS = RecoverSettings()
+    )
+
+
+class ConfigureControllers(ConfigureServices):
+    """Configure the controllers of one host."""
+
+    name = "controllers_configured"
+    title = "Configure the controllers"
+    words = "configure the controller manager or the scheduler"
+    group = "controllers"
+    description = (
+        "Write the files, restart the controller manager or the scheduler, and wait until it is healthy.",
+        _RESTORES,
+    )
+
+
+CONFIGURE_BALANCER = ConfigureBalancer()
+CONFIGURE_MEMBER = ConfigureMember()
+CONFIGURE_API_SERVER = ConfigureApiServer()
+CONFIGURE_CONTROLLERS = ConfigureControllers()

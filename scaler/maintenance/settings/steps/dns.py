@@ -13,8 +13,9 @@ from scaler.maintenance.settings import corefile
 from scaler.maintenance.settings.steps import files
 from scaler.model.coredns import NAME, NAMESPACE
 from scaler.model.names import is_address
-from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext
+from scaler.plan.step import Failures, NoUndo, Tag
 from scaler.verify.dns_placement import KUBECTL
+lazy from scaler.steps.base import StepContext
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -27,10 +28,14 @@ _RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
 _STABLE_SECONDS = 5.0
 
 
-class ConfigureDns(FixedDescription, NoUndo):
+class ConfigureDns(NoUndo):
     """Ensure that all CoreDNS pods forward to the new name servers, or else to the previous ones."""
 
+    name = "dns_configured"
     title = "Configure CoreDNS"
+    phase = "Configure"
+    words = "configure CoreDNS"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.RESTARTS_DNS)
     description = (
         "Check that one of the new name servers answers, write them to the Corefile, and replace the pods in turn.",
         "If the new pods do not stay Ready, restore the previous Corefile.",

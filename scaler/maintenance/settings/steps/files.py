@@ -17,7 +17,8 @@ from scaler.model.findings import Finding
 from scaler.model.imported_images import IMAGES_ON_HOSTS
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.steps import units
-from scaler.steps.base import Failures, StepContext, run_playbook
+from scaler.steps.base import StepContext, run_playbook
+lazy from scaler.plan.step import Failures
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -11,7 +11,8 @@ from scaler.install import settings_record
 from scaler.maintenance.rolling.readiness import READY_SECONDS, why_not_ready
 from scaler.maintenance.settings.steps import files
 from scaler.model.findings import Finding
-from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext, failures_on
+from scaler.plan.step import Failures, NoUndo, Step, Tag
+from scaler.steps.base import StepContext, failures_on
 from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.units import failing_units
 from scaler.steps.workers import pool_marks
@@ -22,11 +23,14 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 
-class ConfigureNodes(FixedDescription):
+class ConfigureNodes(Step):
     """Ensure that the node's services run with the new settings, and that the node is Ready."""
 
+    name = "node_configured"
     title = "Configure nodes"
-    commits = ""
+    phase = "Configure nodes"
+    words = "configure the node"
+    tags = (Tag.CONFIGURES_NODE, Tag.NEEDS_DRAIN)
     description = (
         "Keep the present files, write the new ones, and restart the services that read them. Containers keep running.",
         "Check that these services stay up, that the kubelet answers, and that the node is Ready.",
@@ -63,11 +67,14 @@ def _must_be_ready(context: StepContext, host: Host) -> None:
         raise StepError(f"{why} {limit_text(READY_SECONDS)} after its restart{failing_units(context, host)}")
 
 
-class UpdateMarks(FixedDescription):
+class UpdateMarks(Step):
     """Ensure that the Nodes have the labels and taints of the inventory."""
 
+    name = "marks_updated"
     title = "Set labels and taints"
-    commits = ""
+    phase = "Configure nodes"
+    words = "set labels and taints"
+    tags = (Tag.SETS_MARKS,)
     description = ("Set those of the node's pool and failure domain, and remove those that the inventory had before.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -82,10 +89,12 @@ class UpdateMarks(FixedDescription):
             pool_marks.revert(context, host.name, change)
 
 
-class FinishSettings(FixedDescription, NoUndo):
+class FinishSettings(NoUndo):
     """Ensure that a verified host has no previous files, and that its Node says which settings it has."""
 
+    name = "settings_recorded"
     title = "Record the settings"
+    phase = "Configure nodes"
     description = (
         f"Delete the files that were kept for a rollback, and set the annotation {settings_record.ANNOTATION}.",
     )

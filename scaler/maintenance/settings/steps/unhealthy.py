@@ -18,8 +18,9 @@ from scaler.maintenance.rolling.readiness import READY_SECONDS
 from scaler.maintenance.settings.steps import files
 from scaler.model.findings import Finding
 from scaler.model.summaries import without_name
+from scaler.plan.step import Failures, NoUndo, Tag
 from scaler.steps import units
-from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext, failures_on
+from scaler.steps.base import StepContext, failures_on
 from scaler.steps.control_plane import clients
 from scaler.steps.control_plane.api_servers import is_ready, why_not_ready
 from scaler.steps.etcd.health import peer_url, retry_until_done
@@ -90,10 +91,14 @@ def _serves(context: StepContext, master: Host) -> bool:
     return is_ready(context, master) and not catch_error(partial(clients.why_check_is_refused, context, master))
 
 
-class ConfigureUnhealthyHosts(FixedDescription, NoUndo):
+class ConfigureUnhealthyHosts(NoUndo):
     """Ensure that services which are down have the new settings, unless they do not start with them."""
 
+    name = "unhealthy_configured"
     title = "Configure unhealthy hosts"
+    phase = "Configure"
+    words = "configure the services that are down, without a drain"
+    tags = (Tag.CONFIGURES_UNHEALTHY,)
     description = (
         "Write the files of each etcd member, API server, load balancer and node that is down, and start it.",
         "Restore the previous files if it does not start. A host that stays unhealthy is named, and the run continues.",
@@ -106,10 +111,14 @@ class ConfigureUnhealthyHosts(FixedDescription, NoUndo):
         return {}
 
 
-class RepairApi(FixedDescription, NoUndo):
+class RepairApi(NoUndo):
     """Ensure that the API answers, with the inventory's settings for those of its services that are down."""
 
+    name = "settings_repaired"
     title = "Repair the API"
+    phase = "Recover"
+    words = "configure the services that are down"
+    tags = (Tag.CONFIGURES_UNHEALTHY,)
     description = (
         "Write the files of each etcd member, API server and load balancer that is down, and start it.",
         "Restore the previous files if it does not start. Wait until the API answers.",

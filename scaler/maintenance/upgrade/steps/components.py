@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.model.upgrade import Upgrade
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 PLAYBOOK = "upgrade.yml"
 

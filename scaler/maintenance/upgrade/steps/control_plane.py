@@ -17,7 +17,7 @@ from scaler.model.findings import Finding
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER
 from scaler.model.versions import Parts, minor
 from scaler.plan import may_stop
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.control_plane.start_control_plane import must_be_healthy
 from scaler.steps.control_plane.validate_apiserver import must_read_and_write
@@ -28,7 +28,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 _RESTORES = "After a failure, restore the previous files."
 
@@ -83,10 +84,14 @@ def _roll_back(
     return {host.name: f"{cause.with_hint}\n{host.name} runs its previous {' and '.join(among)} again"}
 
 
-class UpgradeMember(FixedDescription, NoUndo):
+class UpgradeMember(NoUndo):
     """Ensure that the etcd member runs the new version, and has caught up."""
 
+    name = "member_upgraded"
     title = "Upgrade etcd"
+    phase = "Upgrade"
+    words = "upgrade etcd"
+    tags = (Tag.DISABLES_BACKEND, Tag.PAUSES_API_SERVERS)
     description = (
         "Check that all other members are healthy. Move etcd's leader, and disable a master in the load balancers.",
         f"Install the new binaries, restart etcd, and wait until all members are healthy. {_RESTORES}",
@@ -158,10 +163,14 @@ def _has_new_minor(context: StepContext, host: Host) -> bool:
     return isinstance(version, str) and minor(version) >= minor(wanted)
 
 
-class UpgradeApiServer(FixedDescription, NoUndo):
+class UpgradeApiServer(NoUndo):
     """Ensure that the API server runs the new version, and has read and written before it gets clients again."""
 
+    name = "apiserver_upgraded"
     title = "Upgrade the API server"
+    phase = "Upgrade"
+    words = "upgrade the API server"
+    tags = (Tag.DISABLES_BACKEND,)
     description = (
         "Check that all other API servers are ready, and disable the master in the load balancers.",
         f"Install the new files, restart the API server, and test that it is ready, reads and writes. {_RESTORES}",
@@ -178,10 +187,13 @@ class UpgradeApiServer(FixedDescription, NoUndo):
         return failures
 
 
-class UpgradeControllers(FixedDescription, NoUndo):
+class UpgradeControllers(NoUndo):
     """Ensure that the controller manager and the scheduler run the new version."""
 
+    name = "controllers_upgraded"
     title = "Upgrade the controllers"
+    phase = "Upgrade"
+    words = "upgrade the controller manager and the scheduler"
     description = (
         f"Install and restart the controller manager and the scheduler, and wait until both are healthy. {_RESTORES}",
     )
@@ -201,13 +213,16 @@ class UpgradeControllers(FixedDescription, NoUndo):
         return failures
 
 
-class RecoverUpgrade(FixedDescription, NoUndo):
+class RecoverUpgrade(NoUndo):
     """Ensure that a member or an API server whose upgrade was interrupted works, in either version.
 
     The previous files stay kept, so the upgrade continues on this host.
     """
 
+    name = "upgrade_recovered"
     title = "Bring the API back"
+    phase = "Recover"
+    words = "bring the API back"
     description = (
         "Start the etcd member or the API server whose upgrade was interrupted, and wait until it is ready.",
         f"{_RESTORES} Enable the master in the load balancers.",

@@ -17,7 +17,7 @@ from scaler.maintenance.rolling.dns import (
 from scaler.maintenance.upgrade.steps.components import upgrade_in
 from scaler.maintenance.upgrade.steps.files import use_versions
 from scaler.model import coredns
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 from scaler.verify.dns_placement import KUBECTL
 
 if TYPE_CHECKING:
@@ -25,13 +25,18 @@ if TYPE_CHECKING:
 
     from scaler.model.coredns import PreviousDns
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class UpgradeDns(FixedDescription, NoUndo):
+class UpgradeDns(NoUndo):
     """Ensure that all CoreDNS pods run the new image, or else the previous one."""
 
+    name = "dns_upgraded"
     title = "Upgrade CoreDNS"
+    phase = "Upgrade"
+    words = "upgrade CoreDNS"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.RESTARTS_DNS)
     description = (
         "Set the image of the Deployment coredns, wait until all its pods are Ready, and write it to the inventory.",
         "An old pod answers until a new one is Ready. After a failure, restore the previous image.",

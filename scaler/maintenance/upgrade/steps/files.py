@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING
@@ -17,21 +16,27 @@ from scaler.install import component_files
 from scaler.install.transfer import HostFile, from_store
 from scaler.maintenance.upgrade.steps import components
 from scaler.model.upgrade import COMPONENTS
+from scaler.plan.step import NoUndo, Tag
 from scaler.steps import send_ahead
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
+from scaler.steps.base import failures_on, hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.upgrade import Project
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class StageBinaries(FixedDescription, NoUndo):
+class StageBinaries(NoUndo):
     """Ensure that the manifest has the new digests, and that each host's cache has its new binaries."""
 
+    name = "binaries_staged"
     title = "Copy the new binaries"
+    phase = "Upgrade"
+    words = "copy the new binaries"
+    tags = (Tag.STAGES_BINARIES,)
     description = (f"Add missing digests to the manifest. Copy the binaries to {CACHE}; nothing is restarted.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -75,11 +80,14 @@ def use_versions(context: StepContext, wanted: Settings) -> None:
     context.cluster = cluster.model_copy(update={"settings": wanted, "hosts_digest": digest})
 
 
-@dataclass
-class WriteVersions(FixedDescription, NoUndo):
+class WriteVersions(NoUndo):
     """Ensure that the inventory has the new versions of ``projects``, or of all, so that new hosts get them."""
 
-    title: str
+    name = "versions_written"
+    title = "Write the new versions to the inventory"
+    phase = "Upgrade"
+    words = "write the new versions to the inventory"
+    tags = (Tag.ACTS_ELSEWHERE,)
     projects: tuple[Project, ...] = ()
     description = ("Change only the lines with these versions.",)
 
@@ -90,10 +98,21 @@ class WriteVersions(FixedDescription, NoUndo):
         return {}
 
 
-class FinishUpgrade(FixedDescription, NoUndo):
+class WriteEtcdVersion(WriteVersions):
+    """Ensure that the inventory has etcd's new version, before the API servers are upgraded."""
+
+    name = "etcd_version_written"
+    title = "Write etcd's version to the inventory"
+    words = "write etcd's version to the inventory"
+    projects = ("etcd",)
+
+
+class FinishUpgrade(NoUndo):
     """Ensure that the host has neither its previous files nor copies of the new binaries."""
 
+    name = "upgrade_finished"
     title = "Delete the previous files"
+    phase = "Upgrade nodes"
     commits = "it is upgraded"
     description = (f"Delete the files that were kept for a rollback, and {CACHE}.",)
 
@@ -103,5 +122,5 @@ class FinishUpgrade(FixedDescription, NoUndo):
 
 
 STAGE_BINARIES, FINISH_UPGRADE = StageBinaries(), FinishUpgrade()
-WRITE_ETCD_VERSION = WriteVersions("Write etcd's version to the inventory", ("etcd",))
-WRITE_VERSIONS = WriteVersions("Write the new versions to the inventory")
+WRITE_ETCD_VERSION = WriteEtcdVersion()
+WRITE_VERSIONS = WriteVersions()

@@ -13,7 +13,8 @@ from scaler.maintenance.rolling.readiness import READY_SECONDS, why_not_ready
 from scaler.maintenance.upgrade.steps import components
 from scaler.model.upgrade import NODE
 from scaler.model.versions import parts
-from scaler.steps.base import FixedDescription, failures_on, hosts_except
+from scaler.plan.step import Step, Tag
+from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.units import failing_units
 
@@ -22,14 +23,18 @@ if TYPE_CHECKING:
 
     from scaler.facts.components.collect import Unit
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class UpgradeNode(FixedDescription):
+class UpgradeNode(Step):
     """Ensure that the node's services run the new version, and that its kubelet reports Ready with it."""
 
+    name = "node_upgraded"
     title = "Upgrade nodes"
-    commits = ""
+    phase = "Upgrade nodes"
+    words = "upgrade the node"
+    tags = (Tag.NEEDS_DRAIN, Tag.UPGRADES_NODE)
     description = (
         "Keep the present files, install the new ones, and restart the node's services. Containers keep running.",
         "Wait until the kubelet reports its new version, and the node is Ready.",

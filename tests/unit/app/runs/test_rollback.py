@@ -12,7 +12,7 @@ from scaler.app.runs import rollback
 from scaler.app.workers import add as add_node
 from scaler.engine import history
 from scaler.errors import InputError, PreflightError
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.verify.objects import verification_namespace
 from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes import context

@@ -7,7 +7,7 @@ import pytest
 from scaler.app.new_hosts import choose
 from scaler.app.workers.add import CheckedPlan, prepare
 from scaler.errors import InputError, IntegrityError, PreflightError, UnreachableError
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.model.rejoin import RUN_ANNOTATION
 from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes import context
 from tests.fakes.session import FakeSession, VerifiedStore, facts, session

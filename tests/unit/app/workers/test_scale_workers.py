@@ -8,7 +8,7 @@ from scaler.app.workers import scale as scale_workers
 from scaler.app.workers.scale import WorkerScaleOptions, prepare
 from scaler.errors import GuardError, InputError, PreflightError
 from scaler.gateways.kube import resources
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.model.rejoin import RUN_ANNOTATION
 from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes import context
 from tests.fakes.leaving import inhabit

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import typer.main
 
-from scaler import steps
 from scaler.cli.main import app
 from scaler.cli.output import plan_view
 from scaler.cli.output.report import Output, Report
@@ -24,10 +23,12 @@ from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.drain import Drain
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
 from scaler.model.worker_model import WorkerModel
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan import known_steps
+from scaler.plan.known_steps import step_matches
 from scaler.plan.plan import FromModel, NodeEntries, Plan, StepSpec
 from scaler.plan.pods import Fate, Leaving
 from scaler.plan.pool_plan import NodeMachine
+from scaler.plan.step import Tag
 from tests.fakes.control_plane import FakeControlPlane
 from tests.unit.cli.command_tree import walk
 from tests.unit.cli.commands import invoke_cli, opened
@@ -92,7 +93,7 @@ def test_add_master_fits_on_one_screen(planned: Show) -> None:
     ]
     assert "/etc/haproxy/haproxy.cfg" in line_with(output, "lb1, lb2:")
     assert "restart the API server" in line_with(output, "m1:")
-    assert steps.find("member_promoted").title in line_with(output, "Rollback:")
+    assert known_steps.find("member_promoted").title in line_with(output, "Rollback:")
 
 
 def test_no_two_phases_of_an_adopted_master_have_the_same_label(shown: Show) -> None:
@@ -117,8 +118,8 @@ def test_verbose_has_every_step_and_its_description(planned: Show) -> None:
     output = planned("add-master m2 m3 --verbose", "m2", "m3")
     plan = json.loads(invoke_cli("add-master", "m2", "m3", "--plan", "--verbose", "-o", "json").stdout)["data"]["plan"]
     for number, spec in enumerate(plan["steps"], 1):
-        hosts = "" if has_tag(spec["step"], "acts-elsewhere") else f": {', '.join(spec['hosts'])}"
-        assert f"{number}. {steps.find(spec['step']).title}{hosts}\n" in output
+        hosts = "" if step_matches(spec["step"], Tag.ACTS_ELSEWHERE) else f": {', '.join(spec['hosts'])}"
+        assert f"{number}. {known_steps.find(spec['step']).title}{hosts}\n" in output
     assert "learner" in output
     assert line_with(output, "Result:")
     assert line_with(output, "Rollback:")
@@ -130,14 +131,14 @@ def test_remove_master_names_the_vip_and_the_reset(planned: Show) -> None:
     assert "m3: stop Keepalived" in output
     assert "m1, m2: restart the API server" in output
     assert "m3: reset" in output
-    assert steps.find("member_removed").title in line_with(output, "Rollback:")
+    assert known_steps.find("member_removed").title in line_with(output, "Rollback:")
 
 
 def test_replace_master_has_a_point_of_no_rollback_for_each_host(planned: Show) -> None:
     output = planned("replace-master m3 m4", "m4", masters=3)
     assert "masters 3 → 3" in output
-    assert steps.find("member_promoted").title in line_with(output, "Rollback of m4:")
-    assert steps.find("member_removed").title in line_with(output, "Rollback of m3:")
+    assert known_steps.find("member_promoted").title in line_with(output, "Rollback of m4:")
+    assert known_steps.find("member_removed").title in line_with(output, "Rollback of m3:")
 
 
 def test_add_etcd_edits_no_load_balancer(planned: Show) -> None:
@@ -200,7 +201,7 @@ def test_a_worker_of_an_adopted_cluster_has_its_entries_and_its_cordon(shown: Sh
     ).model_copy(update={"from_model": FromModel.model_construct(model=model, expires=date(2027, 12, 25))})
     output = shown(plan, cluster())
     assert line_with(output, "m1:") == "  m1: add n3 to /etc/hosts"
-    assert steps.find("nodes_opened").title in line_with(output, "Rollback:")
+    assert known_steps.find("nodes_opened").title in line_with(output, "Rollback:")
     cordoned = FromModel.model_construct(model=model, expires=date(2027, 12, 25), cordoned=True)
     assert ", uncordon" in output
     # A warning names the template where a host has one.

@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import steps
 from scaler.cli.output import runs_view
 from scaler.cli.output.progress import ProgressPrinter
 from scaler.engine import history
 from scaler.engine.events import Event
-from scaler.plan.catalog.steps import has_tag
+from scaler.plan import known_steps
+from scaler.plan.known_steps import step_matches
+from scaler.plan.step import Tag
 from tests.fakes.clock import BEGIN
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.coredns import FakeCoreDns
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.model.inventory import Cluster
-    from scaler.plan.catalog.steps import Tag
     from tests.named_hosts import NamedHosts
 
 
@@ -83,7 +83,12 @@ CHANGES = [
     ("kubeconfigs", "set-endpoint --address 10.0.0.2:6443"),
 ]
 # These steps leave the other hosts as they found them: they pause an API server, or disable a backend for a while.
-TEMPORARY: tuple[Tag, ...] = ("disables-backend", "restarts-api-servers", "pauses-api-servers", "adds-certificate-name")
+TEMPORARY: tuple[Tag, ...] = (
+    Tag.DISABLES_BACKEND,
+    Tag.RESTARTS_API_SERVERS,
+    Tag.PAUSES_API_SERVERS,
+    Tag.ADDS_CERTIFICATE_NAME,
+)
 
 
 def words_in(text: str) -> set[str]:
@@ -125,18 +130,20 @@ def test_the_printed_hosts_are_those_that_change(
 
     lines = [line for line in result.stderr.splitlines() if line.startswith("✓")]
     all_changed: set[str] = set()
-    drained = {name for event, _ in done if has_tag(event.step, "drains") for name in event.hosts}
+    drained = {name for event, _ in done if step_matches(event.step, Tag.DRAINS) for name in event.hosts}
     wrong = []
     for line, (event, changed) in zip(lines, done, strict=True):
         named = words_in(line) & cluster.hosts().keys()
         # The plan of a reboot names the pause at the step that moves etcd's leader.
-        if has_tag(event.step, *TEMPORARY) or event.step == "reboot_requested":
+        if step_matches(event.step, *TEMPORARY) or event.step == "reboot_requested":
             changed.intersection_update(named)
-        if has_tag(event.step, "drains"):
+        if step_matches(event.step, Tag.DRAINS):
             # Until their own drain, the other nodes of the run have a taint that keeps evicted pods away.
             changed.difference_update(drained - named)
         all_changed |= changed
-        unchanged = named - changed if has_tag(event.step, "acts-elsewhere") else named - changed - set(event.hosts)
+        unchanged = (
+            named - changed if step_matches(event.step, Tag.ACTS_ELSEWHERE) else named - changed - set(event.hosts)
+        )
         if unchanged or changed - named:
             wrong.append((line, sorted(changed)))
     assert wrong == []
@@ -159,7 +166,7 @@ def test_the_first_worker_changes_the_only_node(tmp_path: Path, monkeypatch: pyt
 
 def test_the_restarted_master_is_named_in_each_view(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     opened(with_dns_on_m1(tmp_path), monkeypatch, tmp_path)
-    title = steps.title_of("etcd_lists_rolled")
+    title = known_steps.title_of("etcd_lists_rolled")
     assert f"✓ {title}: m1 (" in invoke_cli("add-master", "m2", "m3", "--yes").stderr
     (run,) = history.runs("prod")
     shown = invoke_cli("runs", "show", run.name).stdout

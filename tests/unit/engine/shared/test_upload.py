@@ -17,7 +17,7 @@ from scaler.engine.shared.content import Filter
 from scaler.errors import LockedError
 from scaler.gateways.kube import journals
 from scaler.gateways.kube.journals import JournalSummary
-from scaler.steps import find as find_step
+from scaler.plan.known_steps import find as find_step
 from tests.fakes import context
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.control_plane import FakeControlPlane

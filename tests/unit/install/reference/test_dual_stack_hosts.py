@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import trustme
 
-from scaler import steps
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import SshResult, host_files
 from scaler.host.read.files import ACCEPT_RA
@@ -21,6 +20,7 @@ from scaler.install.workers import POD_CIDRS
 from scaler.model.power import Power
 from scaler.model.state import Node
 from scaler.pki.certificates import Pair, alternative_names
+from scaler.plan import known_steps
 from tests.fakes.context import Fakes, host
 from tests.fakes.networks import TableSsh
 from tests.fakes.ssh import FakeMachine
@@ -73,7 +73,7 @@ def registered(directory: Path, *, allocated: bool = True) -> Any:
     )
     entries = workers.entries_to_add(context, model, state, [NEW])
     context.plan = context.plan.model_copy(update={"from_model": source, "entries": entries})
-    assert steps.find("nodes_registered").apply(context, [NEW]) == {}
+    assert known_steps.find("nodes_registered").apply(context, [NEW]) == {}
     return context
 
 
@@ -106,9 +106,9 @@ def test_existing_nodes_get_both_routes_until_a_rollback(tmp_path: Path, monkeyp
     monkeypatch.setattr(host_files, "read", lambda _ssh, _host, path: files[path])
     monkeypatch.setattr(host_files, "replace", lambda _ssh, _host, change, **_: files.update({change.path: change.new}))
     context[POD_CIDRS]["n9"] = "10.244.9.0/24,fd00:2::900/120"
-    assert steps.find("entries_added").apply(context, [NEW]) == {}
+    assert known_steps.find("entries_added").apply(context, [NEW]) == {}
     assert files[OTHER] == ROUTES.format(2) + ROUTES.format(9)
-    steps.find("entries_added").undo(context, NEW)
+    known_steps.find("entries_added").undo(context, NEW)
     assert files[OTHER] == ROUTES.format(2)
 
 

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import steps
 from scaler.app.control_plane import route_repair
 from scaler.errors import PreflightError
 from scaler.gateways import kube
@@ -23,6 +22,7 @@ from scaler.install.reference.master import Part
 from scaler.install.workers import POD_CIDRS
 from scaler.model import master_routes
 from scaler.model.drain import Drain
+from scaler.plan import known_steps
 from scaler.plan.recipes import remove_node
 from scaler.steps.control_plane import routed_masters
 from tests.fakes.context import Fakes, host, plan
@@ -125,7 +125,7 @@ class Site:
         return master.run(on, argv, stdin) if master else None
 
     def apply(self, step: str, *hosts: Host) -> None:
-        assert steps.find(step).apply(self.context, hosts) == {}
+        assert known_steps.find(step).apply(self.context, hosts) == {}
 
     def add_master(self) -> Any:
         part = Part(M1, ComponentFiles(units=(), commands={}, files={}, kubeconfigs={}))
@@ -183,9 +183,9 @@ def test_a_new_master_has_the_routes_of_the_others_until_a_rollback(site: Site) 
     assert site.m2.routes() == copied == site.m2.routes_after_boot()
     assert "Before=kube-apiserver.service" in (site.m2.units / UNIT).read_text()
     assert PER_NODE[0] in " ".join(
-        steps.find("entries_added").describe(site.context.plan, site.context.cluster.settings)
+        known_steps.find("entries_added").describe(site.context.plan, site.context.cluster.settings)
     )
-    steps.find("entries_added").undo(site.context, M2)
+    known_steps.find("entries_added").undo(site.context, M2)
     assert site.m2.routes() == {} == site.m2.routes_after_boot()
 
 

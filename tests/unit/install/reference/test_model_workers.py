@@ -7,9 +7,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from scaler import steps
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import LoginError
+from scaler.install.builds import NodeBuild
 from scaler.install.installer import choose, node_installer
 from scaler.install.node_access import RENEWAL_BINDING
 from scaler.install.reference import binaries, bundle, node_signer
@@ -18,9 +18,9 @@ from scaler.install.workers import TemplateWorkers
 from scaler.model.worker_model import Program
 from scaler.pki import alike
 from scaler.pki.certificates import new_ca
+from scaler.plan import known_steps
 from scaler.plan.plan import NodeEntries
 from scaler.plan.recipes import add_node
-from scaler.plan.recipes.add_node import MODEL_STEPS
 from scaler.preflight import NEXT_STEP
 from tests.unit import examples
 from tests.unit.install.reference.new_hosts import joining, source
@@ -48,7 +48,7 @@ def test_the_settings_choose_the_installer_of_workers(
 
 
 def test_a_plan_from_a_model_has_the_steps_and_keys_that_journals_have() -> None:
-    build = add_node.NodeBuild(MODEL_STEPS, source(), NodeEntries(names_on=("m1",)))
+    build = NodeBuild("model", source(), NodeEntries(names_on=("m1",)))
     plan = add_node.plan(examples.cluster(), examples.state(), [examples.N1], build=build)
     assert [spec.step for spec in plan.steps] == [
         "nodes_registered",
@@ -63,7 +63,7 @@ def test_a_plan_from_a_model_has_the_steps_and_keys_that_journals_have() -> None
         "inventory_written",
     ]
     assert plan.to_json()["from_model"]["compared"] == "w1"
-    assert all(steps.find(spec.step).describe(plan, examples.settings()) for spec in plan.steps)
+    assert all(known_steps.find(spec.step).describe(plan, examples.settings()) for spec in plan.steps)
     assert {"kubelet.service", "kube-nginx.service"} <= set(node_installer(plan).units)
 
 
@@ -72,7 +72,7 @@ def test_a_node_from_a_model_gets_certificates_and_files_but_no_token(tmp_path: 
     given: dict[str, object] = {}
     fakes.playbooks.programs[bundle.PLAYBOOK] = lambda _host, variables, _check: given.update(variables) or ""
     for name in ("certificates_issued", "model_installed"):
-        assert steps.find(name).apply(fakes.context, fakes.hosts) == {}
+        assert known_steps.find(name).apply(fakes.context, fakes.hosts) == {}
     assert {"ca.crt", "kubelet.pem", "kubelet.kubeconfig"} <= {p.name for p in fakes.context.secrets("n1").iterdir()}
     assert {"scaler_model", "scaler_claim"} <= given.keys()
     assert RENEWAL_BINDING in fakes.kube.of("ClusterRoleBinding")
@@ -84,7 +84,7 @@ def test_certificates_come_from_the_ca_if_the_plan_says_so(tmp_path: Path, monke
     fakes = joining(tmp_path, ca_key_from="m1")
     ca = new_ca("cluster", fakes.context.clock.now())
     monkeypatch.setattr(node_signer, "find_ca", lambda *_: node_signer.NodeCa(ca, "", "m1"))
-    assert steps.find("certificates_issued").apply(fakes.context, fakes.hosts) == {}
+    assert known_steps.find("certificates_issued").apply(fakes.context, fakes.hosts) == {}
     files = {path.name: path.read_text() for path in fakes.context.secrets("n1").iterdir()}
     assert alike.issued_by(files["kubelet.pem"], ca.certificate.decode())
     assert alike.identity(files["kubelet.pem"]) == ("system:node:n1", ["system:nodes"])
@@ -108,7 +108,7 @@ def test_rotation_is_turned_off_where_the_cluster_cannot_sign(text: str, expecte
 
 def test_a_node_gets_the_models_labels_and_the_chosen_pod_cidr(tmp_path: Path) -> None:
     fakes = joining(tmp_path, pod_cidrs={"n1": "10.244.77.0/24"})
-    assert steps.find("nodes_registered").apply(fakes.context, fakes.hosts) == {}
+    assert known_steps.find("nodes_registered").apply(fakes.context, fakes.hosts) == {}
     node = fakes.kube.of("Node")["n1"]
     assert (node["metadata"]["labels"]["rack"], node["spec"]["podCIDR"]) == ("a", "10.244.77.0/24")
 
@@ -117,7 +117,7 @@ def test_a_node_gets_the_models_labels_and_the_chosen_pod_cidr(tmp_path: Path) -
 def test_a_node_stays_cordoned_if_its_reference_is(tmp_path: Path, *, cordoned: bool) -> None:
     fakes = joining(tmp_path, cordoned=cordoned)
     for name in ("nodes_registered", "nodes_opened"):
-        assert steps.find(name).apply(fakes.context, fakes.hosts) == {}
+        assert known_steps.find(name).apply(fakes.context, fakes.hosts) == {}
     assert fakes.kube.of("Node")["n1"]["spec"].get("unschedulable", False) is cordoned
 
 
@@ -127,7 +127,7 @@ def test_a_kubelet_joins_only_with_the_address_of_the_inventory(tmp_path: Path, 
     (ready,) = fakes.kube.add_node("n1", address=address)["status"]["conditions"]
     # It reported long before this step.
     ready["lastHeartbeatTime"] = "2020-01-01T00:00:00Z"
-    failures = steps.find("kubelet_joined").apply(fakes.context, fakes.hosts)
+    failures = known_steps.find("kubelet_joined").apply(fakes.context, fakes.hosts)
     assert failures == {} if joins else address in failures["n1"]
 
 

@@ -14,6 +14,7 @@ from scaler.adopt.workers import Workers, with_pod_files
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import SshResult
 from scaler.host.read import pod_files as script
+from scaler.install.builds import NodeBuild
 from scaler.install.reference import bundle, pod_files, stored
 from scaler.install.reference.build import build
 from scaler.install.reference.workers import ModelWorkers
@@ -21,7 +22,6 @@ from scaler.model.worker_model import ControlPlane, NodeValues, PodFile
 from scaler.pki import alike
 from scaler.pki.certificates import CLIENT, CertificateSubject, issue, new_ca
 from scaler.plan.plan import FromModel
-from scaler.plan.recipes.add_node import NodeBuild
 from tests.fakes.context import Fakes, host
 from tests.fakes.ssh import FakeMachine, FakeSsh, request_of
 from tests.messages import causes, naming

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import steps
 from scaler.gateways.ssh import SshResult, host_files, host_script
 from scaler.host import keep_routes
 from scaler.host.unit_files import ParsedUnit, parse_unit
 from scaler.install.installer import node_installer
 from scaler.install.reference import route_keeper, workers
 from scaler.install.reference.component_files import FoundFile
+from scaler.plan import known_steps
 from tests.fakes.context import Fakes, host
 from tests.fakes.networks import TableSsh
 from tests.unit import examples
@@ -115,5 +115,5 @@ def test_a_route_leaves_the_file_before_the_kernel(tmp_path: Path, monkeypatch: 
     monkeypatch.setattr(host_files, "read", lambda _ssh, _host, path: files.get(path, ""))
     monkeypatch.setattr(host_files, "replace", lambda _ssh, _host, change, **_: files.update({change.path: change.new}))
     monkeypatch.setattr(host_script, "must_change", change_host)
-    steps.find("entries_added").undo(context, NEW)
+    known_steps.find("entries_added").undo(context, NEW)
     assert texts_at_deletion == [ROUTE]

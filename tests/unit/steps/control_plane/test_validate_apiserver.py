@@ -14,7 +14,7 @@ from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD, FakeControlP
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.steps.base import Step
+    from scaler.plan.step import Step
 
 M1, M2 = FakeControlPlane.host("m1"), FakeControlPlane.host("m2")
 STARTED = start_control_plane.START_CONTROL_PLANE

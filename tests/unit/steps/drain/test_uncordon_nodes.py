@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.gateways.kube import KubeError
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.steps.drain.cordon import UNCORDON_NODES as STEP
 from tests.fakes.context import RUN, Fakes, hosts
 

@@ -12,6 +12,9 @@ from scaler.model.findings import Finding, later_of
 from scaler.plan.plan import InheritedSettings, NodeEntries
 from scaler.plan.recipes import add_master, add_node, init, remove_master, remove_node
 from scaler.steps.workers import network
+from scaler.steps.workers.entries import REMOVE_ENTRIES
+from scaler.steps.workers.network import LEAVE_NETWORK
+from scaler.steps.workers.reset_hosts import RESET_HOSTS
 from tests.fakes.context import Fakes, hosts
 from tests.messages import causes
 from tests.unit.examples import M1, N1, cluster, node, state
@@ -125,9 +128,9 @@ def test_a_masters_node_joins_the_network_too() -> None:
 
 
 def test_the_network_forgets_a_node_once_nothing_of_it_runs() -> None:
-    assert remove_node.reset_steps(None, network=True) == ("hosts_wiped", "network_left")
-    assert remove_node.reset_steps(None, network=False) == ("hosts_wiped",)
-    assert remove_node.reset_steps(NodeEntries(), network=True) == ("hosts_wiped", "entries_removed", "network_left")
+    assert remove_node.reset_steps(None, network=True) == (RESET_HOSTS, LEAVE_NETWORK)
+    assert remove_node.reset_steps(None, network=False) == (RESET_HOSTS,)
+    assert remove_node.reset_steps(NodeEntries(), network=True) == (RESET_HOSTS, REMOVE_ENTRIES, LEAVE_NETWORK)
     for dead in (True, False):
         going = remove_master.Removal((M1,), frozenset({"m1"}), 3, dead=dead, network=True)
         names = [spec.step for spec in remove_master.steps(cluster(), going)]

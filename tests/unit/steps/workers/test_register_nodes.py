@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.install.workers import POD_CIDRS, TOKEN_IDS
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.steps.workers.register_nodes import REGISTER_NODES as STEP
 from scaler.verify.objects import verification_namespace
 from tests.fakes.context import RUN, Fakes, host, hosts

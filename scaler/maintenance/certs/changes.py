@@ -1,0 +1,22 @@
+"""The change that renews certificates."""
+
+from scaler.plan.changes import ChangeKind, steps_of
+lazy from scaler.maintenance.certs import planning, recipe, view
+lazy from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
+
+CHANGES = (
+    ChangeKind(
+        "certs renew",
+        "maintenance",
+        replan=lambda: planning.replan,
+        view=lambda: view.RenewalView,
+        rollback_by="undo",
+        fields={"renewal"},
+        steps=lambda: steps_of(recipe),
+        job_actions={"certs"},
+        renews_certificates=True,
+        allows_settings_repair=True,
+        words=lambda: {SNAPSHOT_ETCD: "Snapshot of etcd"},
+        abandon_advice=("its services may still use their old certificates: scaler certs renew {host}",),
+    ),
+)

@@ -1,0 +1,153 @@
+"""Define a step. Its class is its only declaration, and recipes list its instance."""
+
+from abc import ABC, abstractmethod
+from enum import Enum, StrEnum, auto
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+
+class Tag(Enum):
+    """What several steps have in common, for the code that reads plans and journals."""
+
+    # Effects on the step's own hosts.
+    ADDS_NODE = auto()
+    UNCORDONS_NEW_NODE = auto()
+    INSTALLS_MEMBER = auto()
+    INSTALLS_WORKER = auto()  # From scaler's own templates.
+    PREFETCHES = auto()
+    STAGES_BINARIES = auto()  # The host runs as before, so an unfinished run does not block it.
+    ENDS_MEMBERSHIP = auto()  # The host has left the cluster for good, even if a later step fails.
+    ADDS_TO_INVENTORY = auto()
+    REMOVES_FROM_INVENTORY = auto()
+    CORDONS_FOR_MAINTENANCE = auto()
+    DRAINS = auto()
+    STOPS_SERVICE = auto()  # Its undo gives the node its traffic back.
+    STARTS_SERVICE = auto()
+    REBOOTS = auto()
+    UPGRADES_NODE = auto()
+    CONFIGURES_NODE = auto()
+    CONFIGURES_UNHEALTHY = auto()
+    UNDO_RESTARTS_KUBELET = auto()  # On those of its hosts that are among the plan's restarted_kubelets.
+    RESTARTS_DNS = auto()
+    SETS_MARKS = auto()
+    RESETS = auto()
+    MOVES_ASIDE = auto()
+    POWERS_ON = auto()
+    POWERS_OFF = auto()
+    FENCES = auto()
+    REPLACES_EXPIRED = auto()  # A rollback would restore expired certificates.
+    ADDS_CERTIFICATE_NAME = auto()
+    SERVES_ENDPOINT = auto()
+    ADDS_BALANCER = auto()
+    RESETS_BALANCER = auto()
+    MOVES_KUBECONFIGS = auto()
+    HALTS_CONTROL_PLANE = auto()
+    FENCES_LOST_HOSTS = auto()
+    SWAPS_DATA = auto()
+    UPDATES_FENCE = auto()
+    # Effects on other hosts. Each has a line under "Changes on existing hosts" in the plan.
+    SETS_BACKENDS = auto()
+    DELETES_WORKER_BACKENDS = auto()
+    UPDATES_WORKER_BACKENDS = auto()
+    SETS_PEERS = auto()
+    DISABLES_BACKEND = auto()
+    RESTARTS_API_SERVERS = auto()
+    PAUSES_API_SERVERS = auto()
+    BLOCKS_MEMBER = auto()
+    MOVES_VIP = auto()
+    RETURNS_VIP = auto()
+    MOVES_ENDPOINT = auto()
+    ADDS_ENTRIES = auto()
+    REMOVES_ENTRIES = auto()
+    RESTARTS_CNI = auto()
+    EVICTS_DNS = auto()
+    REPAIRS_NODES = auto()
+    RENEWS_POD_ADDRESSES = auto()
+    MOVES_RESTORED_OBJECTS = auto()
+    # Effects on a cloud's pools.
+    TRIMS_POOL = auto()
+    RESTORES_LIMITS = auto()
+    WITHDRAWS_REQUESTS = auto()
+    TERMINATES = auto()
+    DELETES_POOL = auto()
+    # Checks and waits.
+    SMOKE_TESTS = auto()
+    CHECKS_POD_START = auto()
+    CHECKS_CAPACITY = auto()
+    VALIDATES_BACKENDS = auto()
+    GUARDS_ETCD = auto()  # The step runs between any two changes of etcd's members.
+    AWAITS_FIRST_API = auto()
+    AWAITS_EVICTED_PODS = auto()
+    # How the step runs.
+    ACTS_ELSEWHERE = (
+        auto()
+    )  # It changes other hosts, a pool, the cluster or this machine: its line omits its own hosts.
+    DEPENDS_ON_PODS = (
+        auto()
+    )  # Whether a plan has the step depends on where pods run, so it does not count in the digest.
+    NEEDS_DRAIN = auto()  # It stops a node or its pods, so the engine first checks that the node's drain still holds.
+    NEEDS_ONLY_API = auto()  # A failure is no fault of the host.
+    RUNS_HOOKS = auto()
+    SKIPS_LOST_HOSTS = auto()
+    LEAVES_NO_TRACE = auto()  # The step follows a complete change, and only the journal shows whether it ran.
+
+
+class Right(StrEnum):
+    """A set of API requests that not every run makes; jobs/cronjob/rbac.py has its rules."""
+
+    DRAIN = "drain"
+    JOIN = "join"
+    DENY_REMOVED_NODES = "deny-removed-nodes"
+    READ_API_ENDPOINTS = "read-api-endpoints"
+    WITHDRAW_API_ENDPOINT = "withdraw-api-endpoint"
+    EVICT_DNS = "evict-dns"
+    PROBE_API_SERVERS = "probe-api-servers"
+
+
+Failures = dict[str, str]
+"""Map each host on which a step failed to the reason; the step succeeded on all other hosts."""
+
+LOADED_STEPS: dict[str, Step] = {}
+
+
+class Step(ABC):
+    """One step of a plan. ``apply`` compares before it changes anything, so a step can run again."""
+
+    # Journals and plans contain the name, so it never changes.
+    name: str
+    title: str
+    # A plan prints the words in the line of the phase; a step without words appears only with --verbose.
+    phase: str
+    words = ""
+    description: Sequence[str]
+    tags: tuple[Tag, ...] = ()
+    rights: tuple[Right, ...] = ()
+    # After the step, a host that joins one of these groups is a member for good, even if a later step fails.
+    completes_join: Collection[str] = ()
+    # The reason why a later failure undoes nothing on a host where the step has succeeded; empty for most steps.
+    commits = ""
+
+    def __init__(self) -> None:
+        LOADED_STEPS[self.name] = self
+
+    def describe(self, plan: Any, settings: Any) -> Sequence[str]:  # noqa: ANN401 - depends on the kind of plan
+        """Describe what the step will do to each of its hosts, one sentence per line."""
+        del plan, settings
+        return list(self.description)
+
+    @abstractmethod
+    def apply(self, context: Any, hosts: Sequence[Any]) -> Failures:  # noqa: ANN401 - as above
+        """Run the step for ``hosts``; return the hosts on which it failed, with the reasons."""
+
+    @abstractmethod
+    def undo(self, context: Any, host: Any) -> None:  # noqa: ANN401 - as above
+        """Undo on ``host`` what ``apply`` did, and nothing else; raises ScalerError if that is not possible."""
+
+
+class NoUndo(Step):
+    """A step with nothing to undo; set ``commits`` if earlier steps are not undone after it."""
+
+    def undo(self, context: Any, host: Any) -> None:  # noqa: ANN401 - as above
+        """Do nothing: there is nothing to undo."""
