@@ -12,7 +12,6 @@ from scaler.cli.output.report import Output, reporting
 lazy from scaler.app import kubectl as kubectl_process
 lazy from scaler.app import session as sessions
 lazy from scaler.app.kubeconfig import path_of
-lazy from scaler.app.kubectl import binary_of
 lazy from scaler.gateways.kube import kubeconfig
 
 
@@ -22,7 +21,7 @@ def kubectl(context: typer.Context, cluster: Cluster) -> None:
         known = sessions.read_any(cluster)
         if expired := kubeconfig.expiry_message(path_of(known)):
             _warn(expired)
-        status = kubectl_process.run(known, binary_of(known), context.args, _warn)
+        status = kubectl_process.run(known, kubectl_process.binary_of(known), context.args, _warn)
     if status < 0:
         # End by the same signal as kubectl. SIGKILL has no handler to reset.
         with suppress(OSError):

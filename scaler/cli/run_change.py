@@ -7,7 +7,6 @@ from contextlib import contextmanager
 from functools import cached_property, partial
 from typing import Any
 lazy from collections.abc import Iterator, Mapping, Sequence
-lazy from pkgutil import resolve_name
 
 import typer
 
@@ -34,7 +33,7 @@ lazy from scaler.engine.runner import Runner
 lazy from scaler.jobs import limits
 lazy from scaler.model.clouds import CloudCluster
 lazy from scaler.model.inventory import Cluster, Host
-lazy from scaler.plan.catalog.changes import HOST_CHANGES
+lazy from scaler.plan.changes import find_change
 lazy from scaler.plan.plan import AnyPlan, Plan
 lazy from scaler.plan.pool_plan import PoolPlan
 lazy from scaler.plan.standby import FAILED_JOINS
@@ -166,8 +165,8 @@ class ChangeCommand:
 
         Otherwise the recovery is reported as the command's result.
         """
-        plan_recovery = resolve_name(f"scaler.{HOST_CHANGES[change].recovers_api}")
-        plan = plan_recovery(session, progress=self.report.say)
+        find_recovery = find_change(change, of_pools=False).recovers_api
+        plan = find_recovery()(session, progress=self.report.say) if find_recovery else None
         if plan is None:
             return True
         run = self.perform(session, plan)

@@ -6,9 +6,8 @@ import math
 import sys
 from contextlib import contextmanager
 from functools import partial
-from typing import Annotated, NamedTuple
+from typing import Annotated, Any, NamedTuple
 lazy from collections.abc import Callable, Iterator, Sequence
-lazy from typing import Any
 
 import typer
 lazy from rich.console import RenderableType
@@ -22,11 +21,9 @@ from scaler.model.findings import Finding, FindingKind, of_kind
 lazy from scaler.app import inventories
 lazy from scaler.app import session as sessions
 lazy from scaler.app import status as host_status
-lazy from scaler.app.status import has_changed
 lazy from scaler.cli.output import pool_outcome, status_view
 lazy from scaler.cli.output.console import out, text
 lazy from scaler.cli.output.report import Report
-lazy from scaler.cli.output.status_view import mismatches
 lazy from scaler.cloud import session as cloud_sessions
 lazy from scaler.cloud import status as cloud_status
 lazy from scaler.errors import ScalerError
@@ -118,13 +115,13 @@ def _hosts(report: Report, cluster: str) -> Iterator[_Source]:
         report.warn(*session.warnings)
 
         def read() -> StatusView:
-            if has_changed(session.cluster):
+            if host_status.has_changed(session.cluster):
                 session.load(sessions.read_cluster(cluster))
             seen = host_status.collect(session)
             found = health.problems(seen)
             return StatusView(
                 partial(status_view.view, seen),
-                _data(seen, found) | mismatches(seen),
+                _data(seen, found) | status_view.mismatches(seen),
                 host_status.error(seen, found),
                 found,
             )

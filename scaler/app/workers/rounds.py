@@ -7,6 +7,7 @@ lazy from collections.abc import Callable
 from scaler.app.workers import next_spare
 from scaler.errors import GuardError, LockedError, PreflightError, ScalerError, StepError
 from scaler.model.findings import Finding
+from scaler.plan.step import Tag
 lazy from scaler.engine.run import Outcome
 lazy from scaler.plan.plan import Plan
 
@@ -92,7 +93,7 @@ class WorkerRounds(SpareRounds):
         plan, outcome = self.done[-1]
         if outcome is None:
             return False
-        return not outcome.failed or plan.has_step("reboots") or super()._needs_another()
+        return not outcome.failed or plan.has_step(Tag.REBOOTS) or super()._needs_another()
 
     def must_be_new(self, plan: Plan) -> None:
         """Raise StepError if ``plan`` repeats an earlier round."""
