@@ -7,7 +7,7 @@ import pwd
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from itertools import product
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol, cast
 
 from scaler import __version__
 from scaler.app import host_plans, node_variables
@@ -437,10 +437,10 @@ def _limit_to_confirmed_hosts[P: AnyPlan](plan: P, confirmed: Plan) -> P:
     if not isinstance(plan, Plan):
         return plan
     allowed_sources = {*confirmed.named_hosts, *confirmed.file_sources.values()}
-    plan = plan.with_sources_among(allowed_sources)
     allowed_dns_nodes = {*confirmed.named_hosts, *confirmed.dns_nodes}
     dns_nodes = tuple(name for name in plan.dns_nodes if name in allowed_dns_nodes)
-    return plan.model_copy(update={"dns_nodes": dns_nodes})
+    limited = plan.with_sources_among(allowed_sources).model_copy(update={"dns_nodes": dns_nodes})
+    return cast("P", limited)
 
 
 def _plan_changed_error(cluster: str, proposal: Proposal, digest: str, expected: str) -> PlanChangedError:

@@ -8,7 +8,7 @@ from typing import Annotated
 lazy from collections.abc import Mapping
 
 import typer
-lazy from typer.completion import get_completion_script
+lazy from typer.completion import get_completion_script  # type: ignore[attr-defined]
 
 from scaler import __version__
 lazy from scaler import commit
