@@ -34,7 +34,7 @@ from scaler.gateways.inventory.editing.moves import CannotEditError
 from scaler.gateways.local.scaler_process import runs_as_job
 from scaler.model.findings import Finding, FindingKind, of_kind, refuse
 from scaler.plan.digest import digest_of
-from scaler.plan.plan import AnyPlan, Plan
+from scaler.plan.plan import AnyPlan, CombinedPlan, Plan
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
@@ -106,6 +106,21 @@ class Proposal(NamedTuple):
     installer_update: Update | None = None
     installer_tracker: Tracker | None = None
     committer: Committer | None = None
+
+
+@dataclass
+class CombinedResult:
+    """The ``runs`` of a combined ``plan``, the hosts that were ``skipped``, and the ``error`` before a further run."""
+
+    plan: CombinedPlan
+    runs: list[tuple[Plan, Outcome]] = field(default_factory=list)
+    skipped: dict[str, str] = field(default_factory=dict)
+    error: ScalerError | None = None
+
+    @property
+    def has_failed(self) -> bool:
+        """Return whether a round has failed, or could not begin."""
+        return self.error is not None or any(outcome.failed for _, outcome in self.runs)
 
 
 @dataclass

@@ -22,7 +22,7 @@ _ATTEMPTS = 5
 
 
 @dataclass
-class Attempt:
+class PlanAttempt:
     """A block that plans and runs; a StalePlanError only ends the block, unless the attempt ``is_last``."""
 
     is_last: bool
@@ -36,10 +36,10 @@ class Attempt:
         return self.is_stale
 
 
-def attempts(report: ChangeReport) -> Iterator[Attempt]:
+def attempts(report: ChangeReport) -> Iterator[PlanAttempt]:
     """Yield an attempt, and another one if a run has changed the cluster between its planning and its run."""
     for number in range(1, _ATTEMPTS + 1):
-        attempt = Attempt(is_last=number == _ATTEMPTS)
+        attempt = PlanAttempt(is_last=number == _ATTEMPTS)
         yield attempt
         if not attempt.is_stale:
             return

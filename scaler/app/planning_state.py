@@ -49,7 +49,8 @@ class PlanningState:
             self._states.setdefault(key, key.create(self))
         return cast("T", self._states[key])
 
-    def __setitem__[T](self, key: RunState[T], value: T) -> None:
+    def keep[T](self, key: RunState[T], value: T) -> None:
+        """Keep ``value`` for the checks and steps that read ``key``."""
         self._states[key] = value
 
     def pass_on_to(self, context: RunContext) -> None:

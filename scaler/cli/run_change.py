@@ -18,7 +18,7 @@ lazy from scaler.adopt import recheck
 lazy from scaler.app import inventories, locking, trust
 lazy from scaler.app import session as sessions
 lazy from scaler.app.change import Change, ChangeOptions, Proposal, user_must_be_able_to_run
-lazy from scaler.app.locking import Attempt
+lazy from scaler.app.locking import PlanAttempt
 lazy from scaler.app.session import Session
 lazy from scaler.app.workers import next_spare
 lazy from scaler.app.workers.next_spare import Round
@@ -75,7 +75,7 @@ class ChangeCommand:
         )
         return Change(options, self.report)
 
-    def attempts(self) -> Iterator[Attempt]:
+    def attempts(self) -> Iterator[PlanAttempt]:
         """Return the attempts to plan and run: another one follows if a run has changed the cluster in between."""
         return locking.attempts(self.report)
 

@@ -104,7 +104,7 @@ def inspect(
 
     if lost:
         _staying_members_must_be_healthy(etcd_state, leaving_peer_urls)
-    session.planning[etcd_health.STABLE_AT] = session.clock.monotonic()
+    session.planning.keep(etcd_health.STABLE_AT, session.clock.monotonic())
     if difference := etcd_health.data_difference(session.etcd, etcd_state):
         raise GuardError(difference, hint="find the inconsistent member first; nothing was changed")
     version_warnings = _check_etcd_version(cluster, etcd_state)

@@ -88,7 +88,7 @@ def inspect(
     _check_number(cluster, Removal(hosts, voting, len(etcd.voting_members)), allow_even=allow_even or bool(joining))
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     with etcd_watch.watching(partial(wait_for_etcd, min_stable_seconds=etcd_health.HOLD_SECONDS)):
-        session.planning[etcd_health.STABLE_AT] = session.clock.monotonic()
+        session.planning.keep(etcd_health.STABLE_AT, session.clock.monotonic())
         try:
             state = kube.inspect(remaining.kube)
         except UnreachableError:

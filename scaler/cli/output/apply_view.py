@@ -16,8 +16,8 @@ from scaler.model.summaries import as_lines, by_host, host_list, shown
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator, Mapping, Sequence
 
+    from scaler.app.change import CombinedResult
     from scaler.cli.output.report import Report
-    from scaler.maintenance.apply.rounds import CombinedResult
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import CombinedPlan
 

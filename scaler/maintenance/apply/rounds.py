@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.applied import record
@@ -11,7 +11,7 @@ from scaler.app.applied.review import InventoryReview
 from scaler.app.change import Proposal
 from scaler.app.inventory.groups import cluster_after, names_by_group, with_groups
 from scaler.engine import history
-from scaler.errors import GuardError, PartialError, ScalerError
+from scaler.errors import GuardError, PartialError
 from scaler.gateways import inventory
 from scaler.maintenance.apply.fingerprint import fingerprint_files
 from scaler.maintenance.apply.inventory import read_differences
@@ -29,7 +29,7 @@ from scaler.steps.workers.prepare_hosts import planned_preparations
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from scaler.app.change import Change
+    from scaler.app.change import Change, CombinedResult
     from scaler.app.runs.commit import Committer
     from scaler.app.session import Session
     from scaler.engine.run import Outcome
@@ -38,21 +38,6 @@ if TYPE_CHECKING:
     from scaler.plan.plan import CombinedPlan, Plan
 
 _PLAN_AGAIN = "run the same command again: it plans the rest"
-
-
-@dataclass
-class CombinedResult:
-    """The ``runs`` of a combined ``plan``, the hosts that were ``skipped``, and the ``error`` before a further run."""
-
-    plan: CombinedPlan
-    runs: list[tuple[Plan, Outcome]] = field(default_factory=list)
-    skipped: dict[str, str] = field(default_factory=dict)
-    error: ScalerError | None = None
-
-    @property
-    def has_failed(self) -> bool:
-        """Return whether a round has failed, or could not begin."""
-        return self.error is not None or any(outcome.failed for _, outcome in self.runs)
 
 
 class CheckedRounds(NamedTuple):
