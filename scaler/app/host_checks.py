@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, NamedTuple
 from pydantic import ConfigDict
 
 from scaler import preflight
-from scaler.app.control_plane.balancer_files import changes_balancers
 from scaler.drivers import lb
 from scaler.drivers.lb.on_hosts import KEEPALIVED_FILES, UNIT_FILES
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.model.facts import SystemFacts
+from scaler.plan.down_balancers import changes_balancers
 from scaler.preflight import (
     HostFinding,
     components,

@@ -19,7 +19,7 @@ from scaler.model.pods import released_on
 from scaler.model.pools import Operation
 from scaler.model.status import Unknown
 from scaler.plan.drain import cordons
-from scaler.plan.health import released_pods
+from scaler.plan.drain.released_pods import released_pods
 from scaler.verify import dns_placement
 
 if TYPE_CHECKING:

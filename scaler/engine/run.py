@@ -17,10 +17,8 @@ from scaler.model import roster
 from scaler.model.findings import Finding, later_of
 from scaler.plan import known_steps
 from scaler.plan.plan import StepSpec
-from scaler.plan.step import Tag
+from scaler.plan.step import DrainStep, Tag
 from scaler.steps.context import UntestedError
-from scaler.steps.drain import drained
-from scaler.steps.drain.waiting_nodes import taint_silent_nodes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -95,6 +93,8 @@ class Engine:
         # The exception behind a host's failure, if the step raised one.
         self._errors_by_host: dict[str, ScalerError] = {}
         self._begun_steps: list[StepSpec] = []
+        # The step by which this run has drained nodes.
+        self._drain: DrainStep | None = None
         self._earlier_runs = earlier_runs or EarlierRuns()
         self._why_irreversible_by_host = self._earlier_runs.reasons_not_to_undo()
         # The hosts that passed an irreversible step in this run.
@@ -242,11 +242,11 @@ class Engine:
 
     def _keep_drained(self, plan: AnyPlan, spec: StepSpec) -> bool:
         """Drain the nodes of a step again while they change; return whether the run continues."""
-        while spec.matches(Tag.NEEDS_DRAIN) and (changes := drained.changes(self._context, self._active_hosts(spec))):
+        drain = self._drain if spec.matches(Tag.NEEDS_DRAIN) else None
+        while drain and (changes := drain.changed_nodes(self._context, self._active_hosts(spec))):
             for name, why in changes.items():
                 self._send("notice", message=f"{name} is drained again: {why}")
-            drain = next(each for each in self._begun_steps if each.matches(Tag.DRAINS))
-            if not self._run_step(plan, StepSpec(step=drain.step, hosts=tuple(changes))):
+            if not self._run_step(plan, StepSpec(step=drain.name, hosts=tuple(changes))):
                 return False
         return True
 
@@ -373,10 +373,11 @@ class Engine:
 
     def _apply(self, spec: StepSpec, hosts: Sequence[Subject]) -> Failures:
         """Apply the step, and return its failures; an error that it raises is the failure of all ``hosts``."""
+        step = known_steps.find(spec.step)
+        if isinstance(step, DrainStep):
+            self._drain = step
         try:
-            if spec.matches(Tag.DRAINS, Tag.RESTARTS_DNS):
-                taint_silent_nodes(self._context)
-            return known_steps.find(spec.step).apply(self._context, hosts)
+            return step.apply(self._context, hosts)
         except ScalerError as e:
             self._errors_by_host |= {host.name: e for host in hosts}
             # ``with_hint`` is the error's message followed by its hint.

@@ -23,12 +23,12 @@ from scaler.install.reference.master import CONTROL_PLANE
 from scaler.lint import rules
 from scaler.lint.rules import LintFinding, LintSubject
 from scaler.model import versions
+from scaler.model.certificates import WARN
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.versions import facts
 from scaler.pki.approval import waiting
 from scaler.plan import skew
 from scaler.plan.departure import masters_by_alias
-from scaler.plan.health import WARN
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.compare import Comparison
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import cached_property
 from typing import Literal
 
@@ -12,6 +12,9 @@ from scaler.model.base import Value
 
 # In place of a host's name, for the files of the machine that runs scaler.
 HERE = "this machine"
+# How long before its end a certificate is reported.
+WARN = timedelta(days=30)
+URGENT = timedelta(days=7)
 
 
 class ClusterCertificate(Value):

@@ -1,11 +1,13 @@
-"""Explain how to update the load balancers that a plan leaves out because they are down."""
+"""Find out whether a plan changes load balancers, and explain how to update those that are down."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.errors import ScalerError
 from scaler.model.findings import Finding
 from scaler.model.summaries import without_name
+from scaler.plan.plan import Plan
 from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
@@ -45,3 +47,8 @@ def _left_out(plan: Plan, cluster: Cluster, name: str, error: ScalerError) -> Fi
     if in_group:
         fix += f"; if it is permanently lost: scaler remove-loadbalancer {name} --dead"
     return Finding.action("load-balancer-down", message, fix=fix, subject=name)
+
+
+def changes_balancers(plan: Plan) -> bool:
+    """Return whether a step of ``plan`` may write the configuration of load balancers."""
+    return plan.has_step(Tag.SETS_BACKENDS, Tag.RESTARTS_API_SERVERS)

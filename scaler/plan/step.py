@@ -146,6 +146,14 @@ class Step(ABC):
         """Undo on ``host`` what ``apply`` did, and nothing else; raises ScalerError if that is not possible."""
 
 
+class DrainStep(Step):
+    """A step that drains nodes. The engine repeats it before a step with ``Tag.NEEDS_DRAIN``, while they change."""
+
+    @abstractmethod
+    def changed_nodes(self, context: Any, names: Sequence[str]) -> dict[str, str]:  # noqa: ANN401 - as above
+        """Return why each of the nodes ``names`` that this run has drained needs another drain."""
+
+
 class NoUndo(Step):
     """A step with nothing to undo; set ``commits`` if earlier steps are not undone after it."""
 

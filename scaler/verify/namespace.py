@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import textwrap
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from http import HTTPStatus
@@ -22,7 +23,7 @@ from scaler.gateways.kube import (
 )
 from scaler.gateways.kube.errors import EtcdFullError, UnauthorizedError
 from scaler.model.findings import Finding
-from scaler.model.verify_pods import RUN_LABEL
+from scaler.model.verify_pods import RUN_LABEL, VerifyPods
 from scaler.model.versions import reached
 from scaler.verify.manifests import APP, name_prefix
 from scaler.verify.objects import verification_namespace
@@ -344,3 +345,8 @@ def _missing_keys(sent: object, stored: object) -> Iterator[str]:
     elif isinstance(sent, list) and isinstance(stored, list) and len(sent) == len(stored):
         for pair in zip(sent, stored, strict=True):
             yield from _missing_keys(*pair)
+
+
+def describe_namespace(site: VerifyPods) -> str:
+    """Describe the namespace of the test pods."""
+    return f"in namespace {site.namespace}" if site.namespace else "in a temporary namespace"

@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane.balancer_files import changes_balancers
 from scaler.drivers.lb.on_hosts import WithSocket
 from scaler.errors import GuardError, PreflightError, StepError, UnreachableError
 from scaler.gateways import kube
@@ -13,6 +12,7 @@ from scaler.gateways.silence import is_silent
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.plan import down_balancers
+from scaler.plan.down_balancers import changes_balancers
 from scaler.plan.step import Tag
 from scaler.steps.load_balancers.backends import driver_of, read_backends
 from scaler.steps.load_balancers.vip import why_vip_stays

@@ -9,6 +9,7 @@ from scaler.drivers.lb.in_place import InPlace
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.ansible.playbooks import is_lost
 from scaler.gateways.ssh import on_each
+from scaler.plan.down_balancers import changes_balancers
 from scaler.plan.step import Tag
 from scaler.preflight import NEXT_STEP
 from scaler.steps.load_balancers.backends import driver_clients, playbook_runner, reachable_balancers
@@ -21,13 +22,6 @@ if TYPE_CHECKING:
     from scaler.steps.base import StepContext
 
 _SAMPLED_WORKERS = 3
-
-
-def changes_balancers(plan: Plan) -> bool:
-    """Return whether a step of ``plan`` may write the configuration of load balancers."""
-    # ``batches`` has an entry for each step with one of these tags.
-    writing_steps = plan.batches(Tag.SETS_BACKENDS, Tag.RESTARTS_API_SERVERS)
-    return bool(writing_steps)
 
 
 def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane.balancer_files import changes_balancers, must_validate
+from scaler.app.control_plane.balancer_files import must_validate
 from scaler.drivers.lb.on_hosts import OnHosts
 from scaler.errors import PreflightError, ScalerError, StepError
 from scaler.gateways.parallel import run_each
 from scaler.plan import down_balancers
+from scaler.plan.down_balancers import changes_balancers
 from scaler.steps.base import hosts_except
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers import backends

@@ -20,6 +20,7 @@ lazy from scaler.plan.recipes import (
     service,
 )
 lazy from scaler.plan.recipes import init as init_recipe
+lazy from scaler.plan.recipes.hooks import DRAIN_WITH_HOOKS
 lazy from scaler.plan.step import Step
 lazy from scaler.steps.cluster import hooks
 lazy from scaler.steps.etcd.clients import UPDATE_ETCD_CLIENTS
@@ -50,12 +51,12 @@ def _around_removal() -> list[Step]:
 
 
 def _master_joins() -> list[Step]:
-    promotion = [*service.DRAIN_WITH_HOOKS, DELETE_BACKENDS, hooks.UNDO_DRAIN]
+    promotion = [*DRAIN_WITH_HOOKS, DELETE_BACKENDS, hooks.UNDO_DRAIN]
     return [*steps_of(add_master, dns), *_around_addition(), *_node_steps(), *promotion]
 
 
 def _master_leaves() -> list[Step]:
-    node_steps = [*service.DRAIN_WITH_HOOKS, END_DAEMON_PODS, DELETE_BACKENDS, *remove_node.RESET]
+    node_steps = [*DRAIN_WITH_HOOKS, END_DAEMON_PODS, DELETE_BACKENDS, *remove_node.RESET]
     return [*steps_of(remove_master), *_around_removal(), *node_steps]
 
 

@@ -26,7 +26,7 @@ from scaler.gateways.clock import wait_while
 from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
-from scaler.plan import health, quorum
+from scaler.plan import quorum
 from scaler.plan.changes import REMOVE_COMMANDS
 from scaler.plan.recipes import remove_master
 from scaler.plan.recipes.remove_master import Removal
@@ -223,7 +223,7 @@ def _wait_for_etcd(
             raise
         # A member that is cut off from the others reports no quorum either: query each member on its own host.
         etcd = status_etcd.inspect(session)
-        if not health.lost_quorum(etcd):
+        if not status_etcd.lost_quorum(etcd):
             raise
         unknown = ", ".join(member.name for member in etcd.voting_members if member.state is MemberState.UNKNOWN)
         first = f"make sure that etcd does not run on {unknown}, which scaler cannot query; " if unknown else ""

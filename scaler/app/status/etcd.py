@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
@@ -15,7 +16,13 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.errors import AccessError
 from scaler.model.endpoints import join_host_port
 from scaler.model.etcd import Member, MemberStatus
-from scaler.model.status import EtcdSnapshot, MemberSnapshot, MemberState, Unknown
+from scaler.model.status import (
+    EtcdSnapshot,
+    MemberSnapshot,
+    MemberState,
+    Unknown,
+)
+from scaler.plan.quorum import tolerance
 from scaler.steps.etcd.health import client_url, peer_url
 
 if TYPE_CHECKING:
@@ -200,3 +207,11 @@ def _health(snapshot: HostSnapshot, *, learner: bool) -> dict[str, object]:
     if not health.status:
         return {"healthy": None, "why": f"no answer from /health: {health.error}"}
     return {"healthy": snapshot.etcd_healthy, "why": health.error and f"/health: {health.error}"}
+
+
+def lost_quorum(etcd: EtcdSnapshot) -> bool:
+    """Return whether etcd has lost quorum. A member that could not be queried does not count as failed."""
+    states = [member.state for member in etcd.voting_members]
+    if not states or MemberState.HAS_LEADER in states:
+        return False
+    return MemberState.NO_LEADER in states or states.count(MemberState.STOPPED) > tolerance(len(states))

@@ -4,6 +4,7 @@ from scaler.plan.changes import ChangeKind, steps_of
 lazy from scaler.app.workers import add, prefetch, remove, replace
 lazy from scaler.plan.recipes import add_node, dns, join_node, prepare_hosts, remove_node, service
 lazy from scaler.plan.recipes import prefetch as prefetch_recipe
+lazy from scaler.plan.recipes.hooks import DRAIN_WITH_HOOKS
 lazy from scaler.plan.step import Step
 lazy from scaler.steps.cluster import hooks
 lazy from scaler.steps.service.backends import DELETE_BACKENDS
@@ -24,7 +25,7 @@ def _join_steps() -> list[Step]:
 def _leave_steps() -> list[Step]:
     return [
         *steps_of(remove_node),
-        *service.DRAIN_WITH_HOOKS,
+        *DRAIN_WITH_HOOKS,
         END_DAEMON_PODS,
         DELETE_BACKENDS,
         hooks.BEFORE_REMOVE,

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster
 
-AROUND_NODE = (CORDON_FOR_REBOOT, *service.DRAIN_WITH_HOOKS, *service.PUT_BACK, UNCORDON_AFTER_REBOOT)
+AROUND_NODE = (CORDON_FOR_REBOOT, *hooks.DRAIN_WITH_HOOKS, *service.PUT_BACK, UNCORDON_AFTER_REBOOT)
 _WITHOUT_LEASE = "the API is down, so scaler cannot take the Lease: check that no other run is changing the cluster"
 
 

@@ -6,18 +6,20 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
+from scaler.app.status.etcd import lost_quorum
 from scaler.errors import UNREACHABLE_HINT
 from scaler.model import versions
+from scaler.model.certificates import URGENT, WARN
 from scaler.model.etcd import NOSPACE
 from scaler.model.findings import Finding, FindingKind
-from scaler.model.pods import RELEASED_PODS
 from scaler.model.state import MASTER_ROLES, Meta, Node
 from scaler.model.status import APPLY_ADVICE, MemberState
 from scaler.model.summaries import FEW, host_list, shown
 from scaler.plan.drain import cordons
 from scaler.plan.drain.fates import describe_finalizers
+from scaler.plan.drain.released_pods import released_pods
 from scaler.plan.health import run_effects
-from scaler.plan.quorum import even_option, quorum, tolerance
+from scaler.plan.quorum import even_option, quorum
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator
@@ -28,12 +30,10 @@ if TYPE_CHECKING:
         EtcdSnapshot,
         MemberSnapshot,
         NodeSnapshot,
-        RunSnapshot,
         Status,
         Unknown,
     )
 
-WARN, URGENT = timedelta(days=30), timedelta(days=7)
 # Log entries that a member may be behind: one or two writes of every active client.
 LAG = 1000
 FULL = 0.8
@@ -116,14 +116,6 @@ def group_by_cause(found: Collection[Finding]) -> list[list[Finding]]:
         is_related = problem.subject in down and problem.cause in {*_OF_HOST_DOWN, *_EFFECTS_OF_HOST_DOWN}
         groups.setdefault(problem.subject if is_related else number, []).append(problem)
     return list(groups.values())
-
-
-def lost_quorum(etcd: EtcdSnapshot) -> bool:
-    """Return whether etcd has lost quorum. A member that could not be queried does not count as failed."""
-    states = [member.state for member in etcd.voting_members]
-    if not states or MemberState.HAS_LEADER in states:
-        return False
-    return MemberState.NO_LEADER in states or states.count(MemberState.STOPPED) > tolerance(len(states))
 
 
 def _returned(status: Status) -> Iterator[Finding]:
@@ -429,20 +421,6 @@ def _out_of_service(status: Status, node: NodeSnapshot) -> Iterator[Finding]:
             advice = f"wait until run {run.run} ends" if run.running else run.next
     message = f"node {node.name} is out of service: load balancers leave it out"
     yield Finding.action("node-out-of-service", message, fix=advice, subject=node.name)
-
-
-def released_pods(node: str, names: Iterable[str], runs: Iterable[RunSnapshot]) -> Iterator[Finding]:
-    """Report the pods that a drain of ``node`` has released from their Deployments, so that no rollout updates them."""
-    run = next((run for run in runs if node in run.hosts), None)
-    for key in names:
-        namespace, _, name = key.partition("/")
-        advice = f"once its replacement is Ready: scaler kubectl -- delete pod {name} --namespace {namespace}"
-        advice += f"; scaler kubectl -- annotate node {node} {RELEASED_PODS}-"
-        if run:
-            advice = f"wait until run {run.run} ends" if run.running else run.next
-        message = f"pod {key} on {node} is released from its Deployment, so that its replacement starts first"
-        kind = FindingKind.note if run and run.running else FindingKind.action
-        yield Finding(kind, "pod-released", message, advice, node)
 
 
 def _node_version(status: Status, node: NodeSnapshot) -> Iterator[Finding]:

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 from scaler.model.hooks import UNDO, BeforeAction
 from scaler.plan.plan import StepSpec
-from scaler.steps.cluster.hooks import HOOK_STEPS
+from scaler.plan.recipes.service import DRAIN
+from scaler.steps.cluster.hooks import AFTER_DRAIN, BEFORE_DRAIN, HOOK_STEPS
 from scaler.steps.cluster.inventory import REMOVE_FROM_INVENTORY, WRITE_INVENTORY
 from scaler.steps.drain.drain_nodes import DRAIN_NODES
 from scaler.steps.service.traffic import STOP_TRAFFIC
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from scaler.model.hooks import HookAction
     from scaler.model.inventory import Cluster
 
+DRAIN_WITH_HOOKS = (BEFORE_DRAIN, *DRAIN, AFTER_DRAIN)
 _ACTION_AFTER_STEP: dict[str, HookAction] = {
     DRAIN_NODES.name: "after-drain",
     WRITE_INVENTORY.name: "after-add",

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING
 
 from scaler.install.builds import BUILD_FROM_TEMPLATES, NodeBuild
 from scaler.plan.recipes import service, together
-from scaler.steps.drain.cordon import UNCORDON_NODES
 from scaler.steps.rejoin.kubelets import MOVE_KUBELETS, RESTART_KUBELETS
 from scaler.steps.rejoin.pods import DELETE_DAEMON_PODS, RESET_POD_NETWORK
 from scaler.steps.workers.entries import ADD_ENTRIES
@@ -24,6 +23,7 @@ from scaler.steps.workers.join_kubelets import JOIN_KUBELETS
 from scaler.steps.workers.network import JOIN_NETWORK
 from scaler.steps.workers.register_nodes import REGISTER_NODES
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
+from scaler.steps.workers.uncordon import UNCORDON_NODES
 lazy from scaler.plan.step import Step
 
 if TYPE_CHECKING:

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 lazy from collections.abc import Collection
 
 from scaler.plan.recipes import only_if, together
-from scaler.steps.cluster.hooks import AFTER_DRAIN, BEFORE_DRAIN
 from scaler.steps.drain.check_pod_start import CHECK_POD_START
 from scaler.steps.drain.drain_nodes import DRAIN_NODES
 from scaler.steps.service.backends import DELETE_BACKENDS
@@ -29,7 +28,6 @@ if TYPE_CHECKING:
     from scaler.plan.plan import StepSpec
 
 DRAIN = (CHECK_POD_START, STOP_TRAFFIC, DRAIN_NODES)
-DRAIN_WITH_HOOKS = (*DRAIN, BEFORE_DRAIN, AFTER_DRAIN)
 PUT_BACK = (START_DAEMON_PODS, START_TRAFFIC)
 
 

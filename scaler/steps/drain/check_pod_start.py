@@ -12,9 +12,8 @@ from scaler.gateways.timeouts import limit_text
 from scaler.model.findings import Finding
 from scaler.plan.step import NoUndo, Tag
 from scaler.steps.drain.waiting_nodes import SILENT_NODES
-from scaler.steps.workers.smoke_tests import describe_namespace
 from scaler.verify.admission import Admission
-from scaler.verify.namespace import NotAllowedError, RefusedError, ScratchNamespace
+from scaler.verify.namespace import NotAllowedError, RefusedError, ScratchNamespace, describe_namespace
 from scaler.verify.objects import free_pods
 
 if TYPE_CHECKING:

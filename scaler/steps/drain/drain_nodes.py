@@ -13,13 +13,13 @@ from scaler.gateways.parallel import run_each
 from scaler.model.drain import Drain
 from scaler.plan import pods as plan_pods
 from scaler.plan.drain.annotations import node_obstacles
-from scaler.plan.step import NoUndo, Right, Tag
+from scaler.plan.step import DrainStep, NoUndo, Right, Tag
 from scaler.steps.drain import drained
 from scaler.steps.drain.evicted import EVICTED
 from scaler.steps.drain.node_drain import NodeDrain, refusal
 from scaler.steps.drain.order import Turns
 from scaler.steps.drain.replicas import Replicas, SharedTurns
-from scaler.steps.drain.waiting_nodes import WAITING_NODES
+from scaler.steps.drain.waiting_nodes import WAITING_NODES, taint_silent_nodes
 from scaler.steps.host_identity import is_same, not_planned
 from scaler.steps.service import traffic
 
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from scaler.steps.context import RunContext
 
 
-class DrainNodes(NoUndo):
+class DrainNodes(DrainStep, NoUndo):
     """Ensure that only pods that end with their node are left on the nodes, and that no other volume is attached."""
 
     name = "nodes_drained"
@@ -57,8 +57,13 @@ class DrainNodes(NoUndo):
             lines.append(f"{name} is permanently lost, so its pods are deleted without waiting for it: {ended}.")
         return lines
 
+    def changed_nodes(self, context: RunContext, names: Sequence[str]) -> dict[str, str]:
+        """Read the drained nodes and their workloads again."""
+        return drained.changes(context, names)
+
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
         """Drain all hosts in parallel, each with its own timeout; StatefulSet pods keep their order over all hosts."""
+        taint_silent_nodes(context)
         by_name = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
         names = [host.name for host in hosts if host.name in by_name]
         failures = {name: not_planned(by_name[name]) for name in names if not is_same(context.plan, by_name[name])}

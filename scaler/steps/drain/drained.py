@@ -1,6 +1,6 @@
 """Read again whether a drained node may stop: it is still cordoned and empty, and the moved workloads still run.
 
-The engine does that before each step with the tag "needs-drain", and a cloud's steps before each request that
+The engine does that before each step with ``Tag.NEEDS_DRAIN``, and a cloud's steps before each request that
 terminates a machine. A node that has changed is drained again.
 """
 

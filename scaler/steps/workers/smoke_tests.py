@@ -21,7 +21,7 @@ from scaler.verify import checks, cluster_faults, dns, network_faults, old_peer
 from scaler.verify.checks import ClusterFeatures, dual_stack
 from scaler.verify.checks.addresses import REACHES_ADDRESSES
 from scaler.verify.checks.services import DNS_ANSWERS
-from scaler.verify.namespace import ScratchNamespace, blocks_joins
+from scaler.verify.namespace import ScratchNamespace, blocks_joins, describe_namespace
 from scaler.verify.peers import candidates, choose_peers, unusable_peers
 from scaler.verify.verification import Verification, reasons
 
@@ -32,17 +32,11 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host, Settings
     from scaler.model.state import Node
     from scaler.model.verification import NodeResult
-    from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
     from scaler.plan.step import Failures
     from scaler.steps.base import StepContext
     from scaler.steps.context import RunContext
     from scaler.verify.peers import Peers
-
-
-def describe_namespace(site: VerifyPods) -> str:
-    """Describe the namespace of the test pods."""
-    return f"in namespace {site.namespace}" if site.namespace else "in a temporary namespace"
 
 
 def describe_smoke_tests(settings: Settings | ManagedCluster, *, joins: bool = True) -> list[str]:

@@ -15,9 +15,9 @@ from scaler.engine.run import Engine
 from scaler.gateways.kube import KubeError
 from scaler.model.state import STARTUP_TAINT
 from scaler.plan.recipes import together
-from scaler.steps.drain.cordon import UNCORDON_NODES
 from scaler.steps.workers.register_nodes import REGISTER_NODES
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
+from scaler.steps.workers.uncordon import UNCORDON_NODES
 from scaler.verify import daemonsets
 from tests.fakes.kube import all_well
 from tests.messages import naming, texts

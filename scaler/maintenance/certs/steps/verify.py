@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.plan.step import NoUndo
 from scaler.steps.base import hosts_except
 from scaler.steps.workers.one_pod import start_pod
-from scaler.steps.workers.smoke_tests import describe_namespace
+from scaler.verify.namespace import describe_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -14,6 +14,7 @@ from scaler.maintenance.settings.steps import files
 from scaler.model.coredns import NAME, NAMESPACE
 from scaler.model.names import is_address
 from scaler.plan.step import Failures, NoUndo, Tag
+from scaler.steps.drain.waiting_nodes import taint_silent_nodes
 from scaler.verify.dns_placement import KUBECTL
 lazy from scaler.steps.base import StepContext
 
@@ -43,6 +44,7 @@ class ConfigureDns(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Make the change, which the plan has under one master."""
+        taint_silent_nodes(context)
         for host in hosts:
             if change := files.change_on(context, host).dns:
                 _must_answer(context, host, change)

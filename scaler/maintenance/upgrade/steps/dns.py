@@ -18,6 +18,7 @@ from scaler.maintenance.upgrade.steps.components import upgrade_in
 from scaler.maintenance.upgrade.steps.files import use_versions
 from scaler.model import coredns
 from scaler.plan.step import NoUndo, Tag
+from scaler.steps.drain.waiting_nodes import taint_silent_nodes
 from scaler.verify.dns_placement import KUBECTL
 
 if TYPE_CHECKING:
@@ -45,6 +46,7 @@ class UpgradeDns(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Roll the image out; raises StepError if its pods do not get Ready."""
         del hosts
+        taint_silent_nodes(context)
         change = upgrade_in(context.plan).dns
         if change is None:
             raise StepError("the plan has no image for CoreDNS")

@@ -6,7 +6,7 @@ import pytest
 
 from scaler.gateways.kube import KubeError
 from scaler.model.rejoin import RUN_ANNOTATION
-from scaler.steps.drain.cordon import UNCORDON_NODES as STEP
+from scaler.steps.workers.uncordon import UNCORDON_NODES as STEP
 from tests.fakes.context import RUN, Fakes, hosts
 
 if TYPE_CHECKING:
