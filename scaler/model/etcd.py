@@ -5,7 +5,9 @@ from __future__ import annotations
 from pydantic import Base64Bytes, Field
 
 from scaler.model.base import Value
+from scaler.model.endpoints import join_host_port
 from scaler.model.state import ApiObject
+lazy from scaler.model.inventory import Host
 
 NOSPACE = "NOSPACE"
 
@@ -201,3 +203,13 @@ class Range(ApiObject):
     """The output of ``get --prefix``."""
 
     pairs: tuple[KeyValue, ...] = Field(default=(), alias="kvs")
+
+
+def peer_url(host: Host) -> str:
+    """Return the peer URL of the member on ``host``."""
+    return f"https://{join_host_port(host.address, 2380)}"
+
+
+def client_url(host: Host) -> str:
+    """Return the client URL of the member on ``host``."""
+    return f"https://{join_host_port(host.address, 2379)}"

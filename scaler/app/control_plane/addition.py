@@ -20,6 +20,7 @@ from scaler.gateways.parallel import Threads
 from scaler.install.builds import MasterBuild
 from scaler.install.reference.binaries import check_logins
 from scaler.model import versions
+from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
 from scaler.plan import etcd_versions
 from scaler.plan.changes import ADD_COMMANDS
@@ -82,7 +83,7 @@ def inspect(
         _must_end_odd(session, hosts)
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     # The lost members are about to be removed, so they may be unhealthy.
-    leaving_peer_urls = [etcd_health.peer_url(host) for host in lost]
+    leaving_peer_urls = [peer_url(host) for host in lost]
     # Each plan watches etcd for the full time.
     session.planning.etcd_stable_period.end()
     wait_until_stable = partial(

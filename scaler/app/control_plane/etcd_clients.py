@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 from scaler.app import networks
 from scaler.drivers import cni
 from scaler.gateways import kube
+from scaler.model.etcd import client_url
 from scaler.plan.recipes import etcd_clients
 from scaler.plan.step import Tag
-from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
     from scaler.app.session import Session

@@ -23,6 +23,7 @@ from scaler.engine.pod_evictions import check_drain
 from scaler.errors import GuardError, InputError, PreflightError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.clock import wait_while
+from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
@@ -84,7 +85,7 @@ def inspect(
     remaining = session.without(hosts) if dead else session
     wait_for_etcd = partial(_wait_for_etcd, remaining, () if joining else hosts, group)
     etcd = wait_for_etcd(min_stable_seconds=0, timeout=_etcd_timeout(cluster, remaining.cluster))
-    voting = frozenset(host.name for host in hosts if etcd.at(etcd_health.peer_url(host)))
+    voting = frozenset(host.name for host in hosts if etcd.at(peer_url(host)))
     _check_number(cluster, Removal(hosts, voting, len(etcd.voting_members)), allow_even=allow_even or bool(joining))
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     with etcd_watch.watching(partial(wait_for_etcd, min_stable_seconds=etcd_health.HOLD_SECONDS)):
@@ -107,7 +108,7 @@ def inspect(
         unlisted = [name for name in absent if name not in cluster.hosts()]
         members = [host.name for host in getattr(cluster, group)]
         unknown_names.must_be_known(session, unlisted, "etcd members" if group == "etcd" else group, members)
-        new = [host for host in joining if etcd.at(etcd_health.peer_url(host)) is None]
+        new = [host for host in joining if etcd.at(peer_url(host)) is None]
         ordered = _in_order(etcd, hosts, new, session)
         if dead:
             seen = must_be_lost(session, state, hosts, group=group)
@@ -205,9 +206,7 @@ def _wait_for_etcd(
     is_refused: Callable[[], bool] = lambda: False,
 ) -> EtcdState:
     """Wait until etcd is stable for ``min_stable_seconds``, apart from the leaving members; return its state."""
-    going = (
-        [etcd_health.peer_url(host) for host in hosts] if group == "etcd" or session.cluster.has_stacked_etcd else []
-    )
+    going = [peer_url(host) for host in hosts] if group == "etcd" or session.cluster.has_stacked_etcd else []
     try:
         return etcd_health.wait_until_stable(
             session.etcd,
@@ -232,7 +231,7 @@ def _wait_for_etcd(
 
 def _in_order(etcd: EtcdState, hosts: Sequence[Host], new: Sequence[Host], session: Session) -> list[Host]:
     """Return the hosts in the order of removal; raises GuardError with the quorum if one cannot be removed."""
-    members = {host.name: etcd.at(etcd_health.peer_url(host)) for host in hosts}
+    members = {host.name: etcd.at(peer_url(host)) for host in hosts}
     called = {member.called: name for name, member in members.items() if member}
     every = [
         *etcd_health.quorum_members(etcd, member_ids_added_by_scaler(session.name, session.etcd)),
@@ -248,7 +247,7 @@ def _in_order(etcd: EtcdState, hosts: Sequence[Host], new: Sequence[Host], sessi
 
 def _members_must_be_lost(etcd: EtcdState, hosts: Sequence[Host]) -> None:
     for host in hosts:
-        member = etcd.at(etcd_health.peer_url(host))
+        member = etcd.at(peer_url(host))
         if member and member.id in etcd.healthy:
             hint = running_host_hint(host, "etcd")
             raise PreflightError(f"{host.name} is not dead: its member of etcd is healthy", hint=hint)

@@ -18,6 +18,7 @@ from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import nodes, released_pods
 from scaler.gateways.parallel import catch_error
 from scaler.model import traffic_signal
+from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
 from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.plan.changes import ABANDON, ADD_COMMANDS, REMOVE_COMMANDS
@@ -26,7 +27,6 @@ from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan, Wants
 from scaler.plan.step import Tag
 from scaler.steps.drain import waiting_nodes
-from scaler.steps.etcd.health import peer_url
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:

@@ -12,12 +12,12 @@ from scaler.app.applied.working_copy import WorkingCopy
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.gateways import kube
 from scaler.model.endpoints import join_host_port
+from scaler.model.etcd import peer_url
 from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import host_list
 from scaler.plan.changes import ADD_COMMANDS, REMOVE_COMMANDS
 from scaler.plan.plan import Plan
 from scaler.plan.step import Tag
-from scaler.steps.etcd.health import peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping

@@ -35,6 +35,7 @@ from scaler.gateways.parallel import catch_error, run_each, timeout_error
 from scaler.gateways.silence import is_silent
 from scaler.gateways.ssh.errors import AccessError, distinct_causes, jump_fault
 from scaler.gateways.timeouts import Exact, scaled
+from scaler.model.etcd import client_url
 from scaler.model.etcd_list import EtcdList
 from scaler.model.findings import Finding, FindingKind, of_kind
 from scaler.model.state import MASTER_ROLES
@@ -50,7 +51,6 @@ from scaler.plan import membership
 from scaler.plan.endpoint import find_single_point
 from scaler.plan.health import group_by_cause
 from scaler.plan.step import Tag
-from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -15,7 +15,7 @@ from scaler.gateways.etcd import etcdctl_line
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.errors import AccessError
 from scaler.model.endpoints import join_host_port
-from scaler.model.etcd import Member, MemberStatus
+from scaler.model.etcd import Member, MemberStatus, client_url, peer_url
 from scaler.model.status import (
     EtcdSnapshot,
     MemberSnapshot,
@@ -23,7 +23,6 @@ from scaler.model.status import (
     Unknown,
 )
 from scaler.plan.quorum import tolerance
-from scaler.steps.etcd.health import client_url, peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping

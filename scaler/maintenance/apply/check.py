@@ -15,11 +15,11 @@ from scaler.gateways.ssh import on_each
 from scaler.maintenance.apply.inventory import read_differences
 from scaler.maintenance.settings.compare.hosts import compare_hosts
 from scaler.maintenance.settings.recipe import CHANGE
+from scaler.model.etcd import client_url
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown, without_name
 from scaler.plan import pool_marks
 from scaler.steps.base import hosts_except
-from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
     from scaler.app.change import ChangeReport

@@ -20,11 +20,11 @@ from scaler.host.read.certificates import SERVICES
 from scaler.install.certificates import etcd_and_masters, signer_for, survey
 from scaler.maintenance.certs import recipe
 from scaler.model.certificates import HERE, DueCertificate, Renewal
+from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
 from scaler.model.summaries import by_host, host_list, shown, without_name
 from scaler.pki.certificates import BACKDATE, LEAF_LIFE
 from scaler.plan import may_stop, standby_nodes
-from scaler.steps.etcd.health import peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence

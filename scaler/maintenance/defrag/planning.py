@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
 from scaler.maintenance.defrag import recipe, steps
-from scaler.model.etcd import Database
+from scaler.model.etcd import Database, peer_url
 from scaler.model.findings import Finding
 from scaler.plan import quorum
 from scaler.plan.refused import must_have_etcd_tls
@@ -34,7 +34,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     steps.must_allow(state)
     if state.is_full:
         steps.must_have_no_full_learner(session.cluster, state)
-    hosts = {member.id: host for host in session.cluster.etcd if (member := state.at(health.peer_url(host)))}
+    hosts = {member.id: host for host in session.cluster.etcd if (member := state.at(peer_url(host)))}
     databases = {member: _database(state, member, hosts.get(member.id)) for member in state.members}
     chosen = [member for member, each in databases.items() if not each.skipped]
     steps.must_allow(state, chosen)

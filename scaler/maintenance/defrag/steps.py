@@ -9,6 +9,7 @@ from scaler.gateways.etcd import etcdctl_line
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import seconds_for
 from scaler.model.base import Value
+from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import CompactIntent
 from scaler.plan import may_stop
@@ -75,7 +76,7 @@ def must_have_no_full_learner(cluster: Cluster, state: EtcdState) -> None:
 def _healthy_host(cluster: Cluster, state: EtcdState) -> Host:
     """Return the host of a healthy voting member; the first host if the inventory has none of them."""
     for host in cluster.etcd:
-        member = state.at(health.peer_url(host))
+        member = state.at(peer_url(host))
         if member and member.id in state.healthy:
             return host
     return cluster.etcd[0]
@@ -119,7 +120,7 @@ class DefragmentMember(NoUndo):
         """Defragment the member, and wait for it."""
         (host,) = hosts
         state = context.etcd.inspect()
-        member = state.at(health.peer_url(host))
+        member = state.at(peer_url(host))
         if member is None or member.id not in state.healthy:
             raise StepError(f"{host.name} is no healthy member of etcd any more", hint="scaler status")
         before = state.status[member.id]

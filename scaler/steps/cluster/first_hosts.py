@@ -8,11 +8,11 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
 from scaler.install.binaries import etcd_binaries, master_binaries
 from scaler.install.workers import roles_of
+from scaler.model.etcd import client_url
 from scaler.plan.step import NoUndo, Tag
 from scaler.steps.base import failures_on
 from scaler.steps.control_plane.place_files import install_hosts
 from scaler.steps.etcd.bootstrap import end_bootstrap
-from scaler.steps.etcd.health import client_url
 from scaler.steps.load_balancers import keepalived
 
 if TYPE_CHECKING:

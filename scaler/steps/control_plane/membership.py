@@ -8,10 +8,10 @@ from scaler.errors import StepError
 from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
+from scaler.model.etcd import client_url
 from scaler.plan import membership
 from scaler.plan.step import NoUndo, Tag
 from scaler.steps.base import hosts_except
-from scaler.steps.etcd.health import client_url
 from scaler.steps.load_balancers.backends import driver_of, read_backends
 
 if TYPE_CHECKING:

@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import StepError
 from scaler.gateways.local.files import sha256
 from scaler.install.masters import Group, Installation, TemplateMasters
+from scaler.model.etcd import peer_url
 from scaler.model.run_state import RunState
 from scaler.preflight.parity import sources
 from scaler.steps import send_ahead
 from scaler.steps.base import failures_on, hosts_except, run_playbook
 from scaler.steps.control_plane import inherited
-from scaler.steps.etcd.health import client_urls, peer_url
+from scaler.steps.etcd.health import client_urls
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -21,13 +21,14 @@ from scaler.errors import GuardError, ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import limit_text
+from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
 from scaler.model.summaries import without_name
 from scaler.plan import may_stop
 from scaler.steps.base import hosts_except
 from scaler.steps.control_plane import api_endpoints, clients
 from scaler.steps.control_plane.api_servers import READY_SECONDS, is_ready, must_be_ready, probe_each
-from scaler.steps.etcd.health import TIMEOUT_SECONDS, peer_url, retry_until_done
+from scaler.steps.etcd.health import TIMEOUT_SECONDS, retry_until_done
 from scaler.steps.etcd.leader import move_leader_from
 from scaler.steps.load_balancers import backends
 from scaler.steps.units import log_excerpt

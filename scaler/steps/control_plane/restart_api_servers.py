@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
 from scaler.facts import running
+from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
 from scaler.plan import may_stop
 from scaler.plan.step import Step, Tag
@@ -18,7 +19,7 @@ from scaler.steps.control_plane import api_endpoints
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
 from scaler.steps.control_plane.restart import HostRestart
-from scaler.steps.etcd.health import client_urls, peer_url
+from scaler.steps.etcd.health import client_urls
 from scaler.steps.load_balancers.backends import enable_ready_masters, forget_removed_masters
 
 if TYPE_CHECKING:

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 from scaler.drivers import cni
 from scaler.errors import StepError
 from scaler.gateways.kube import resources
+from scaler.model.etcd import client_url, peer_url
 from scaler.model.etcd_list import RESTART_ANNOTATION, tool_action
 from scaler.model.journal_facts import EtcdEndpointsChanged
 from scaler.plan.step import Step, Tag
 from scaler.steps.base import hosts_except
 from scaler.steps.etcd.client_pods import ClientPods, PodRestart
-from scaler.steps.etcd.health import client_url, peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

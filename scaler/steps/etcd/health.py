@@ -10,8 +10,7 @@ from scaler.facts.etcd_data import QUOTA_BYTES
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
 from scaler.gateways.timeouts import limit_text, scaled
-from scaler.model.endpoints import join_host_port
-from scaler.model.etcd import EtcdState
+from scaler.model.etcd import EtcdState, client_url, peer_url
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import QuorumChanged
 from scaler.model.run_state import RunState
@@ -121,16 +120,6 @@ class StablePeriod:
 
 # The period that the next addition continues: that of planning, or the time since the last learner caught up.
 STABLE_PERIOD = RunState[StablePeriod](lambda _: StablePeriod())
-
-
-def peer_url(host: Host) -> str:
-    """Return the peer URL of the member on ``host``."""
-    return f"https://{join_host_port(host.address, 2380)}"
-
-
-def client_url(host: Host) -> str:
-    """Return the client URL of the member on ``host``."""
-    return f"https://{join_host_port(host.address, 2379)}"
 
 
 def quorum_members(state: EtcdState, own_member_ids: Collection[int]) -> list[quorum.MemberHealth]:

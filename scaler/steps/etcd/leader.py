@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.gateways.timeouts import limit_text
+from scaler.model.etcd import peer_url
 from scaler.model.journal_facts import MoveLeaderIntent
 from scaler.plan.step import NoUndo, Tag
-from scaler.steps.etcd.health import peer_url, retry_until_done
+from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.etcd.pause import pause_api_servers
 
 if TYPE_CHECKING:

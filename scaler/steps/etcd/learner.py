@@ -14,11 +14,12 @@ from typing import TYPE_CHECKING
 from scaler.errors import GuardError, ScalerError, StepError
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text, scaled
+from scaler.model.etcd import peer_url
 from scaler.model.journal_facts import AddLearnerIntent, MemberAdded, RemoveLearnerIntent, RemoveMemberIntent
 from scaler.model.run_state import RunState
 from scaler.plan.step import NoUndo, Step
 from scaler.steps.control_plane.place_files import ETCD_UNIT, INITIAL_CLUSTER, install_hosts
-from scaler.steps.etcd.health import peer_url, retry_until_done
+from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.units import log_excerpt
 
 if TYPE_CHECKING:

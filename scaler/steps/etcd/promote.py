@@ -16,6 +16,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text, scaled_int, seconds_for
 from scaler.model.base import Value
+from scaler.model.etcd import peer_url
 from scaler.model.journal_facts import LeaderChanged, PromoteIntent
 from scaler.plan.step import NoUndo
 from scaler.steps.control_plane import inherited
@@ -104,7 +105,7 @@ class _CatchUpWatch:
     def __init__(self, context: StepContext, host: Host) -> None:
         self._context = context
         self._host = host
-        self._peer_url = health.peer_url(host)
+        self._peer_url = peer_url(host)
         # When the learner last applied entries or wrote data.
         self._last_progress_at = context.clock.monotonic()
         self._written_bytes = 0
@@ -238,7 +239,7 @@ class PromoteMember(NoUndo):
             if _is_second_of_several(context, host):
                 # The next addition has to wait anyway. Wait now, while a failure of this member stops no writes.
                 _wait_for_stable_period(context, health.HOLD_SECONDS - health.AFTER_CHANGE_SECONDS)
-            url = health.peer_url(host)
+            url = peer_url(host)
             try_promotion = partial(_try_to_promote, context, url)
             if why := health.retry_until_done(context.clock, try_promotion, timeout=PROMOTE_SECONDS):
                 raise StepError(

@@ -10,11 +10,12 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.gateways.timeouts import limit_text
+from scaler.model.etcd import peer_url
 from scaler.model.journal_facts import RemoveMemberIntent
 from scaler.plan import quorum
 from scaler.plan.step import NoUndo, Step, Tag
 from scaler.steps.control_plane.place_files import ETCD_UNIT
-from scaler.steps.etcd.health import measure_two_voter_period, peer_url, quorum_members, report_quorum, retry_until_done
+from scaler.steps.etcd.health import measure_two_voter_period, quorum_members, report_quorum, retry_until_done
 from scaler.steps.units import stop
 
 if TYPE_CHECKING:

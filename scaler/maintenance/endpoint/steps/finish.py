@@ -12,12 +12,12 @@ from scaler.gateways.ssh import on_each
 from scaler.host.read.api_clients import source_address
 from scaler.maintenance.certs.steps.renew import on_reachable
 from scaler.maintenance.endpoint.steps import edits
+from scaler.model.etcd import client_url
 from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.departure import Departure, group_hosts
 from scaler.plan.step import NoUndo
 from scaler.steps.base import hosts_except
-from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -16,6 +16,7 @@ from scaler.host.read.etcd.directories import WORK
 from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.rules import new_revision
 from scaler.model.base import Value
+from scaler.model.etcd import peer_url
 from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles, RestoreRecord
 from scaler.model.journal_facts import DataVerified
 from scaler.model.run_state import RunState
@@ -24,7 +25,6 @@ from scaler.plan import etcd_versions
 from scaler.plan.step import NoUndo, Tag
 from scaler.steps.base import failures_on
 from scaler.steps.etcd.bootstrap import end_bootstrap
-from scaler.steps.etcd.health import peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

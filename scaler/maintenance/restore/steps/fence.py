@@ -19,11 +19,11 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import host_files, on_each
 from scaler.maintenance.restore.steps.data import installed_on, restore_of
 from scaler.model import edited_files
+from scaler.model.etcd import client_url
 from scaler.model.findings import Finding
 from scaler.plan.step import NoUndo, Tag
 from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.etcd.fence import block
-from scaler.steps.etcd.health import client_url
 from scaler.steps.load_balancers.backends import driver_clients, driver_of, reachable_balancers
 from scaler.steps.load_balancers.install import install_balancers
 from scaler.steps.load_balancers.takeover import holds_vip, other_balancers

@@ -20,6 +20,7 @@ from scaler.maintenance.restore.steps.data import (
 from scaler.maintenance.restore.steps.fence import must_be_silent
 from scaler.maintenance.restore.steps.guard import must_be_replaceable
 from scaler.maintenance.restore.steps.unverified_settings import start_or_revert
+from scaler.model.etcd import client_url
 from scaler.model.etcd_data import MemberFiles
 from scaler.model.findings import Finding
 from scaler.plan.quorum import quorum
@@ -29,7 +30,7 @@ from scaler.steps.base import failures_on
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.control_plane.network_first import bring_up_network
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
-from scaler.steps.etcd.health import client_url, data_difference, retry_until_done
+from scaler.steps.etcd.health import data_difference, retry_until_done
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

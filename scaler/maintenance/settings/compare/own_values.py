@@ -11,7 +11,7 @@ from scaler.install.masters import QUOTA
 from scaler.maintenance.settings.compare.facts import CNI_CONFIGURATION, ENVIRONMENT_FILES, unit_path
 from scaler.maintenance.settings.compare.values import EffectiveValues
 from scaler.model import backend_lines, edited_files, node_features, profiles
-from scaler.steps.etcd.health import client_url, peer_url
+from scaler.model.etcd import client_url, peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

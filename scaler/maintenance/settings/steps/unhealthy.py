@@ -16,6 +16,7 @@ from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh import https
 from scaler.maintenance.rolling.readiness import READY_SECONDS
 from scaler.maintenance.settings.steps import files
+from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
 from scaler.model.summaries import without_name
 from scaler.plan.step import Failures, NoUndo, Tag
@@ -23,7 +24,7 @@ from scaler.steps import units
 from scaler.steps.base import StepContext, failures_on
 from scaler.steps.control_plane import clients
 from scaler.steps.control_plane.api_servers import is_ready, why_not_ready
-from scaler.steps.etcd.health import peer_url, retry_until_done
+from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.load_balancers import backends
 
 if TYPE_CHECKING:

@@ -13,6 +13,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import catch_error
 from scaler.maintenance.upgrade.facts import etcd_cluster_version
 from scaler.maintenance.upgrade.steps import components
+from scaler.model.etcd import client_url, peer_url
 from scaler.model.findings import Finding
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER
 from scaler.model.versions import Parts, minor
@@ -21,7 +22,6 @@ from scaler.plan.step import NoUndo, Tag
 from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.control_plane.start_control_plane import must_be_healthy
 from scaler.steps.control_plane.validate_apiserver import must_read_and_write
-from scaler.steps.etcd.health import client_url, peer_url
 from scaler.steps.load_balancers.backends import enable_ready_masters, wait_for_api_endpoint
 
 if TYPE_CHECKING:

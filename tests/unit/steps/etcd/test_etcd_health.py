@@ -6,7 +6,7 @@ import pytest
 
 from scaler.errors import GuardError
 from scaler.gateways.etcd import EtcdError
-from scaler.model.etcd import Alarm, EtcdState, HashKv, MemberStatus
+from scaler.model.etcd import Alarm, EtcdState, HashKv, MemberStatus, client_url, peer_url
 from scaler.plan.quorum import MAX_LAG
 from scaler.steps.etcd import health as etcd_health
 from scaler.steps.etcd.health import WAIT_FOR_ETCD as STEP
@@ -235,7 +235,7 @@ def test_an_ipv6_address_is_in_brackets() -> None:
     six = host("m1", 1).model_copy(
         update={"connection": host("m1", 1).connection.model_copy(update={"address": "fd00::1"})}
     )
-    assert (etcd_health.peer_url(six), etcd_health.client_url(six)) == (
+    assert (peer_url(six), client_url(six)) == (
         "https://[fd00::1]:2380",
         "https://[fd00::1]:2379",
     )
