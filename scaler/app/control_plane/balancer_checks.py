@@ -13,6 +13,7 @@ from scaler.gateways.silence import is_silent
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.plan import down_balancers
+from scaler.plan.down_balancers import changes_balancers
 from scaler.plan.step import Tag
 from scaler.steps.load_balancers.backends import driver_of, read_backends
 from scaler.steps.load_balancers.vip import why_vip_stays
@@ -45,7 +46,7 @@ def raise_if_balancers_cause_outage(context: StepContext) -> None:
 
 def uses_balancers(plan: Plan) -> bool:
     """Return whether to check the load balancers: ``plan`` changes backends, or disables one to renew certificates."""
-    if balancer_files.changes_balancers(plan):
+    if changes_balancers(plan):
         return True
     # Reboots and upgrades disable backends too, but they check the load balancers themselves.
     disabling_steps = plan.batches(Tag.DISABLES_BACKEND)
