@@ -14,7 +14,7 @@ from scaler.gateways.etcd import PKI
 from scaler.gateways.kube import node_metadata
 from scaler.gateways.local import user_files
 from scaler.gateways.ssh import on_each
-from scaler.install import credentials, etcd_servers
+from scaler.install import credentials, etcd_servers, role_files
 from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
 from scaler.install.transfer import HostFile, from_store
 from scaler.install.workers import node_ca
@@ -239,8 +239,16 @@ class TemplateMasters(MasterInstaller):
         """Render the roles' templates, with credentials that are issued in memory."""
         cluster, now = session.cluster, session.clock.now()
         names = sources.add_to(addition.names, sources.read(session.ssh, cluster, host, addition.hosts))
-        files = credentials.issue_files(cluster, host, now, etcd_only=addition.group == "etcd", names=names)
-        return planned.from_roles(session.ssh, cluster, host, others, files)
+        etcd_only = addition.group == "etcd"
+        issued = credentials.issue_files(cluster, host, now, etcd_only=etcd_only, names=names)
+        bundle = role_files.render(cluster, host, "etcd" if etcd_only else "master", {})
+        files = bundle.contents
+        local_paths = {file.path: file.source for file in bundle.files if file.source}
+        pki = cluster.settings.pki_dir
+        for path, name in bundle.credentials.items():
+            files[path] = issued[name]
+            local_paths[path] = pki / name if (pki / name).exists() else pki / "hosts" / host.name / name
+        return planned.from_roles(session.ssh, host, others, files=files, sources=local_paths)
 
     def configured_quota(self, cluster: Cluster, host: Host) -> int:
         """Return the quota in ``etcd_config``."""

@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Any, Literal
 
 import jinja2
 
+from scaler import assets
 from scaler.errors import InputError
 from scaler.gateways.ansible.role_variables import RoleVariables, role_defaults
 from scaler.gateways.inventory import node_inputs
-from scaler.gateways.local import user_files
-from scaler.install import workers
+from scaler.gateways.local import safe_yaml, user_files
 from scaler.model import node_features, profiles
 
 if TYPE_CHECKING:
@@ -86,13 +86,19 @@ class RoleBundle:
     units: list[dict[str, Any]] = field(default_factory=list)
     # The name in the store of each program and image archive, by its path on the host.
     binaries: dict[str, str] = field(default_factory=dict)
-    # The paths of the certificates, keys and kubeconfigs that a join issues.
-    credentials: set[str] = field(default_factory=set)
+    # The certificates, keys and kubeconfigs that a join issues, by their paths on the host. Those of the control plane
+    # have their names in ``credentials.issue_files``.
+    credentials: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def contents(self) -> dict[str, bytes]:
+        """The content of each of ``files``, by its path."""
+        return {file.path: file.content for file in self.files}
 
     @property
     def unrendered_paths(self) -> set[str]:
         """The paths that belong to the bundle and are not among ``files``."""
-        return self.credentials | self.binaries.keys()
+        return self.credentials.keys() | self.binaries.keys()
 
 
 def render(cluster: Cluster, host: Host, bundle: BundleName, own_variables: Mapping[str, Any]) -> RoleBundle:
@@ -122,10 +128,33 @@ def render(cluster: Cluster, host: Host, bundle: BundleName, own_variables: Mapp
     return rendered
 
 
+def render_containerd_config(cluster: Cluster, host: Host, *, master: bool = False) -> str:
+    """Return the config.toml of a node, or of one that becomes a ``master``; it needs no file and no password.
+
+    Raises InputError if its ``containerd_config`` cannot be used.
+    """
+    variables = RoleVariables(defaults_of("worker"), _given_variables(cluster, host, master=master))
+    return variables.render("containerd/config.toml.j2")
+
+
+def check_node_inputs(cluster: Cluster, host: Host, *, master: bool = False) -> None:
+    """Raise InputError if a node cannot get its containerd_config, registries or worker_files."""
+    if cluster.variables_of(host, master=master).get("containerd_config"):
+        render_containerd_config(cluster, host, master=master)
+    node_inputs.read(cluster, host, master=master)
+
+
 @cache
+def roles_in(playbook: str) -> tuple[str, ...]:
+    """Return the roles whose files and units ``playbook`` installs, as listed in the playbook itself."""
+    tasks = (task for play in safe_yaml.read(assets.PLAYBOOKS / playbook) for task in play["tasks"])
+    imports = filter(None, (task.get("ansible.builtin.import_role") for task in tasks))
+    return tuple(each["name"] for each in imports if each["name"] != "cluster")
+
+
 def roles_of(bundle: BundleName) -> tuple[str, ...]:
     """Return the roles with files in ``bundle``, in the order of its playbook."""
-    return tuple(workers.roles_of(f"{bundle}_install.yml"))
+    return roles_in(f"{bundle}_install.yml")
 
 
 @cache
@@ -137,23 +166,23 @@ def defaults_of(bundle: BundleName) -> dict[str, Any]:
     return defaults
 
 
-def _given_variables(cluster: Cluster, host: Host) -> dict[str, Any]:
+def _given_variables(cluster: Cluster, host: Host, *, master: bool = False) -> dict[str, Any]:
     """Return the variables that a join gives to the playbooks, as far as they follow from the inventory."""
     settings = cluster.settings.for_host(host)
-    is_master = any(master.name == host.name for master in cluster.masters)
+    is_master = master or any(each.name == host.name for each in cluster.masters)
     variables = {
         profiles.VARIABLE: profiles.CIS,
         **dict.fromkeys(node_features.FILES, True),
         "keepalived_peers": [peer.address for peer in cluster.loadbalancers if peer.name != host.name],
         **settings.model_dump(mode="json", exclude_none=True, exclude={"verify_pods", "hooks"}),
-        **cluster.variables_of(host),
+        **cluster.variables_of(host, master=master),
         **dict.fromkeys(CREDENTIAL_VARIABLES, _ISSUED),
         "inventory_hostname": host.name,
         "ansible_host": host.connection.address,
         "node_name": host.name,
         "node_ip": host.address,
         "etcd_wanted": cluster.has_stacked_etcd,
-        "lb_masters": [{"name": master.name, "address": master.address} for master in cluster.masters],
+        "lb_masters": [{"name": each.name, "address": each.address} for each in cluster.masters],
         "kube_lb_wanted": settings.loadbalancer == "local" and not is_master,
         "_kubelet_on_master": is_master,
         "_kube_controller_manager_ca": str(settings.pki_dir / "ca.crt"),
@@ -172,7 +201,7 @@ def _add_role(bundle: RoleBundle, role: str, variables: RoleVariables) -> None:
         if "binary" in entry:
             bundle.binaries[entry["dest"]] = entry["binary"]
         elif entry.get("src", "").startswith(_ISSUED):
-            bundle.credentials.add(entry["dest"])
+            bundle.credentials[entry["dest"]] = entry["src"].rpartition("/")[2]
         else:
             bundle.files.append(_render_file(entry, role, variables))
 

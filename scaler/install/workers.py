@@ -9,7 +9,6 @@ from abc import ABC, abstractmethod
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Protocol
 
-from scaler import assets
 from scaler.discovery import find_modules
 from scaler.drivers import cni
 from scaler.errors import IntegrityError, PreflightError, ScalerError, StepError
@@ -19,12 +18,13 @@ from scaler.gateways.clock import retry
 from scaler.gateways.inventory import node_inputs
 from scaler.gateways.kube import kubeconfig, nodes, resources
 from scaler.gateways.kube.watch import Watcher
-from scaler.gateways.local import safe_yaml, user_files
+from scaler.gateways.local import user_files
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import run
 from scaler.gateways.ssh import host_script
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.gateways.timeouts import Exact, limit_text, scaled_int
+from scaler.install import role_files
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
 from scaler.install.node_access import role_binding
 from scaler.install.transfer import HostFile, from_store
@@ -375,7 +375,7 @@ class TemplateNodes(NodeInstaller):
             "images": not settings.images,
             "cni_plugins": settings.cni_plugins_version is None,
         } | unused
-        roles = [role for role in roles_of(self.playbook) if not idle.get(role)]
+        roles = [role for role in role_files.roles_in(self.playbook) if not idle.get(role)]
         return [f"Install {_binaries(settings)}.", f"Configure and start: {', '.join(roles)}."]
 
     def binaries(self, context: JoinContext, host: Host) -> Sequence[HostFile]:
@@ -455,13 +455,6 @@ def read_ipv6(context: JoinContext, host: Host, reference: str = "") -> str:
             context.ssh, host, first_ipv6(node.internal_ip6 for node in found)
         )
     return context[IPV6_ADDRESSES][host.name]
-
-
-def roles_of(playbook: str) -> list[str]:
-    """Return the roles whose files and units ``playbook`` installs, as listed in the playbook itself."""
-    tasks = (task for play in safe_yaml.read(assets.PLAYBOOKS / playbook) for task in play["tasks"])
-    imports = filter(None, (task.get("ansible.builtin.import_role") for task in tasks))
-    return [each["name"] for each in imports if each["name"] != "cluster"]
 
 
 def route_warnings(entries: NodeEntries | None, state: ClusterState, hosts: Sequence[Host]) -> Iterator[Finding]:

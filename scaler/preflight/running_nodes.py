@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from scaler.errors import InputError
-from scaler.gateways.inventory import node_inputs
+from scaler.install import role_files
 from scaler.model.findings import Finding
 from scaler.model.redaction import redact
 from scaler.model.registries import PASSWORDS_PATH
@@ -79,7 +79,7 @@ def _differences(subject: NewHost, node: NodeSetup) -> Iterator[tuple[str, str]]
 def _planned_settings(subject: NewHost) -> dict[str, object]:
     """Return the settings of the config.toml that the new host gets."""
     try:
-        text = node_inputs.render_containerd_config(subject.cluster, subject.host, master=subject.becomes != "workers")
+        text = role_files.render_containerd_config(subject.cluster, subject.host, master=subject.becomes != "workers")
     except InputError:
         # The check "runtime" reports it.
         return {}

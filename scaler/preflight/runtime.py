@@ -6,7 +6,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.gateways.inventory import node_inputs
+from scaler.install import role_files
 from scaler.model import versions
 from scaler.model.docker import DAEMON_JSON, Docker, docker_of
 from scaler.model.findings import Finding, FindingKind
@@ -72,7 +72,7 @@ def _inputs(subject: NewHost) -> Iterator[Finding]:
             )
         return
     try:
-        node_inputs.read(subject.cluster, subject.host, master=subject.becomes != "workers")
+        role_files.check_node_inputs(subject.cluster, subject.host, master=subject.becomes != "workers")
     except InputError as error:
         yield Finding.unmet("invalid-runtime-settings", error.message, fix=error.hint)
 

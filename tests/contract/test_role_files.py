@@ -21,7 +21,7 @@ from tests.fakes.context import Fakes
 from tests.vault import encrypt, give_password
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
     from pathlib import Path
 
 pytestmark = pytest.mark.ansible
@@ -93,15 +93,11 @@ def many_settings(directory: Path, bundle: str) -> dict[str, Any]:
     }
 
 
-def write_credentials(directory: Path, paths: set[str]) -> dict[str, Any]:
+def write_credentials(directory: Path, names: Iterable[str]) -> dict[str, Any]:
     """Write a file for each credential, and return the variables with which a join names them."""
     directory.mkdir(exist_ok=True)
-    names = {"ca.crt", "controller-manager.kubeconfig", "scheduler.kubeconfig"}
-    for path in paths:
-        name = path.rpartition("/")[2]
-        names |= {name, f"etcd-{name}"}
-    for name in names:
-        (directory / name).write_bytes(ISSUED)
+    for name in filter(None, ("ca.crt", *names)):
+        (directory / name).write_bytes(ISSUED + name.encode())
     return {
         name: directory if name.endswith("_pki") else directory / "ca.crt" for name in role_files.CREDENTIAL_VARIABLES
     }
@@ -148,7 +144,7 @@ def test_renders_what_ansible_sends(
         variables[host.name] = {
             **own_variables,
             **node_inputs.read(cluster, host),
-            **write_credentials(tmp_path / "issued", rendered[host.name].credentials),
+            **write_credentials(tmp_path / "issued", rendered[host.name].credentials.values()),
             "lb_masters": [{"name": master.name, "address": master.address} for master in cluster.masters],
             "ansible_connection": "local",
             "ansible_python_interpreter": f"sh {recorder} {tmp_path / host.name}",
@@ -171,9 +167,8 @@ def assert_equal(rendered: role_files.RoleBundle, sent: dict[str, Any]) -> None:
     contents = {path: base64.b64decode(entry.pop("content")) for path, entry in entries.items() if "content" in entry}
     assert "ANSIBLE_VAULT" not in str(contents)
     assert rendered.binaries.keys() == entries.keys() - contents.keys()
-    assert (
-        dict.fromkeys(rendered.credentials, ISSUED) | {file.path: file.content for file in rendered.files} == contents
-    )
+    issued = {path: ISSUED + (name or "ca.crt").encode() for path, name in rendered.credentials.items()}
+    assert issued | rendered.contents == contents
     for file in rendered.files:
         entry = entries[file.path]
         del entry["sha256"]

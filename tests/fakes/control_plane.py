@@ -20,7 +20,7 @@ from scaler.gateways.local.store import Store
 from scaler.gateways.ssh import SshResult
 from scaler.host.change.api_server import PLACE
 from scaler.host.read import parity
-from scaler.install import credentials
+from scaler.install import credentials, role_files
 from scaler.model import profiles
 from scaler.pki.names import names_in
 from scaler.plan.quorum import quorum
@@ -723,7 +723,7 @@ class FakeControlPlane:
         host = machine.host.model_copy(update={"variables": {**machine.variables, "etcd_config": config}})
         settings = self._settings_of_units(machine).model_copy(update={profiles.VARIABLE: machine.profile})
         cluster = self.context.cluster.model_copy(update={"settings": settings, "masters": (host,)})
-        files = planned.own_files(cluster, host, running, {})
+        files = role_files.render(cluster, host, "master", {"etcd_wanted": True}).contents
         files |= {path: text.encode() for path, text in machine.files.items() if path != "/etc/etcd/etcd.yaml"}
         processes = {name: planned.planned_command(name, files, {}).model_dump() for name in running}
         if "kube-apiserver" in processes:

@@ -54,6 +54,15 @@ def test_both_forms_give_the_files_of_the_installed_version(tmp_path: Path, vers
     assert (files[PASSWORDS_PATH].mode, files[PASSWORDS_PATH].secret) == ("0600", True)
 
 
+@pytest.mark.parametrize(("name", "master"), [("g1", False), ("g1", True), ("m1", True), ("n1", False)])
+def test_the_checks_see_the_configuration_that_the_host_gets(tmp_path: Path, name: str, *, master: bool) -> None:
+    cluster = cluster_with(tmp_path, pools={"gpu": {"containerd_config": VERSION_2}}, registries={"r.test": LOGIN})
+    checked = role_files.render_containerd_config(cluster, cluster.hosts()[name], master=master)
+    # A host that becomes a master leaves its pool.
+    assert checked.encode() == files_of(cluster, "m1" if master else name)[CONFIG].content
+    assert ("nvidia" in checked) == (name == "g1" and not master)
+
+
 def test_any_text_stays_text(tmp_path: Path) -> None:
     generator = random.Random(1)  # noqa: S311
     for _ in range(10):

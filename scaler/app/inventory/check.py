@@ -14,12 +14,12 @@ from scaler.app.offline import missing, needs
 from scaler.drivers import cni, lb
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import inventory
-from scaler.gateways.inventory import node_inputs
 from scaler.gateways.kube import kubeconfig, manifests
 from scaler.gateways.local import releases, user_files
 from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh.hops import hop_of
+from scaler.install import role_files
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 from scaler.plan.endpoint import find_single_point
@@ -158,7 +158,7 @@ def _check_node_inputs(cluster: Cluster) -> None:
     """Check the files, CAs and runtime settings of nodes, once for hosts that are alike."""
     workers = {(host.pool, repr(host.variables)): host for host in (*cluster.working(), *cluster.waiting())}
     for host in (*cluster.masters, *workers.values()):
-        node_inputs.read(cluster, host)
+        role_files.check_node_inputs(cluster, host)
 
 
 def _must_be_decryptable(path: Path) -> None:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import jinja2
-from jinja2 import meta
+from jinja2 import nodes
 from jinja2.nativetypes import NativeEnvironment
 
 from scaler import assets
@@ -91,16 +91,18 @@ class _DefaultsEnvironment(NativeEnvironment):
 
 @cache
 def _compile(source: str) -> tuple[jinja2.Template, set[str]]:
-    """Return the template ``source``, and the names of the variables that it uses."""
+    """Return the template ``source``, and all names in it, also those of its own variables."""
     environment = _environment()
     tree = environment.parse(source)
-    return environment.from_string(tree), meta.find_undeclared_variables(tree)
+    return environment.from_string(tree), {node.name for node in tree.find_all(nodes.Name)}
 
 
 @cache
 def _environment() -> jinja2.Environment:
     """Return an environment with those of Ansible's filters, tests and functions that the defaults use."""
-    environment = _DefaultsEnvironment(undefined=jinja2.StrictUndefined, trim_blocks=True, keep_trailing_newline=True)
+    environment = _DefaultsEnvironment(
+        undefined=jinja2.StrictUndefined, trim_blocks=True, keep_trailing_newline=True, optimized=False
+    )
     environment.filters["combine"] = operator.or_
     environment.filters["regex_replace"] = lambda text, pattern, replacement: re.sub(pattern, replacement, text)
     environment.filters["split"] = str.split

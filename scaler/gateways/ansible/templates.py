@@ -7,7 +7,7 @@ from functools import cache
 from typing import Any
 
 import jinja2
-from jinja2 import meta
+from jinja2 import meta, nodes
 
 from scaler import assets
 from scaler.gateways.ansible import containerd_files, etcd_settings, extra_settings
@@ -24,6 +24,8 @@ def environment() -> jinja2.Environment:
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,
         keep_trailing_newline=True,
+        # Most of the time goes into compiling, and the templates have few constants to fold.
+        optimized=False,
         autoescape=False,  # noqa: S701 - unit files and YAML, no HTML
     )
     env.tests["version_with_flag"] = versions.has_flag
@@ -46,11 +48,19 @@ def environment() -> jinja2.Environment:
 @cache
 def variables_of(template: str) -> frozenset[str]:
     """Return the names of the variables that ``templates/<template>`` uses, also in the templates it includes."""
-    env = environment()
-    source = env.loader.get_source(env, template)[0] if env.loader else ""
-    tree = env.parse(source)
+    tree = _parse(template)
     included = [variables_of(name) for name in meta.find_referenced_templates(tree) if name]
     return frozenset(meta.find_undeclared_variables(tree)).union(*included)
+
+
+@cache
+def _parse(template: str) -> nodes.Template:
+    return environment().parse((assets.TEMPLATES / template).read_text(encoding="utf-8"), name=template)
+
+
+@cache
+def _compile(template: str) -> jinja2.Template:
+    return environment().from_string(_parse(template))
 
 
 def _as_name(name: object) -> str:
@@ -60,4 +70,4 @@ def _as_name(name: object) -> str:
 
 def render(template: str, **values: Any) -> str:  # noqa: ANN401 - a template takes any value
     """Render ``templates/<template>``."""
-    return environment().get_template(template).render(**values)
+    return _compile(template).render(**values)

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from scaler.errors import InputError
 from scaler.gateways.ansible.containerd_files import encode_logins
-from scaler.gateways.ansible.role_variables import RoleVariables
+from scaler.gateways.ansible.role_variables import role_defaults
 from scaler.gateways.local import user_files
 from scaler.model import worker_files
 from scaler.model.redaction import SECRETS
@@ -33,8 +33,6 @@ def read(cluster: Cluster, host: Host, *, master: bool = False) -> dict[str, Any
     Raises InputError if an input is missing, or a variable contradicts scaler's own files.
     """
     variables: dict[str, Any] = cluster.variables_of(host, master=master)
-    if variables.get("containerd_config"):
-        render_containerd_config(cluster, host, master=master)
     for path, file in variables.get("worker_files", {}).items():
         if path in _own_paths(cluster, variables):
             raise InputError(f"worker_files: scaler writes {path} itself", hint="delete it from worker_files")
@@ -55,12 +53,6 @@ def read_registries(cluster: Cluster, host: Host, *, master: bool = False) -> di
     for login in encode_logins(registries).values():
         SECRETS.add(login)
     return registries
-
-
-def render_containerd_config(cluster: Cluster, host: Host, *, master: bool = False) -> str:
-    """Return the config.toml of ``host``; raises InputError if its ``containerd_config`` cannot be used."""
-    variables = cluster.settings.model_dump(mode="json", exclude_none=True) | cluster.variables_of(host, master=master)
-    return RoleVariables.of_component("containerd", variables).render("containerd/config.toml.j2")
 
 
 def local_files(cluster: Cluster) -> list[Path]:
@@ -99,7 +91,7 @@ def _own_paths(cluster: Cluster, variables: dict[str, Any]) -> set[str]:
     paths = {*settings.kube_apiserver_files, *settings.etcd_files}
     paths.update(str(Path(settings.bin_dir, name)) for name in worker_files.PROGRAMS)
     if settings.cni_plugins_version:
-        directory = RoleVariables.of_component("containerd", variables)["cni_bin_dir"]
+        directory = variables.get("cni_bin_dir", role_defaults("cluster")["cni_bin_dir"])
         paths.update(str(Path(directory, name)) for name in worker_files.CNI_PLUGINS)
     for name in variables.get("registry_mirrors", settings.registry_mirrors):
         paths.add(f"{CERTS_DIRECTORY}/{name}/hosts.toml")

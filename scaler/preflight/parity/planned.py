@@ -4,67 +4,22 @@ from __future__ import annotations
 
 import posixpath
 import shlex
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.facts.components import unit_files
 from scaler.facts.components.model import Text
-from scaler.facts.running import APISERVER, ETCD
-from scaler.gateways.ansible.role_variables import RoleVariables
-from scaler.gateways.local import user_files
 from scaler.host.read import parity
-from scaler.pki import bundles
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.setups import ControlPlaneSettings, Invocation, Setup
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
+    from pathlib import Path
 
     from scaler.gateways.ssh import Ssh
-    from scaler.model.inventory import Cluster, Host
+    from scaler.model.inventory import Host
 
 _UNITS = "/etc/systemd/system"
-_TEMPLATES = {
-    APISERVER: {"/etc/kubernetes/audit-policy.yaml": "kube-apiserver/audit-policy.yaml.j2"},
-    ETCD: {"/etc/etcd/etcd.conf": "etcd/etcd.conf.j2", "/etc/etcd/etcd.yaml": "etcd/etcd.yaml.j2"},
-}
-_OF_ETCD = {"etcd-ca", "etcd-server", "etcd-peer"}
-
-
-def _paths_on_host(name: str) -> list[str]:
-    """Return where the roles install a file of a host's credentials, in any profile."""
-    if not name.endswith((".crt", ".key", ".pub")):
-        return [f"/etc/kubernetes/{each}" for each in {name, name.replace(".kubeconfig", ".conf")}]
-    member = [f"/etc/etcd/pki/{name.removeprefix('etcd-')}"] if Path(name).stem in _OF_ETCD else []
-    return [f"/etc/kubernetes/pki/{name}", *member]
-
-
-def own_files(
-    cluster: Cluster, host: Host, components: Sequence[str], credentials: Mapping[str, bytes]
-) -> dict[str, bytes]:
-    """Return the units and files that scaler's roles install on ``host``, by path."""
-    given = {**cluster.settings.model_dump(mode="json", exclude_none=True), **cluster.variables_of(host)}
-    given |= {"node_name": host.name, "node_ip": host.address}
-    given["_kube_controller_manager_has_chain"] = len(bundles.certificates(credentials.get("ca.crt", b""))) > 1
-    files = {}
-    for component in components:
-        role_variables = RoleVariables.of_component(component, given)
-        unit = {f"{_UNITS}/{component}.service": f"{component}/{component}.service.j2"}
-        for path, template in (unit | _TEMPLATES.get(component, {})).items():
-            files[path] = role_variables.render(template).encode()
-    for name, content in credentials.items():
-        files.update(dict.fromkeys(_paths_on_host(name), content))
-    for path, source in _given_files(cluster, components).items():
-        files[path] = user_files.read(source)
-    return files
-
-
-def _given_files(cluster: Cluster, components: Sequence[str]) -> dict[str, Path]:
-    settings = cluster.settings
-    return {
-        **(settings.etcd_files if ETCD in components else {}),
-        **(settings.kube_apiserver_files if APISERVER in components else {}),
-    }
 
 
 def planned_command(component: str, files: Mapping[str, bytes], environment: Mapping[str, str]) -> Invocation:
@@ -81,21 +36,15 @@ def planned_command(component: str, files: Mapping[str, bytes], environment: Map
 
 
 def from_roles(
-    ssh: Ssh, cluster: Cluster, host: Host, running: Sequence[Setup], credentials: Mapping[str, bytes]
+    ssh: Ssh, host: Host, running: Sequence[Setup], *, files: Mapping[str, bytes], sources: Mapping[str, Path]
 ) -> Setup:
-    """Return the components of ``running`` as scaler's own roles would set them up on ``host``."""
+    """Return the components of ``running`` on ``host`` with the ``files`` of scaler's own roles."""
     components = sorted({name for setup in running for name in setup.found.processes})
-    files = own_files(cluster, host, components, credentials)
     present = _present(ssh, host, running)
     processes = {name: planned_command(name, files, present.environment) for name in components}
-    pki = cluster.settings.pki_dir
-    sources = {
-        path: pki / name if (pki / name).exists() else pki / "hosts" / host.name / name
-        for name in credentials
-        for path in _paths_on_host(name)
-    }
-    found = present.model_copy(update={"processes": processes, "files": {**present.files, **_described(files, host)}})
-    return Setup(host, found, planned=True, from_variables=True, sources=sources | _given_files(cluster, components))
+    described = {**present.files, **_described(files, host)}
+    found = present.model_copy(update={"processes": processes, "files": described})
+    return Setup(host, found, planned=True, from_variables=True, sources=sources)
 
 
 def from_copy(

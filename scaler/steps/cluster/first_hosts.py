@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
 from scaler.install.binaries import etcd_binaries, master_binaries
-from scaler.install.workers import roles_of
+from scaler.install.role_files import roles_in
 from scaler.steps.base import NoUndo, failures_on
 from scaler.steps.control_plane.place_files import install_hosts
 from scaler.steps.etcd.bootstrap import end_bootstrap
@@ -59,7 +59,7 @@ class InstallMaster(NoUndo):
         binaries = ", ".join(f"{b.name} {b.version}" for b in master_binaries(settings))
         return [
             f"Install {binaries}.",
-            f"Write the certificates, units and configuration of {', '.join(roles_of(PLAYBOOK))}.",
+            f"Write the certificates, units and configuration of {', '.join(roles_in(PLAYBOOK))}.",
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -11,7 +11,7 @@ from scaler.errors import InputError, PreflightError
 from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.ssh import SshResult
 from scaler.install.binaries import worker_binaries
-from scaler.install.workers import roles_of
+from scaler.install.role_files import roles_in
 from scaler.preflight import probe
 from scaler.preflight.leftovers import OF_WORKERS
 from scaler.steps.workers.prefetch_hosts import PREFETCH_HOSTS as STEP
@@ -113,7 +113,7 @@ def test_the_description_names_each_file_and_the_cache(live: FakeSession) -> Non
 
 
 def test_prefetch_has_all_roles_of_a_worker() -> None:
-    assert [role for role in roles_of("prefetch.yml") if role != "prefetch"] == roles_of("worker_install.yml")
+    assert tuple(role for role in roles_in("prefetch.yml") if role != "prefetch") == roles_in("worker_install.yml")
 
     def bundles(playbook: str) -> list[str]:
         text = (assets.PLAYBOOKS / playbook).read_text(encoding="utf-8")
