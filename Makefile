@@ -110,14 +110,14 @@ $(LINTED)/roles: $(BIN)/.installed $(wildcard .ansible-lint* $(shell find playbo
 	ANSIBLE_ROLES_PATH=playbooks/roles $(BIN)/ansible-lint --offline --profile production playbooks
 	@mkdir -p $(@D) && touch $@
 
-## make long    the other tests that have not passed on this commit; PART="verify jobs" ALL=1 SINCE=COMMIT (takes root)
+## make long    the other tests that have not passed, or those changed SINCE=COMMIT; PART="verify jobs" ALL=1 (takes root)
 long: PACKAGES += $(OLD) buildah chromium ipmitool qemu-system-x86
 long: export SCALER_TEST_KUBERNETES ?= newest
 long: $(BIN)/.installed packages
 	$(BIN)/python -m scripts.long $(LONG) --fill-store='$(FILL_STORE)' \
 	    $(JOBS:%=--jobs=%) $(if $(filter-out 0,$(AGAIN)),--again)
 
-## make parts   the parts of make long, with their results on this commit, or SINCE=COMMIT
+## make parts   the parts of make long, with their results; SINCE=COMMIT shows which are unchanged
 parts: $(BIN)/.installed
 	@$(BIN)/python -m scripts.long $(LONG) --jobs=0 || [ $$? = 1 ]
 

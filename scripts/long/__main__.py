@@ -16,7 +16,8 @@ from queue import SimpleQueue
 from tempfile import NamedTemporaryFile
 
 from scripts.long import parts, results, selection, table
-from scripts.long.selection import LongTest
+from scripts.long.changes import Changes
+from scripts.long.selection import LongTest, PartTests
 
 # The gate's own flows run here too, because it has older components.
 _MARKERS = "long or sampled or gate"
@@ -24,11 +25,11 @@ _PYTEST = (sys.executable, "-m", "pytest", "--rootdir=.", "-m", _MARKERS, "-p", 
 
 
 def main() -> int:
-    """Return 0 if all selected parts have passed."""
+    """Return 0 if all selected parts have passed, or are unchanged."""
     week = datetime.now(UTC).isocalendar().week
     parser = argparse.ArgumentParser(prog="make long", description=__doc__)
     parser.add_argument("part", nargs="*", help="a part, or one file of it: verify is test_verify.py")
-    parser.add_argument("--since", default="HEAD", help="also count results of this commit and of later ones")
+    parser.add_argument("--since", default="", help="run only the parts that the changes since this commit concern")
     parser.add_argument("--again", action="store_true", help="also run what has passed")
     parser.add_argument("--jobs", type=int, choices=(0, 1, 2), default=2, help="parts at a time; 0 prints the table")
     parser.add_argument("--all", action="store_true", help="run every layout and version of each scenario")
@@ -36,25 +37,31 @@ def main() -> int:
     parser.add_argument("--fill-store", metavar="COMMAND", help="runs first, if a waiting test needs the store")
     options = parser.parse_args()
     try:
-        selected = parts.select(parts.find(Path("tests")), options.part)
-        directories = results.directories_since(options.since, "long")
+        all_parts = parts.find(Path("tests"))
+        selected = parts.select(all_parts, options.part)
+        changes = Changes(options.since, all_parts)
         every = _collect(selected)
     except LookupError as error:
         parser.error(str(error))
-    tests = every if options.all else selection.in_turn(every, options.turn, directories)
+    tests = every if options.all else selection.in_turn(every, options.turn, changes.directories)
     if not (options.all or options.part):
         tests = [test for test in tests if parts.name_of(test.file) not in parts.ON_REQUEST]
+    by_part = [
+        PartTests(part.name, own, changes.directories_of(part.name), changes.is_unchanged(part.name))
+        for part in selected
+        if (own := [test for test in tests if test.file in part.files])
+    ]
     if options.jobs:
-        waiting = tests if options.again else selection.waiting(tests, directories)
+        waiting = [part._replace(tests=part.to_run(again=options.again)) for part in by_part]
         with suppress(KeyboardInterrupt):
-            if options.fill_store and any(test.needs_store for test in waiting):
+            if options.fill_store and any(test.needs_store for part in waiting for test in part.tests):
                 _fill_store(options.fill_store)
-            for jobs, alone in ((options.jobs, False), (1, True)):
-                _run_all(_by_part(selected, [test for test in waiting if test.alone == alone]), directories, jobs)
-    _print(table.render(_by_part(selected, tests), directories))
+            _run_all(_only(waiting, alone=False), options.jobs)
+            _run_all(_only(waiting, alone=True), 1)
+    _print(table.render(by_part))
     if left_out := len(every) - len(tests):
         _print(f"TURN={options.turn} leaves out {left_out} tests of other variants or on virtual machines: see ALL=1.")
-    return int(bool(selection.waiting(tests, directories)))
+    return int(any(part.to_run() for part in by_part))
 
 
 def _fill_store(command: str) -> None:
@@ -72,20 +79,21 @@ def _collect(selected: list[parts.Part]) -> list[LongTest]:
         return [LongTest(*fields) for fields in json.load(listing)]
 
 
-def _by_part(selected: list[parts.Part], tests: list[LongTest]) -> dict[str, list[LongTest]]:
-    return {part.name: own for part in selected if (own := [test for test in tests if test.file in part.files])}
+def _only(waiting: list[PartTests], *, alone: bool) -> list[PartTests]:
+    """Return the parts with only those of their tests that run ``alone``, or only the others."""
+    narrowed = [part._replace(tests=[test for test in part.tests if test.alone == alone]) for part in waiting]
+    return [part for part in narrowed if part.tests]
 
 
-def _run_all(waiting: dict[str, list[LongTest]], directories: list[Path], jobs: int) -> None:
-    directories[0].mkdir(parents=True, exist_ok=True)
+def _run_all(waiting: list[PartTests], jobs: int) -> None:
     labs: SimpleQueue[str] = SimpleQueue()
     for number in range(1, jobs + 1):
         labs.put(f"{os.environ.get('SCALER_TEST_LAB', 'long')}{number}")
 
-    def run(part: str) -> None:
+    def run(part: PartTests) -> None:
         lab = labs.get()
         try:
-            _run(part, waiting[part], lab, directories)
+            _run(part.name, part.tests, lab, part.directories)
         finally:
             labs.put(lab)
 
@@ -96,6 +104,7 @@ def _run_all(waiting: dict[str, list[LongTest]], directories: list[Path], jobs: 
 
 def _run(part: str, tests: list[LongTest], lab: str, directories: list[Path]) -> None:
     directory = directories[0]
+    directory.mkdir(parents=True, exist_ok=True)
     name = f"{part}-alone" if tests[0].alone else part
     log, listing = directory / f"{name}.log", directory / f"{name}.tests"
     listing.write_text(json.dumps([test.nodeid for test in tests]))

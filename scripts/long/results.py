@@ -50,13 +50,22 @@ def latest(directories: Iterable[Path], nodeid: str) -> Result:
     return Result()
 
 
-def directories_since(since: str, suite: str) -> list[Path]:
-    """Return the directories with the results that count; the first one gets the new results."""
+def commits_since(since: str) -> list[str]:
+    """Return the commits from HEAD back to ``since``."""
     first = _git("rev-parse", "--verify", "--end-of-options", f"{since}^{{commit}}")
     if _git("merge-base", first, "HEAD") != first:
         raise LookupError(f"{since} is not an ancestor of this commit")
-    commits = [*_git("rev-list", "--ancestry-path", f"{first}..HEAD").split(), first]
-    directories = [cache_dir() / suite / commit for commit in commits]
+    return [*_git("rev-list", "--ancestry-path", f"{first}..HEAD").split(), first]
+
+
+def directory_of(commit: str, suite: str) -> Path:
+    """Return the directory with the results of ``commit``."""
+    return cache_dir() / suite / commit
+
+
+def directories_since(since: str, suite: str) -> list[Path]:
+    """Return the directories with the results that count; the first one gets the new results."""
+    directories = [directory_of(commit, suite) for commit in commits_since(since)]
     if not _git("status", "--porcelain"):
         return [directories[0], *filter(Path.is_dir, directories[1:])]
     print("The checkout has uncommitted changes: results are not remembered.", flush=True)  # noqa: T201

@@ -29,6 +29,23 @@ class LongTest(NamedTuple):
         return Path(self.nodeid.partition("::")[0])
 
 
+class PartTests(NamedTuple):
+    """The selected tests of a part."""
+
+    name: str
+    tests: list[LongTest]
+    # Those with the results that count; the first one gets the new results.
+    directories: list[Path]
+    # Whether nothing that concerns the part has changed since the commit in SINCE.
+    unchanged: bool
+
+    def to_run(self, *, again: bool = False) -> list[LongTest]:
+        """Return the tests that have to run; ``again`` also those that have passed."""
+        if self.unchanged:
+            return []
+        return self.tests if again else waiting(self.tests, self.directories)
+
+
 def in_turn(tests: Sequence[LongTest], turn: int, directories: Sequence[Path]) -> list[LongTest]:
     """Return the tests of one variant of each scenario, and of the variants that have failed."""
     variants: dict[str, set[str]] = {}

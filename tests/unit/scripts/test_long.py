@@ -142,8 +142,8 @@ def test_the_store_is_filled_only_for_a_waiting_test_that_needs_it(checkout: Che
 
 
 @pytest.mark.long
-def test_results_of_earlier_commits_count_only_with_since(checkout: Checkout) -> None:
-    checkout.add("a")
+def test_since_runs_only_changed_parts_and_the_exit_code_ignores_the_others(checkout: Checkout) -> None:
+    checkout.add("a", "assert False")
     checkout.add("b", "assert False")
     first = checkout.commit()
     checkout.long()
@@ -152,7 +152,25 @@ def test_results_of_earlier_commits_count_only_with_since(checkout: Checkout) ->
     assert {row[-1] for row in rows(checkout.long("--jobs=0")).values()} == {"not run"}
     done = checkout.long("--since", first)
     assert (done.status, checkout.started()) == (0, ["b"])
-    assert [row[2] for row in rows(done).values()] == [first[:8], second[:8]]
+    assert [row[2:] for row in rows(done).values()] == [[first[:8], "unchanged; failed before"], [second[:8], "passed"]]
+    assert (checkout.long("a", "b", "--since", first, "--again", "--all").status, checkout.started()) == (0, ["b"])
+
+
+@pytest.mark.long
+def test_the_result_of_a_later_commit_counts_until_its_part_changes_again(checkout: Checkout) -> None:
+    checkout.add("c")
+    first = checkout.commit()
+    checkout.add("a")
+    checkout.add("b")
+    second = checkout.commit()[:8]
+    checkout.long("--since", first)
+    checkout.add("b", "assert True")
+    third = checkout.commit()[:8]
+    done = checkout.long("--since", first)
+    assert (done.status, checkout.started()) == (0, ["b"])
+    assert [row[2:] for row in rows(done).values()] == [[second, "passed"], [third, "passed"], ["", "unchanged"]]
+    checkout.add("a", "assert False")
+    assert (checkout.long("--since", first).status, checkout.started()) == (1, ["a"])
 
 
 @pytest.mark.long
@@ -223,6 +241,10 @@ def test_layouts_take_turns_and_one_that_failed_stays(checkout: Checkout) -> Non
     assert "leaves out 6 tests" in done.out
     assert (checkout.long("--all").status, checkout.words()) == (1, ["x1", "x2", "x3", "z1", "z2", "z3"])
     assert (checkout.long("--turn=4").status, checkout.words()) == (1, ["z1", "z2"])
+    checkout.add("a", "assert True", marks=f"{LONG}, pytest.mark.rotating('layout')", more=SEQUENCES)
+    checkout.commit()
+    done = checkout.long("--turn=4", "--since=HEAD~")
+    assert (done.status, checkout.words()) == (1, ["y1", "y2", "y3", "z1", "z2", "z3"])
 
 
 @pytest.mark.long
