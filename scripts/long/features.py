@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 # Each part builds a cluster, changes it and inspects it. These are listed for the features that they import.
-BASIC = ("checks", "control_plane", "drain", "lab", "runs", "status", "workers")
+BASIC = ("control_plane", "lab", "runs", "setup", "status", "workers")
 # The parts that run the commands of each other feature, by its folder in scaler/.
 PARTS = {
     "adopt": "adopt adopt_equal adopt_etcd adopt_faults adopt_killed adopt_masters apply_adopted bastion_adopted certs "
@@ -15,6 +15,7 @@ PARTS = {
     "autoscaler": "automation",
     "cloud": "automation",
     "jobs": "automation failures jobs main_flows second_lab single_replicas team_inventory timer_sandbox traffic_flows",
+    "lint": "adopt joining maintenance masters old_python restore_etcd_hosts second_lab",
     "maintenance/apply": "applications apply apply_adopted apply_builds bad_settings joining kubelet_restarts "
     "maintenance offline team_inventory traffic_flows used_hosts",
     "maintenance/certs": "automation certs guides kubelet_restarts maintenance masters released_maintenance used_hosts "
@@ -26,11 +27,16 @@ PARTS = {
     "maintenance/restore": "bastion_life masters restore restore_calico restore_etcd_hosts restore_nodes "
     "restore_snapshot",
     "maintenance/upgrade": "maintenance offline released_maintenance",
+    # These have no command: only the features that import them run them.
+    "maintenance/rolling": "",
+    "maintenance/settings": "",
+    "maintenance/worker_backends": "",
 }
 WITH_ONLY_BASIC = (
     "calico_and_flannel cilium digest_images distributions drain_faults dual_stack edited_files edited_workers "
     "etcd_grows failing_units image inspection keepalived_check kernel_modules killed lab_hosts load_balancers "
-    "masquerade masters_equal masters_leave networks no_load_balancer own_hosts rejoin released_runs site_names versions"
+    "masquerade masters_equal masters_leave networks no_load_balancer own_hosts rejoin released_runs site_names "
+    "versions"
 )
 WITH_ALL = "contract golden life unit"
 # The parts that run the commands of a page, as they are printed there.

@@ -23,7 +23,8 @@ FILES = {
     "scaler/jobs/service.py": "",
     "scaler/maintenance/defrag/__init__.py": "",
     "scaler/maintenance/upgrade/__init__.py": "from scaler.maintenance.rolling import batches",
-    "scaler/maintenance/rolling/batches.py": "def restart():\n    import scaler.maintenance.restore.steps",
+    "scaler/maintenance/rolling/batches.py": "import scaler.nodes.restart",
+    "scaler/nodes/restart.py": "def restart():\n    import scaler.maintenance.restore.steps",
     "scaler/maintenance/restore/steps.py": "",
     "scaler/runs/resume.py": "import scaler.maintenance.defrag",
     "scaler/workers/add.py": "from scaler.engine import journal",
@@ -78,14 +79,15 @@ def first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     [
         ("scaler/engine/journal.py", EVERY),
         ("scaler/cli/main.py", EVERY),
-        ("scaler/maintenance/rolling/batches.py", EVERY),
+        ("scaler/nodes/restart.py", EVERY),
         ("scaler/workers/add.py", EVERY),
         ("playbooks/worker_install.yml", EVERY),
         ("templates/etcd/etcd.service.j2", EVERY),
         ("requirements.txt", EVERY),
         ("scaler/maintenance/defrag/ünknown.j2", "defrag"),
         ("scaler/maintenance/upgrade/__init__.py", "offline"),
-        # upgrade imports it through shared code.
+        # upgrade imports these: the second one through the first, and through shared code.
+        ("scaler/maintenance/rolling/batches.py", "offline"),
         ("scaler/maintenance/restore/steps.py", "offline"),
         # Only a test imports it.
         ("scaler/jobs/service.py", "cilium"),
