@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
@@ -14,9 +15,14 @@ from scaler.gateways.etcd import etcdctl_line
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.errors import AccessError
 from scaler.model.endpoints import join_host_port
-from scaler.model.etcd import Member, MemberStatus
-from scaler.model.status import EtcdSnapshot, MemberSnapshot, MemberState, Unknown
-from scaler.steps.etcd.health import client_url, peer_url
+from scaler.model.etcd import Member, MemberStatus, client_url, peer_url
+from scaler.model.status import (
+    EtcdSnapshot,
+    MemberSnapshot,
+    MemberState,
+    Unknown,
+)
+from scaler.plan.quorum import tolerance
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
@@ -200,3 +206,11 @@ def _health(snapshot: HostSnapshot, *, learner: bool) -> dict[str, object]:
     if not health.status:
         return {"healthy": None, "why": f"no answer from /health: {health.error}"}
     return {"healthy": snapshot.etcd_healthy, "why": health.error and f"/health: {health.error}"}
+
+
+def lost_quorum(etcd: EtcdSnapshot) -> bool:
+    """Return whether etcd has lost quorum. A member that could not be queried does not count as failed."""
+    states = [member.state for member in etcd.voting_members]
+    if not states or MemberState.HAS_LEADER in states:
+        return False
+    return MemberState.NO_LEADER in states or states.count(MemberState.STOPPED) > tolerance(len(states))
