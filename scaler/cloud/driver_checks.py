@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError, ScalerError
 
@@ -34,24 +34,36 @@ def must_not_be_newer(version: str, control_plane: str) -> None:
 
 
 def _numbers(version: str) -> tuple[int, ...]:
-    found = _VERSION.fullmatch(version)
-    return tuple(int(part) for part in found.groups() if part) if found else ()
+    match = _VERSION.fullmatch(version)
+    if not match:
+        return ()
+    return tuple(int(part) for part in match.groups() if part)
 
 
-def with_results(
-    needed: Sequence[Permission], test: Callable[[], Mapping[str, tuple[bool | None, str]]]
-) -> tuple[Permission, ...]:
-    """Return ``needed`` with the results of ``test``: by name, whether it is granted, and the reason if it is not.
+class Verdict(NamedTuple):
+    """Whether a permission is ``granted``, or None if that is unknown; ``reason`` says why it is not."""
+
+    granted: bool | None
+    reason: str = ""
+
+
+def with_verdicts(needed: Sequence[Permission], test: Callable[[], Mapping[str, Verdict]]) -> tuple[Permission, ...]:
+    """Return the ``needed`` permissions with the verdicts that ``test`` returns by their names.
 
     A permission that has a reason already cannot be tested. If ``test`` fails, its error is the reason for the others.
     """
+    untested = Verdict(None, "there is no pool to test it on")
     try:
-        results, why = test(), "there is no pool to test it on"
+        verdicts = test()
     except ScalerError as e:
-        results, why = {}, e.message
+        verdicts = {}
+        untested = Verdict(None, e.message)
 
-    def with_result(permission: Permission) -> Permission:
-        granted, reason = results.get(permission.name, (None, why))
-        return permission.model_copy(update={"granted": granted, "reason": "" if granted else reason})
+    def with_verdict(permission: Permission) -> Permission:
+        if permission.reason:
+            return permission
+        verdict = verdicts.get(permission.name, untested)
+        reason = "" if verdict.granted else verdict.reason
+        return permission.model_copy(update={"granted": verdict.granted, "reason": reason})
 
-    return tuple(each if each.reason else with_result(each) for each in needed)
+    return tuple(map(with_verdict, needed))

@@ -67,8 +67,14 @@ def error_of(cause: str) -> type[CloudError]:
 
 def code_of(error: ScalerError) -> str:
     """Return the code to report for a machine whose request failed with ``error``."""
-    own = error.code if isinstance(error, CloudError) and not isinstance(error, AmbiguousError) else ""
-    return own or error.kind
+    if isinstance(error, CloudError) and not isinstance(error, AmbiguousError):
+        return error.code or error.kind
+    return error.kind
+
+
+def is_refusal(error: ScalerError) -> bool:
+    """Return whether the cloud has refused what was requested, and not the caller or the time of the request."""
+    return type(error) is CloudError
 
 
 def retry_after(headers: Mapping[str, str]) -> float:
@@ -153,10 +159,14 @@ class Calls:
         )
 
     def _send[T](self, request: Callable[[], T]) -> T:
+        """Make ``request`` once, and raise the SDK's exception as an error of scaler."""
         try:
             return request()
+        except ScalerError:
+            raise
         except Exception as e:
-            if isinstance(e, ScalerError) or (error := self._translate(e)) is None:
+            error = self._translate(e)
+            if error is None:
                 raise
             learn_quoted_tokens(error.message)
             if _is_timeout(e):

@@ -74,16 +74,7 @@ if TYPE_CHECKING:
     from scaler.model.pools import Autoscaling, Instance, Operation, Permission, Pool, PoolSpec, Progress
     from scaler.model.servers import ExistingServer, ServerSetup
 
-Offer = Literal[
-    "autoscaler",
-    "create",
-    "delete",
-    "add-instances",
-    "remove-instances",
-    "add-masters",
-    "remove-masters",
-    "keeps-trying",
-]
+Offer = Literal["autoscaler", "create", "delete", "add-instances", "remove-instances", "add-masters", "keeps-trying"]
 """The features that not every cloud has. ``autoscaler``: the cloud runs an autoscaler that can be switched on and off
 for a pool. Without it ``Autoscaling.on`` keeps its present value, and only min and max are written. ``keeps-trying``:
 the cloud is known to start missing machines later, without another request."""

@@ -6,6 +6,7 @@ that is not set, and it is not known whether ACK reads that as "none at all". Th
 
 from __future__ import annotations
 
+import itertools
 import json
 from datetime import timedelta
 from functools import partial
@@ -18,6 +19,7 @@ from alibabacloud_cs20151215.client import Client
 from alibabacloud_tea_openapi.utils_models import Config, OpenApiRequest, Params
 from darabonba.runtime import RuntimeOptions
 
+from scaler.cloud.poll_data import OldFailures
 from scaler.cloud.providers.ack import errors, responses
 from scaler.cloud.providers.ack.servers import AckServerApi
 from scaler.cloud.read_permissions import try_read, untested
@@ -70,7 +72,7 @@ class AckCloud:
         # Set ``ca`` only if there is a path: the SDK treats an empty path as a file.
         ca = {"ca": trust} if trust else {}
         self._runtime = RuntimeOptions(connect_timeout=scaled_int(CONNECT_MS), read_timeout=scaled_int(READ_MS), **ca)
-        self._ambiguous: set[str] = set()
+        self._pools_with_lost_response: set[str] = set()
 
     def pools(self) -> tuple[Pool, ...]:
         """Return all pools; ACK returns them in one response (20 per cluster, unless its quota was raised)."""
@@ -133,10 +135,10 @@ class AckCloud:
 
     def delete(self, pool: Pool) -> Operation:
         """Delete the pool with its machines."""
-        started, force = self._clock.now(), {"force": "true"}
+        started = self._clock.now()
         response = TaskResponse()
         if pool.state != "deleting":
-            send = partial(self._write, "DeleteClusterNodepool", "DELETE", self._path(pool.id), query=force)
+            send = partial(self._write, "DeleteClusterNodepool", "DELETE", self._path(pool.id), query={"force": "true"})
             try:
                 response = self._calls.absolute(send)
             except CloudError as e:
@@ -208,23 +210,27 @@ class AckCloud:
 
     def poll(self, operation: Operation) -> Progress:
         """Poll the task, or read the state of the pool if there is no task (any more)."""
-        if operation.id:
-            try:
-                response = self._calls.read(
-                    lambda: self._client.describe_task_info_with_options(operation.id, {}, self._runtime)
-                )
-            except CloudError as e:
-                if not errors.is_no_task(e):
-                    raise
-            else:
-                progress = responses.progress_of(response.body)
-                if operation.change == "set-size" and progress.state == "done" and not response.body.task_result:
-                    return self._with_cause(progress, operation.pool)
-                if operation.change != "set-autoscaling" or progress.state == "running":
-                    return progress
-                # The limits are set, even if machines that they started have failed; a resize reports those.
-                return Progress(state="done") if response.body.task_result else progress
-        return self._progress_by_pool(operation)
+        task = self._read_task(operation.id) if operation.id else None
+        if task is None:
+            return self._progress_by_pool(operation)
+        progress = responses.progress_of(task)
+        has_machine_results = bool(task.task_result)
+        if operation.change == "set-size" and progress.state == "done" and not has_machine_results:
+            return self._with_cause(progress, operation.pool)
+        if operation.change == "set-autoscaling" and progress.state != "running" and has_machine_results:
+            # The limits are set, even if machines that they started have failed; a resize reports those.
+            return Progress(state="done")
+        return progress
+
+    def _read_task(self, task_id: str) -> Any:  # noqa: ANN401 - the SDK has no types
+        try:
+            return self._calls.read(
+                partial(self._client.describe_task_info_with_options, task_id, {}, self._runtime)
+            ).body
+        except CloudError as e:
+            if errors.is_no_task(e):
+                return None
+            raise
 
     def _with_cause(self, progress: Progress, pool_id: str) -> Progress:
         """Add why earlier machines have failed: a task that repeats a size may succeed without replacing them."""
@@ -246,47 +252,51 @@ class AckCloud:
         return self._size_progress(operation, pool)
 
     def _removal_progress(self, operation: Operation, pool: Pool) -> Progress:
-        left = [each for each in self.instances(pool) if each.id in operation.instances]
-        if any(each.state == "leaving" for each in left):
-            return Progress(state="running", message=f"{len(left)} machines are being terminated")
-        if not left:
+        remaining = [each for each in self.instances(pool) if each.id in operation.instances]
+        if not remaining:
             return Progress(state="done", message=pool.cloud_state)
-        return _failed(
-            *(PoolError(what=each.id, message="it was not terminated") for each in left),
-            partly=len(left) < len(operation.instances),
-        )
+        if any(each.state == "leaving" for each in remaining):
+            return Progress(state="running", message=f"{len(remaining)} machines are being terminated")
+        refusals = [PoolError(what=each.id, message="it was not terminated") for each in remaining]
+        return _failed(*refusals, partly=len(remaining) < len(operation.instances))
 
     def _size_progress(self, operation: Operation, pool: Pool) -> Progress:
+        """Return the progress of a resize without a task, by the states of the pool's machines."""
         if operation.target is not None and pool.target != operation.target:
             changed = PoolError(message=f"{operation.target} nodes were requested, the target is {pool.target} now")
             return Progress(state="failed", cause="conflict", troubles=(changed,))
         listed = self._nodes_of(pool)
         # Broken machines keep their places, and are not awaited.
-        broken = operation.more.get("failed", "").split()
-        nodes = [each for each in listed if not responses.is_stopped(each) and each.instance_id not in broken]
-        machines = [responses.instance_of(each) for each in nodes]
-        running = sum(each.state == "running" for each in machines)
+        broken_before = OldFailures.of(operation).not_running
+        awaited = [node for node in listed if not responses.is_stopped(node) and node.instance_id not in broken_before]
+        broken_count = len(listed) - len(awaited)
+        states = [responses.instance_of(node).state for node in awaited]
+        running = states.count("running")
         summary = f"{running} of {pool.target} nodes"
-        if any(each.state in {"starting", "leaving"} for each in machines):
+        if "starting" in states or "leaving" in states:
             return Progress(state="running", message=summary)
-        if running <= pool.target <= running + len(listed) - len(nodes):
+        if running <= pool.target <= running + broken_count:
             return Progress(state="done", message=summary)
-        # Until ACK has had the time to start, a failed machine may be from an earlier change.
-        late = self._clock.now() - operation.started > _CLOCK_SKEW
-        since = operation.started - _CLOCK_SKEW
-        failed = [
-            each
-            for each, node in zip(machines, nodes, strict=True)
-            if each.state == "failed" and (late or (responses.created_at(node) or since) >= since)
-        ]
+        machines = [responses.instance_of(node) for node in awaited if self._may_result_from(operation, node)]
+        failed = [each for each in machines if each.state == "failed"]
         if not failed:
             return Progress(state="running", message=summary)
-        return _failed(*(each.reason for each in failed if each.reason), partly=running > 0)
+        reasons = [each.reason for each in failed if each.reason]
+        return _failed(*reasons, partly=running > 0)
+
+    def _may_result_from(self, operation: Operation, node: Any) -> bool:  # noqa: ANN401 - the SDK has no types
+        """Return whether ``node`` counts for ``operation``; an older one does once ACK has had the time to start."""
+        if self._clock.now() - operation.started > _CLOCK_SKEW:
+            return True
+        created = responses.created_at(node)
+        return created is None or created >= operation.started - _CLOCK_SKEW
 
     def _add_nodes(self, pool: Pool, size: int, started: datetime) -> Operation:
-        now, count = self._must_read_pool(pool), size - pool.target
-        if now.target != pool.target:
-            raise ConflictError(f"pool {pool.name} had {pool.target} nodes, and {now.target} now")
+        """Request the missing nodes of a pool that has no expected number; such a request is never repeated."""
+        current = responses.pool_of(self._must_read_detail(pool))
+        if current.target != pool.target:
+            raise ConflictError(f"pool {pool.name} had {pool.target} nodes, and {current.target} now")
+        count = size - pool.target
         if count < 0:
             raise NotOfferedError(
                 f"pool {pool.name} has no expected number of nodes that could be lowered",
@@ -294,7 +304,7 @@ class AckCloud:
             )
         if count == 0:
             return self._operation("set-size", started, TaskResponse(), pool=pool.id, target=size)
-        if pool.id in self._ambiguous:
+        if pool.id in self._pools_with_lost_response:
             raise AmbiguousError(
                 f"pool {pool.name}: the response to a request for more nodes was lost; it is not repeated",
                 hint="check the pool's size",
@@ -303,7 +313,7 @@ class AckCloud:
         try:
             response = self._calls.once(send)
         except AmbiguousError:
-            self._ambiguous.add(pool.id)
+            self._pools_with_lost_response.add(pool.id)
             raise
         return self._operation("set-size", started, response, pool=pool.id, target=size)
 
@@ -322,43 +332,38 @@ class AckCloud:
             raise CloudError(f"pool {pool.name} no longer exists")
         return response
 
-    def _must_read_pool(self, pool: Pool) -> Pool:
-        return responses.pool_of(self._must_read_detail(pool))
-
     def _nodes_of(self, pool: Pool) -> list[Any]:
-        """Return the pool's nodes.
+        """Return the pool's nodes, each with its real state.
 
         The SDK has ``failed`` and ``removing`` only as filters: a response may call such a node pending, or stopping.
         """
         nodes = self._nodes(pool.id)
-        states: dict[str, str] = {}
-        if pool.troubles or any(responses.instance_of(each).state == "starting" for each in nodes):
-            states |= self._in_state(pool, "failed")
+        real_states: dict[str, str] = {}
+        if pool.troubles or any(responses.instance_of(node).state == "starting" for node in nodes):
+            real_states |= {responses.id_of(node): "failed" for node in self._nodes(pool.id, "failed")}
         if any(map(responses.is_stopped, nodes)):
-            states |= self._in_state(pool, "removing")
+            real_states |= {responses.id_of(node): "removing" for node in self._nodes(pool.id, "removing")}
             # A node whose removal has ended meanwhile would count as stopped.
             nodes = self._nodes(pool.id)
-        for each in nodes:
-            each.state = states.get(each.instance_id or each.node_name, each.state)
+        for node in nodes:
+            node.state = real_states.get(responses.id_of(node), node.state)
         return nodes
 
-    def _in_state(self, pool: Pool, state: str) -> dict[str, str]:
-        return {each.instance_id or each.node_name: state for each in self._nodes(pool.id, state)}
-
     def _nodes(self, pool_id: str, state: str = "all") -> list[Any]:
-        found: list[Any] = []
-        page = 1
-        while True:
+        """Return the nodes of all pages, each once; without a ``pool_id``, those of the whole cluster."""
+        describe = self._client.describe_cluster_nodes_with_options
+        nodes: list[Any] = []
+        for page in itertools.count(1):
             request = models.DescribeClusterNodesRequest(
                 nodepool_id=pool_id or None, page_number=str(page), page_size=str(PAGE), state=state
             )
-            response = self._calls.read(
-                partial(self._client.describe_cluster_nodes_with_options, self._cluster, request, {}, self._runtime)
-            ).body
-            found += response.nodes or []
-            if not response.nodes or len(found) >= ((response.page and response.page.total_count) or 0):
-                return list({each.instance_id or each.node_name: each for each in found}.values())
-            page += 1
+            response = self._calls.read(partial(describe, self._cluster, request, {}, self._runtime)).body
+            nodes += response.nodes or []
+            total = response.page.total_count if response.page else 0
+            if not response.nodes or len(nodes) >= (total or 0):
+                break
+        by_id = {responses.id_of(node): node for node in nodes}
+        return list(by_id.values())
 
     def _modify(self, pool_id: str, body: Mapping[str, Any]) -> partial[TaskResponse]:
         return partial(self._write, "ModifyClusterNodePool", "PUT", self._path(pool_id), body=body)

@@ -68,9 +68,11 @@ _NEVER_SENT = (
 
 def kind_of(code: str, message: str = "", status: int = 0) -> type[CloudError]:
     """Return the error class for an error of ACK; CloudError if neither its texts nor its HTTP status determine one."""
-    by_code = next((kind for kind, pattern in _CODES if re.search(pattern, code, re.IGNORECASE)), None)
-    by_message = next((kind for kind, pattern in _MESSAGES if re.search(pattern, message, re.IGNORECASE)), None)
-    return by_code or by_message or _STATUSES.get(status, CloudError)
+    for text, patterns in ((code, _CODES), (message, _MESSAGES)):
+        for kind, pattern in patterns:
+            if re.search(pattern, text, re.IGNORECASE):
+                return kind
+    return _STATUSES.get(status, CloudError)
 
 
 def cause(code: str, message: str) -> Cause:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from alibabacloud_cs20151215 import models
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 LABEL = "alibabacloud.com/nodepool-id"
 _STATES: dict[str, State] = {"active": "ready", "deleting": "deleting", "failed": "failed"}
 # The API's filter has running, removing, initial and failed; its responses also have the states of ECS.
-_MACHINES = {
+_MACHINE_STATES: dict[str, Literal["running", "starting", "leaving", "failed"]] = {
     "running": "running",
     "removing": "leaving",
     "stopping": "failed",
@@ -47,8 +47,10 @@ def keeps_size(response: Any) -> bool:  # noqa: ANN401 - the SDK has no types
 def _node_count(response: Any) -> int:  # noqa: ANN401 - as above
     """Return how many nodes of the pool run or start."""
     status = response.status
-    absent = (status.failed_nodes or 0) + (status.removing_nodes or 0) if status else 0
-    return max(((status and status.total_nodes) or 0) - absent, 0)
+    if not status:
+        return 0
+    absent = (status.failed_nodes or 0) + (status.removing_nodes or 0)
+    return max((status.total_nodes or 0) - absent, 0)
 
 
 def _target(response: Any) -> int:  # noqa: ANN401 - as above
@@ -71,17 +73,15 @@ def pool_of(response: Any) -> Pool:  # noqa: ANN401 - as above
     Min and max apply only while the autoscaler is on, and an expected number of nodes only while it is off. Without
     one, the target is the present number.
     """
-    info, status, group, scaling = (
-        response.nodepool_info,
-        response.status,
-        response.scaling_group,
-        response.auto_scaling,
-    )
+    info = response.nodepool_info
+    status = response.status or models.DescribeClusterNodePoolDetailResponseBodyStatus()
+    group = response.scaling_group
+    scaling = response.auto_scaling
     if node_config := response.kubernetes_config:
         secrets.learn_user_data(node_config.user_data, node_config.pre_user_data)
-    status_name = (status.state if status else "") or ""
-    failed = (status and status.failed_nodes) or 0
-    actual = max(((status and status.total_nodes) or 0) - failed, 0)
+    status_name = status.state or ""
+    failed = status.failed_nodes or 0
+    actual = max((status.total_nodes or 0) - failed, 0)
     state: State = _STATES.get(status_name.lower(), "changing")
     autoscaled = bool(scaling and scaling.enable)
     return Pool(
@@ -103,21 +103,27 @@ def pool_of(response: Any) -> Pool:  # noqa: ANN401 - as above
     )
 
 
+def id_of(node: Any) -> str:  # noqa: ANN401 - as above
+    """Return the ID of a node's ECS instance, or its name if it is another machine."""
+    return node.instance_id or node.node_name  # type: ignore[no-any-return]
+
+
 def instance_of(response: Any) -> Instance:  # noqa: ANN401 - as above
     """Return the machine in ACK's response."""
-    status_name = _state_name(response)
-    state = _MACHINES.get(status_name, "starting")
-    reason = response.error_message or (f"it is {status_name}" if state == "failed" else "")
-    return Instance.model_validate(
-        {
-            "id": response.instance_id or response.node_name,
-            # <region>.i-… or alicloud://<region>.i-…; machines that are not ECS instances have neither.
-            "provider_id": f".{response.instance_id}" if (response.instance_id or "").startswith("i-") else "",
-            "node": response.node_name or "",
-            "state": state,
-            "prepaid": response.instance_charge_type == "PrePaid",
-            "reason": PoolError(what=response.instance_id or "", message=reason) if reason else None,
-        }
+    instance_id = response.instance_id or ""
+    state_name = _state_name(response)
+    state = _MACHINE_STATES.get(state_name, "starting")
+    reason = response.error_message
+    if not reason and state == "failed":
+        reason = f"it is {state_name}"
+    return Instance(
+        id=id_of(response),
+        # <region>.i-… or alicloud://<region>.i-…; machines that are not ECS instances have neither.
+        provider_id=f".{instance_id}" if instance_id.startswith("i-") else "",
+        node=response.node_name or "",
+        state=state,
+        prepaid=response.instance_charge_type == "PrePaid",
+        reason=PoolError(what=instance_id, message=reason) if reason else None,
     )
 
 
@@ -145,26 +151,31 @@ def progress_of(task: Any) -> Progress:  # noqa: ANN401 - as above
     if status not in _SUCCEEDED | _FAILED:
         return Progress(state="running", message=" ".join(filter(None, (task.task_type, status, task.current_stage))))
     results = task.task_result or []
-    refused = [each.data or "" for each in results if each.status == "failed"]
-    if status in _SUCCEEDED and not refused:
+    failed_machines = [each.data or "" for each in results if each.status == "failed"]
+    if status in _SUCCEEDED and not failed_machines:
         return Progress(state="done", message=status)
-    code, message = (task.error.code or "", task.error.message or "") if task.error else ("", "")
     events = [each for each in task.events or [] if (each.level or "").lower() == "error"]
-    reasons = [PoolError(code=each.reason or "", message=each.message or status) for each in events]
-    if message or code:
-        reasons.insert(0, PoolError(code=code, message=message or code))
-    reasons = reasons or [PoolError(message=f"the task {task.task_id} ended as {status}")]
-    by_machine = [
-        PoolError(what=name, code=reasons[0].code, message=_message_about(name, events) or reasons[0].message)
-        for name in refused
+    task_errors = _task_errors(task, events, status)
+    first = task_errors[0]
+    machine_errors = [
+        PoolError(what=name, code=first.code, message=_message_about(name, events) or first.message)
+        for name in failed_machines
     ]
     partly = status in _SUCCEEDED or any(each.status == "success" for each in results)
     return Progress(
         state="partial" if partly else "failed",
         message=status,
-        cause=errors.cause(reasons[0].code, reasons[0].message),
-        troubles=tuple(by_machine or reasons),
+        cause=errors.cause(first.code, first.message),
+        troubles=tuple(machine_errors or task_errors),
     )
+
+
+def _task_errors(task: Any, events: Sequence[Any], status: str) -> list[PoolError]:  # noqa: ANN401 - as above
+    """Return the task's own error, then those of its ``events``; there is at least one."""
+    found = [PoolError(code=each.reason or "", message=each.message or status) for each in events]
+    if task.error and (task.error.message or task.error.code):
+        found.insert(0, PoolError(code=task.error.code or "", message=task.error.message or task.error.code))
+    return found or [PoolError(message=f"the task {task.task_id} ended as {status}")]
 
 
 def _message_about(name: str, events: Sequence[Any]) -> str:
@@ -172,36 +183,43 @@ def _message_about(name: str, events: Sequence[Any]) -> str:
 
 
 def pool_body(like: Any, spec: PoolSpec) -> dict[str, Any]:  # noqa: ANN401 - as above
-    """Return the body to create a pool like ``like`` (ACK's response) with the values of ``spec``.
-
-    The SDK's request model drops the fields that ACK returns, but does not accept.
-    """
+    """Return the body to create a pool like ``like`` (ACK's response) with the values of ``spec``."""
     _must_be_copyable(like, spec)
-    body: dict[str, Any] = _without_empty(models.CreateClusterNodePoolRequest().from_map(like.to_map()).to_map())
+    original = pool_of(like)
+    body = _accepted_fields(like)
+    group = body["scaling_group"]
+    body["nodepool_info"]["name"] = spec.name
+    if tags := group.get("tags"):
+        group["tags"] = pool_tags.tag_list_for(spec.name, original, tags, key="key", value="value")
+    node_config = body.get("kubernetes_config", {})
+    if labels := node_config.get("labels"):
+        node_config["labels"] = [each for each in labels if each.get("value") != original.id]
+    if spec.machine:
+        _set_machine_types(group, spec.machine.replace(",", " ").split(), like.nodepool_info.name)
+    if spec.image:
+        _set_image(group, spec.image)
+
+    group.pop("desired_size", None)
+    body.pop("auto_scaling", None)
+    limits = spec.bounds_like(original)
+    if limits.on:
+        # ACK refuses an expected number then, and starts min nodes.
+        body["auto_scaling"] = scaling_body(like, low=max(limits.min, spec.size), high=limits.max)
+    else:
+        group["desired_size"] = spec.size
+        if scaling_type := _scaling_type(like):
+            body["auto_scaling"] = {"enable": False, **scaling_type}
+    return body
+
+
+def _accepted_fields(like: Any) -> dict[str, Any]:  # noqa: ANN401 - as above
+    """Return those fields of a pool that ACK accepts for a new one; the SDK's request model drops most others."""
+    request = models.CreateClusterNodePoolRequest().from_map(like.to_map())
+    body: dict[str, Any] = _without_empty(request.to_map())
     for field in (*_NOT_STANDARD, "max_nodes"):
         body.pop(field, None)
     _drop_unaccepted_fields(body["scaling_group"])
     _drop_zeros(body.get("management", {}).get("upgrade_config", {}))
-    body["nodepool_info"]["name"] = spec.name
-    if tags := body["scaling_group"].get("tags"):
-        body["scaling_group"]["tags"] = pool_tags.tag_list_for(spec.name, pool_of(like), tags, key="key", value="value")
-    node_config = body.get("kubernetes_config", {})
-    if labels := node_config.get("labels"):
-        node_config["labels"] = [each for each in labels if each.get("value") != like.nodepool_info.nodepool_id]
-    if spec.machine:
-        _set_machine_types(body["scaling_group"], spec.machine.replace(",", " ").split(), like.nodepool_info.name)
-    if spec.image:
-        _set_image(body["scaling_group"], spec.image)
-    body["scaling_group"].pop("desired_size", None)
-    body.pop("auto_scaling", None)
-    wanted = spec.bounds_like(pool_of(like))
-    if wanted.on:
-        # ACK refuses an expected number then, and starts min nodes.
-        body["auto_scaling"] = scaling_body(like, low=max(wanted.min, spec.size), high=wanted.max)
-    else:
-        body["scaling_group"]["desired_size"] = spec.size
-        if scaling_type := _scaling_type(like):
-            body["auto_scaling"] = {"enable": False, **scaling_type}
     return body
 
 
@@ -236,7 +254,9 @@ def _set_machine_types(group: dict[str, Any], types: Sequence[str], pool: str) -
         )
     # Patterns select instance types too.
     group.pop("instance_patterns", None)
-    group |= {"instance_types": list(types), **({"spot_price_limit": limits} if limits else {})}
+    group["instance_types"] = list(types)
+    if limits:
+        group["spot_price_limit"] = limits
 
 
 def _set_image(group: dict[str, Any], image: str) -> None:

@@ -10,6 +10,7 @@ import json
 import re
 import shlex
 from functools import partial
+from itertools import batched
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
 _VERSIONS = {"ecs": "2014-05-26", "ess": "2014-08-28"}
 _ADDED_AT_ONCE = 100
 # The instances of one read; this is the limit of DescribeScalingInstances.
-_AT_ONCE = 20
+_READ_AT_ONCE = 20
 # In these regions, Auto Scaling has a common address.
 _CENTRAL_ESS = {
     *("cn-beijing", "cn-hangzhou", "cn-hongkong", "cn-qingdao", "cn-shanghai", "cn-shenzhen"),
@@ -83,7 +84,7 @@ class AckServerApi:
         """Return the servers; each must run in the cluster's VPC, and outside of scaling groups."""
         del as_masters
         instances: dict[str, Any] = {}
-        for batch in _batches(servers):
+        for batch in batched(servers, _READ_AT_ONCE, strict=False):
             response = self._read("ecs", "DescribeInstances", {"InstanceIds": json.dumps(list(batch))})
             instances |= {each["InstanceId"]: each for each in response["Instances"]["Instance"]}
         vpc = self._calls.read(self._read_cluster).body.vpc_id
@@ -93,7 +94,7 @@ class AckServerApi:
     def batches(self, servers: Sequence[str], setup: ServerSetup) -> list[Sequence[str]]:
         """Return the servers of each request."""
         del setup
-        return _batches(servers, _ADDED_AT_ONCE)
+        return list(batched(servers, _ADDED_AT_ONCE, strict=False))
 
     def add(self, pool: Pool, servers: Sequence[str], setup: ServerSetup) -> Operation:
         """Add the servers; the task has the result for each."""
@@ -136,7 +137,7 @@ class AckServerApi:
 
     def _in_scaling_groups(self, servers: Sequence[str]) -> list[dict[str, Any]]:
         found = []
-        for batch in _batches(servers):
+        for batch in batched(servers, _READ_AT_ONCE, strict=False):
             query = {f"InstanceId.{number}": name for number, name in enumerate(batch, 1)}
             found += self._read("ess", "DescribeScalingInstances", query)["ScalingInstances"]["ScalingInstance"]
         return found
@@ -155,7 +156,9 @@ class AckServerApi:
             req_body_type="formData",
             body_type="json",
         )
-        request = OpenApiRequest(query={"RegionId": self._context.cluster.region, "PageSize": str(_AT_ONCE), **query})
+        request = OpenApiRequest(
+            query={"RegionId": self._context.cluster.region, "PageSize": str(_READ_AT_ONCE), **query}
+        )
         return self._calls.read(partial(Client(config).call_api, params, request, self._runtime))["body"]
 
     def _address(self, service: str) -> str:
@@ -168,10 +171,6 @@ class AckServerApi:
         if service == "ess" and region in _CENTRAL_ESS:
             return "https://ess.aliyuncs.com"
         return f"https://{service}.{region}.aliyuncs.com"
-
-
-def _batches(servers: Sequence[str], size: int = _AT_ONCE) -> list[Sequence[str]]:
-    return [servers[at : at + size] for at in range(0, len(servers), size)]
 
 
 def _server_of(name: str, instance: Mapping[str, Any] | None, vpc: str, scaling_group: str) -> ExistingServer:

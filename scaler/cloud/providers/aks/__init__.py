@@ -18,6 +18,7 @@ from azure.mgmt.containerservice import ContainerServiceClient
 from azure.mgmt.containerservice.models import AgentPool, AgentPoolDeleteMachinesParameter
 
 from scaler.cloud.driver_checks import must_not_be_newer
+from scaler.cloud.poll_data import ResizeStart
 from scaler.cloud.providers.aks import api
 from scaler.cloud.providers.aks.permissions import permissions
 from scaler.errors import (
@@ -52,6 +53,12 @@ _SIZE_CHANGES = {"set-size", "create"}
 logging.getLogger("azure").addHandler(logging.NullHandler())
 
 
+class _PollData(ResizeStart):
+    """``url`` is that of the operation at Azure."""
+
+    url: str = ""
+
+
 class AksCloud:
     """One AKS cluster."""
 
@@ -84,10 +91,7 @@ class AksCloud:
     def set_size(self, pool: Pool, size: int) -> Operation:
         """Request a size for the pool."""
         properties = api.with_size(self._properties_for_write(pool), size, pool.name)
-        # AKS does not report how many machines an operation started. The earlier number distinguishes partial from
-        # failed.
-        more = {"before": str(pool.actual)}
-        return self._operation("set-size", pool.id, self._put(pool, properties), target=size, more=more)
+        return self._operation("set-size", pool.id, self._put(pool, properties), target=size, before=pool.actual)
 
     def set_autoscaling(self, pool: Pool, wanted: Autoscaling) -> Operation:
         """Set min and max size and the autoscaler; AKS has no min and max while the autoscaler is off."""
@@ -117,7 +121,7 @@ class AksCloud:
         response = self._calls.absolute(
             lambda: self._create_or_update(spec.name, properties, {"match_condition": MatchConditions.IfMissing})
         )
-        return self._operation("create", spec.name, response, target=spec.size, more={"before": "0"})
+        return self._operation("create", spec.name, response, target=spec.size, before=0)
 
     def delete(self, pool: Pool) -> Operation:
         """Delete a pool with its machines."""
@@ -127,17 +131,10 @@ class AksCloud:
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
         """Terminate these machines by one request; AKS lowers the pool's size with them."""
         names = [each.id for each in instances]
-
-        def send() -> HttpResponse:
-            parameters = AgentPoolDeleteMachinesParameter(machine_names=names)
-            poller: Any = self._client.agent_pools.begin_delete_machines(
-                *self._group_and_cluster, pool.id, parameters, polling=False, cls=_http_response
-            )
-            response: HttpResponse = poller.result()
-            return response
-
+        parameters = AgentPoolDeleteMachinesParameter(machine_names=names)
+        delete_machines = self._client.agent_pools.begin_delete_machines
         try:
-            response = self._calls.once(send)
+            response = self._calls.once(lambda: self._begin(delete_machines, pool.id, parameters))
         except AmbiguousError:
             # AKS does not report which machines leave, and runs one operation on a pool at a time. The pool was not
             # changing before, so if it is changing now, the removal has started. If the removal is over, the machines
@@ -163,20 +160,18 @@ class AksCloud:
 
     def poll(self, operation: Operation) -> Progress:
         """Poll the operation, or read the state of the pool if AKS has no such operation (any more)."""
-        response = self._calls.read(lambda: self._status(operation.more.get("url", "")))
-        status = str((response or {}).get("status") or "")
+        url = _PollData.of(operation).url
+        response = self._calls.read(lambda: self._status(url))
         if response is None:
             return self._progress_by_pool(operation)
+        status = str(response.get("status") or "")
         if status.lower() == "succeeded":
             return self._succeeded(operation)
         if status.lower() not in {"failed", "canceled"}:
             return Progress(state="running", message=f"{operation.change} of pool {operation.pool}: {status}")
-        why = (
-            api.read_error(response)
-            if response.get("error")
-            else api.ArmError(status, f"the operation was {status.lower()}")
-        )
-        return self._failed(operation, why)
+        if response.get("error"):
+            return self._failed(operation, api.read_error(response))
+        return self._failed(operation, api.ArmError(status, f"the operation was {status.lower()}"))
 
     def _succeeded(self, operation: Operation) -> Progress:
         """Return ``done`` as AKS does, unless the pool reports that machines are missing."""
@@ -186,17 +181,21 @@ class AksCloud:
                 return _shortage(operation, pool, pool.troubles)
         return Progress(state="done")
 
-    def _failed(self, operation: Operation, why: api.ArmError) -> Progress:
+    def _failed(self, operation: Operation, error: api.ArmError) -> Progress:
+        """Return how much of an operation that ended with ``error`` has succeeded."""
         pool = None if operation.change == "delete" else self.pool(operation.pool)
         if pool and operation.change in _SIZE_CHANGES:
-            return _shortage(operation, pool, why.pool_errors)
+            return _shortage(operation, pool, error.pool_errors)
         if pool and operation.change == "remove-instances":
-            by_name = {each.target: each for each in why.details}
-            left = self._remaining_instances(operation, pool)
-            pool_errors = tuple(by_name.get(name, why).pool_error(name) for name in left) or why.pool_errors
-            state = "partial" if len(left) < len(operation.instances) else "failed"
-            return Progress.model_validate({"state": state, "cause": why.cause, "troubles": pool_errors})
-        return Progress(state="failed", cause=why.cause, troubles=why.pool_errors)
+            by_machine = {detail.target: detail for detail in error.details}
+            remaining = self._remaining_instances(operation, pool)
+            machine_errors = tuple(by_machine.get(name, error).pool_error(name) for name in remaining)
+            return Progress(
+                state="partial" if len(remaining) < len(operation.instances) else "failed",
+                cause=error.cause,
+                troubles=machine_errors or error.pool_errors,
+            )
+        return Progress(state="failed", cause=error.cause, troubles=error.pool_errors)
 
     def _progress_by_pool(self, operation: Operation) -> Progress:
         """Return the progress of an operation that cannot be polled, by the state of the pool.
@@ -219,12 +218,12 @@ class AksCloud:
         return _shortage(operation, pool, pool.troubles)
 
     def _removal_progress(self, operation: Operation, pool: Pool) -> Progress:
-        left = self._remaining_instances(operation, pool)
-        if not left:
+        remaining = self._remaining_instances(operation, pool)
+        if not remaining:
             return Progress(state="done")
-        pool_errors = tuple(PoolError(what=name, message="it still exists, and AKS is idle") for name in left)
+        pool_errors = tuple(PoolError(what=name, message="it still exists, and AKS is idle") for name in remaining)
         return Progress(
-            state="partial" if len(left) < len(operation.instances) else "failed",
+            state="partial" if len(remaining) < len(operation.instances) else "failed",
             cause=api.cause_of(pool.troubles),
             troubles=pool_errors,
         )
@@ -284,30 +283,20 @@ class AksCloud:
 
     def _put(self, pool: Pool, properties: dict[str, Any]) -> HttpResponse:
         """Write a pool, bound to the version that the core has read, and not to the one that was just read."""
-        precondition = {"etag": pool.etag, "match_condition": MatchConditions.IfNotModified} if pool.etag else {}
-        return self._calls.absolute(lambda: self._create_or_update(pool.id, properties, precondition))
+        return self._calls.absolute(lambda: self._create_or_update(pool.id, properties, _if_unchanged(pool)))
 
     def _create_or_update(self, name: str, properties: dict[str, Any], precondition: dict[str, Any]) -> HttpResponse:
         body = AgentPool({"properties": properties})
-        poller: Any = self._client.agent_pools.begin_create_or_update(
-            *self._group_and_cluster, name, body, polling=False, cls=_http_response, **precondition
-        )
-        response: HttpResponse = poller.result()
-        return response
+        return self._begin(self._client.agent_pools.begin_create_or_update, name, body, **precondition)
 
     def _delete(self, pool: Pool) -> HttpResponse | None:
-        precondition: dict[str, Any] = (
-            {"etag": pool.etag, "match_condition": MatchConditions.IfNotModified} if pool.etag else {}
-        )
+        return _if_found(lambda: self._begin(self._client.agent_pools.begin_delete, pool.id, **_if_unchanged(pool)))
 
-        def send() -> HttpResponse:
-            poller: Any = self._client.agent_pools.begin_delete(
-                *self._group_and_cluster, pool.id, polling=False, cls=_http_response, **precondition
-            )
-            response: HttpResponse = poller.result()
-            return response
-
-        return _if_found(send)
+    def _begin(self, begin: Callable[..., Any], *arguments: object, **precondition: object) -> HttpResponse:
+        """Start an operation by the SDK's method ``begin``, and return the first response without polling."""
+        poller = begin(*self._group_and_cluster, *arguments, polling=False, cls=_http_response, **precondition)
+        response: HttpResponse = poller.result()
+        return response
 
     def _status(self, url: str) -> dict[str, Any] | None:
         """Read an operation by its URL, which Azure has signed; None if it does not exist (any more)."""
@@ -331,10 +320,13 @@ class AksCloud:
         *,
         target: int | None = None,
         instances: Sequence[str] = (),
-        more: dict[str, str] | None = None,
+        before: int | None = None,
     ) -> Operation:
         headers = response.headers if response is not None else {}
         url = headers.get(_OPERATION, "")
+        poll_data = _PollData() if before is None else _PollData(machines_before=before)
+        if url:
+            poll_data = poll_data.model_copy(update={"url": url})
         return Operation(
             change=change,
             id=urlsplit(url).path.rpartition("/")[2],
@@ -343,7 +335,7 @@ class AksCloud:
             instances=tuple(instances),
             started=self._context.clock.now(),
             request=api.request_id(headers),
-            more={**(more or {}), **({"url": url} if url else {})},
+            more=poll_data.to_journal(),
         )
 
 
@@ -368,6 +360,11 @@ def _client(context: DriverContext, cluster: Aks) -> ContainerServiceClient:
     )
 
 
+def _if_unchanged(pool: Pool) -> dict[str, Any]:
+    """Return the SDK's arguments that bind a write to the version of ``pool``."""
+    return {"etag": pool.etag, "match_condition": MatchConditions.IfNotModified} if pool.etag else {}
+
+
 def _has_size(pool: Pool, operation: Operation) -> bool:
     if pool.autoscaled and operation.change in _SIZE_CHANGES:
         # The autoscaler may have added more machines for pending pods.
@@ -377,7 +374,7 @@ def _has_size(pool: Pool, operation: Operation) -> bool:
 
 def _shortage(operation: Operation, pool: Pool, pool_errors: Sequence[PoolError]) -> Progress:
     """Return the result for a pool that lacks machines, or that still exists after its deletion."""
-    partly = operation.change != "delete" and pool.actual > int(operation.more.get("before", "0"))
+    partly = operation.change != "delete" and pool.actual > _PollData.of(operation).machines_before
     return Progress(
         state="partial" if partly else "failed",
         message=f"{pool.actual} of {operation.target} machines",

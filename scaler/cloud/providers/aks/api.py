@@ -40,9 +40,12 @@ from scaler.errors import (
 from scaler.model.pools import SHORTAGES, Instance, Pool, PoolError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Collection, Iterable, Mapping
 
     from azure.mgmt.containerservice.models import AgentPool, Machine, ScaleProfile
+    from azure.mgmt.containerservice.models import (
+        AgentPoolManagedClusterAgentPoolProfileProperties as AgentPoolProperties,
+    )
 
     from scaler.model.pools import Autoscaling, Cause, PoolSpec, State
 
@@ -71,7 +74,7 @@ _TIMEOUT, _SERVER = 408, 500
 # AKS returns these fields, but a write must not have them: two are its status, and the image version would roll the
 # nodes back to an older image.
 _NOT_WRITTEN = ("status", "virtualMachineNodesStatus", "nodeImageVersion")
-_REST: dict[str, State] = {"succeeded": "ready", "failed": "degraded", "canceled": "degraded", "deleting": "deleting"}
+_STATES: dict[str, State] = {"succeeded": "ready", "failed": "degraded", "canceled": "degraded", "deleting": "deleting"}
 
 
 class ArmError(NamedTuple):
@@ -164,16 +167,17 @@ def _headers(error: HttpResponseError) -> Mapping[str, str]:
 
 
 def _of_response(error: HttpResponseError) -> ScalerError:
-    status, request = error.status_code or 0, request_id(_headers(error))
+    status = error.status_code or 0
+    request = request_id(_headers(error))
     no_credentials = isinstance(error, ClientAuthenticationError) and not status
-    cut = isinstance(error, IncompleteReadError) or (not status and not no_credentials)
-    if cut or (isinstance(error, DecodeError) and status < _SERVER):
+    is_cut_off = isinstance(error, IncompleteReadError) or (not status and not no_credentials)
+    is_unreadable = isinstance(error, DecodeError) and status < _SERVER
+    if is_cut_off or is_unreadable:
         return AmbiguousError(f"AKS: {_line(error.message)}", hint=_CHECK_STATUS, request=request)
     arm_error = _arm_error_of(error)
-    message, code = (
-        "AKS: " + "; ".join([arm_error.message, *(each.sentence for each in arm_error.pool_errors[1:])]),
-        arm_error.code,
-    )
+    details = [each.pool_error(each.target).sentence for each in arm_error.details]
+    message = "AKS: " + "; ".join([arm_error.message, *details])
+    code = arm_error.code
     if status in {_UNAUTHENTICATED, _FORBIDDEN} or no_credentials:
         return CredentialsError(message, hint=f"credentials come from {CHAIN}", code=code, request=request)
     if code in _NO_SUCH_VERSION:
@@ -203,46 +207,41 @@ def is_of_cluster(error: HttpResponseError) -> bool:
     return bool(_CLUSTER_NOT_FOUND.search(f"{arm_error.code} {arm_error.message}"))
 
 
-def pool_of(response: AgentPool, machines: Iterable[Machine]) -> Pool:
+def pool_of(response: AgentPool, machines: Collection[Machine]) -> Pool:
     """Return a pool; AKS does not return the number of its machines, so they are counted."""
     properties = response.properties
     if properties is None:
         raise CloudError(f"AKS returned nothing about pool {response.name}")
-    name, state = str(response.name), properties.provisioning_state or "Succeeded"
-    stopped = properties.power_state is not None and properties.power_state.code == "Stopped"
+    name = str(response.name)
+    cloud_state = properties.provisioning_state or "Succeeded"
+    state = _STATES.get(cloud_state.lower(), "changing")
+    is_stopped = properties.power_state is not None and properties.power_state.code == "Stopped"
     error = properties.status.provisioning_error if properties.status else None
     pool_errors = [*read_error(error.as_dict()).pool_errors] if error else []
-    if stopped:
+    if is_stopped:
         pool_errors.append(PoolError(message="the pool is stopped; start it first"))
-    scale = properties.virtual_machines_profile.scale if properties.virtual_machines_profile else None
-    low, high, size = properties.min_count, properties.max_count, properties.count or 0
-    autoscaled = bool(properties.enable_auto_scaling)
-    if scale is not None:
-        low, high, autoscaled = _bounds(scale)
-        # An older API version does not return the autoscaler of a pool of single virtual machines.
-        groups = properties.virtual_machine_nodes_status if autoscaled or not scale.manual else scale.manual
-        size = sum(group.count or 0 for group in groups or ())
-    pool_state = _REST.get(state.lower(), "changing")
-    listed = sum(1 for _ in machines)
+    profile = properties.virtual_machines_profile
+    scale = profile.scale if profile else None
+    sizing = _sizing_of_scale_set(properties) if scale is None else _sizing_of_single_machines(properties, scale)
     # AKS may list machines that it has stopped instead of deleting them, and does not say which they are.
-    deallocates = properties.scale_down_mode == "Deallocate" and pool_state in {"ready", "degraded"}
-    deallocated = max(listed - size, 0) if deallocates else 0
+    deallocates = properties.scale_down_mode == "Deallocate" and state in {"ready", "degraded"}
+    deallocated = max(len(machines) - sizing.target, 0) if deallocates else 0
     return Pool(
         id=name,
         name=name,
-        target=size,
-        actual=listed - deallocated,
+        target=sizing.target,
+        actual=len(machines) - deallocated,
         stopped=deallocated,
         # AKS has no min and max while the autoscaler is off, even if it still returns them.
-        min=low if autoscaled else None,
-        max=high if autoscaled else None,
-        autoscaled=autoscaled,
-        accepts_size=not autoscaled,
+        min=sizing.min if sizing.autoscaled else None,
+        max=sizing.max if sizing.autoscaled else None,
+        autoscaled=sizing.autoscaled,
+        accepts_size=not sizing.autoscaled,
         accepts_limits=scale is None,
         enforces_max=False,
         system=properties.mode == "System",
-        state="degraded" if stopped and pool_state == "ready" else pool_state,
-        cloud_state="Stopped" if stopped else state,
+        state="degraded" if is_stopped and state == "ready" else state,
+        cloud_state="Stopped" if is_stopped else cloud_state,
         zones=tuple(properties.availability_zones or ()),
         machine=",".join(str(each.size) for each in scale.manual or ()) if scale else properties.vm_size or "",
         version=properties.orchestrator_version or "",
@@ -251,13 +250,32 @@ def pool_of(response: AgentPool, machines: Iterable[Machine]) -> Pool:
         value=name,
         etag=properties.e_tag or "",
         troubles=tuple(pool_errors),
-        faulty=stopped or (bool(pool_errors) and cause_of(pool_errors) not in SHORTAGES),
+        faulty=is_stopped or (bool(pool_errors) and cause_of(pool_errors) not in SHORTAGES),
     )
 
 
-def _bounds(scale: ScaleProfile) -> tuple[int, int, bool]:
-    groups = scale.autoscale or []
-    return sum(each.min_count or 0 for each in groups), sum(each.max_count or 0 for each in groups), bool(groups)
+class _Sizing(NamedTuple):
+    target: int
+    min: int | None
+    max: int | None
+    autoscaled: bool
+
+
+def _sizing_of_scale_set(pool: AgentPoolProperties) -> _Sizing:
+    return _Sizing(pool.count or 0, pool.min_count, pool.max_count, autoscaled=bool(pool.enable_auto_scaling))
+
+
+def _sizing_of_single_machines(pool: AgentPoolProperties, scale: ScaleProfile) -> _Sizing:
+    """Return the sums over all machine types of a pool of single virtual machines."""
+    limits = scale.autoscale or []
+    # An older API version does not return the autoscaler of such a pool.
+    groups = pool.virtual_machine_nodes_status if limits or not scale.manual else scale.manual
+    return _Sizing(
+        target=sum(each.count or 0 for each in groups or ()),
+        min=sum(each.min_count or 0 for each in limits),
+        max=sum(each.max_count or 0 for each in limits),
+        autoscaled=bool(limits),
+    )
 
 
 def instance_of(response: Machine, pool: Pool) -> Instance:
@@ -287,7 +305,8 @@ def copy_of(response: AgentPool, like: Pool, spec: PoolSpec) -> dict[str, Any]:
     longest = 6 if properties.get("osType") == "Windows" else 12
     rule = f"use at most {longest} lower-case letters and digits, with a letter first"
     must_match_name(spec.name, rf"[a-z][a-z0-9]{{0,{longest - 1}}}", rule)
-    if spec.image and spec.image not in (images := [each.value for each in OSSKU]):
+    images = [each.value for each in OSSKU]
+    if spec.image and spec.image not in images:
         raise InputError(f"--image {spec.image}: not an OS SKU of AKS", hint=f"one of {', '.join(images)}")
     bounds = spec.bounds_like(like)
     if spec.autoscaling is not None or not like.has(bounds):
@@ -299,7 +318,8 @@ def copy_of(response: AgentPool, like: Pool, spec: PoolSpec) -> dict[str, Any]:
     if spec.version or spec.image:
         # A snapshot has a version and an image of its own.
         properties.pop("creationData", None)
-    if spec.machine and (profile := properties.get("virtualMachinesProfile")):
+    profile = properties.get("virtualMachinesProfile")
+    if spec.machine and profile:
         profile["scale"]["manual"][0]["size"] = spec.machine
         properties.pop("vmSize", None)
     elif spec.machine:

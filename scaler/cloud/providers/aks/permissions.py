@@ -5,7 +5,7 @@ from __future__ import annotations
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any
 
-from scaler.cloud.driver_checks import with_results
+from scaler.cloud.driver_checks import Verdict, with_verdicts
 from scaler.model.pools import Permission
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ _JOIN = Permission(
 def permissions(cluster: Aks, read: Callable[[str], Mapping[str, Any]]) -> tuple[Permission, ...]:
     """Return all permissions, and whether a role of the caller has them; ``read`` returns the response for a URL."""
 
-    def test() -> dict[str, tuple[bool | None, str]]:
+    def test() -> dict[str, Verdict]:
         group = f"/subscriptions/{cluster.subscription}/resourceGroups/{cluster.resource_group}"
         scope = f"{group}/providers/{_CLUSTERS}/{cluster.cluster_id}"
         url = f"{scope}/providers/Microsoft.Authorization/permissions?api-version=2022-04-01"
@@ -46,10 +46,13 @@ def permissions(cluster: Aks, read: Callable[[str], Mapping[str, Any]]) -> tuple
             page = read(url)
             roles += page.get("value") or []
             url = page.get("nextLink") or ""
-        why = f"no role on cluster {cluster.cluster_id} has it"
-        return {each.name: (any(_allows(role, each.name) for role in roles), why) for each in _NEEDED}
+        verdicts = {}
+        for permission in _NEEDED:
+            granted = any(_allows(role, permission.name) for role in roles)
+            verdicts[permission.name] = Verdict(granted, f"no role on cluster {cluster.cluster_id} has it")
+        return verdicts
 
-    return with_results((*_NEEDED, _JOIN), test)
+    return with_verdicts((*_NEEDED, _JOIN), test)
 
 
 def _allows(role: Mapping[str, Any], action: str) -> bool:

@@ -7,7 +7,6 @@ missing, terminates given machines, and suspends zone rebalancing. Nothing else 
 from __future__ import annotations
 
 import shlex
-from datetime import timedelta
 from typing import TYPE_CHECKING, ClassVar, NoReturn
 
 from scaler.cloud.providers.eks import copies, progress, responses
@@ -20,7 +19,6 @@ from scaler.model.pools import Operation, Progress
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
-    from datetime import datetime
 
     from mypy_boto3_eks.type_defs import NodegroupScalingConfigTypeDef
 
@@ -48,8 +46,8 @@ class EksCloud:
 
     def pools(self) -> tuple[Pool, ...]:
         """Return all nodegroups, without those that are deleted while they are read."""
-        found = [each for name in self._api.names() if (each := self._api.nodegroup(name))]
-        return tuple(self._pool(each, group) for each, group in zip(found, self._api.groups(found), strict=True))
+        nodegroups = self._api.nodegroups(self._api.names())
+        return tuple(map(self._pool, nodegroups, self._api.groups(nodegroups), strict=True))
 
     def pool(self, pool_id: str) -> Pool | None:
         """Return one nodegroup; None where there is none."""
@@ -101,7 +99,7 @@ class EksCloud:
             target=spec.size,
             started=started,
             request=request_of(response),
-            more={"since": response["nodegroup"]["createdAt"].isoformat(), "had": "0"},
+            more=progress.EksPollData(machines_before=0, since=response["nodegroup"]["createdAt"]).to_journal(),
         )
 
     def delete(self, pool: Pool) -> Operation:
@@ -112,7 +110,8 @@ class EksCloud:
 
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
         """Terminate these machines, and lower the group's size with them."""
-        started, removal = self._clock.now(), InstanceRemoval(self._api, pool.id)
+        started = self._clock.now()
+        removal = InstanceRemoval(self._api, pool.id)
         removal.terminate([each.id for each in instances])
         return Operation(
             change="remove-instances",
@@ -152,10 +151,12 @@ class EksCloud:
 
     def poll(self, operation: Operation) -> Progress:
         """Poll the update at EKS if there is one, then check whether the group below is as wanted."""
-        if operation.id and (update := self._api.update(operation.pool, operation.id)):
-            pending = progress.of_update(update)
-            if pending or operation.change == "set-autoscaling":
-                return pending or Progress(state="done", message="EKS: the update is successful")
+        update = self._api.update(operation.pool, operation.id) if operation.id else None
+        if update:
+            if unfinished := progress.of_update(update):
+                return unfinished
+            if operation.change == "set-autoscaling":
+                return Progress(state="done", message="EKS: the update is successful")
         nodegroup = self._api.nodegroup(operation.pool)
         if operation.change == "delete":
             return _deletion_progress(nodegroup)
@@ -163,15 +164,23 @@ class EksCloud:
             return self._removal_progress(operation, nodegroup)
         if nodegroup is None:
             return progress.failed_progress((), f"there is no nodegroup {operation.pool}")
-        if pending := progress.of_status(nodegroup):
-            if nodegroup.status == "CREATING":
-                pending = progress.with_failures(pending, self._api.activities(nodegroup, progress.since(operation)))
-            return pending
-        return (
-            _limits_progress(operation, nodegroup)
-            if operation.change == "set-autoscaling"
-            else self._size_progress(operation, nodegroup)
-        )
+        return self._nodegroup_progress(operation, nodegroup)
+
+    def _nodegroup_progress(self, operation: Operation, nodegroup: responses.Nodegroup) -> Progress:
+        """Return the progress of a creation, a resize or new limits."""
+        by_status = progress.of_status(nodegroup)
+        if by_status and nodegroup.status == "CREATING":
+            return progress.with_failures(by_status, self._api.activities(nodegroup, progress.start_time(operation)))
+        if by_status:
+            return by_status
+        if operation.change == "set-autoscaling":
+            return progress.of_limits(operation, nodegroup)
+        group = progress.awaited(operation, self._group_of(nodegroup))
+        if by_size := progress.of_size(operation, group):
+            return by_size
+        activities = self._api.activities(nodegroup, progress.start_time(operation))
+        quiet_since = self._clock.now() - self._grace
+        return progress.of_shortage(operation, nodegroup, group, activities, quiet_since=quiet_since)
 
     def _pool(self, nodegroup: responses.Nodegroup, group: responses.ScalingGroup) -> Pool:
         failures: tuple[PoolError, ...] = ()
@@ -195,8 +204,14 @@ class EksCloud:
     ) -> Operation:
         started = self._clock.now()
         response = self._api.scale(pool.id, scaling)
-        since: datetime | None = response["update"].get("createdAt")
-        bounds = {name: str(value) for name, value in scaling.items() if name != "desiredSize"}
+        poll_data = progress.EksPollData(
+            machines_before=pool.actual,
+            target_before=pool.target,
+            error_codes_before=tuple(sorted({error.code for error in pool.troubles if error.code})),
+            since=response["update"].get("createdAt"),
+            min=scaling.get("minSize"),
+            max=scaling.get("maxSize"),
+        )
         return Operation(
             change=change,
             id=response["update"]["id"],
@@ -204,24 +219,15 @@ class EksCloud:
             target=target,
             started=started,
             request=request_of(response),
-            more=progress.poll_state(pool, since) | bounds,
+            more=poll_data.to_journal(),
         )
-
-    def _size_progress(self, operation: Operation, nodegroup: responses.Nodegroup) -> Progress:
-        group = progress.awaited(operation, self._group_of(nodegroup))
-        if pending := progress.of_size(operation, group):
-            return pending
-        activities = self._api.activities(nodegroup, progress.since(operation))
-        ends = [activity.ended for activity in activities if activity.ended]
-        waited = self._clock.now() - max(ends) if ends else timedelta()
-        return progress.of_shortage(operation, nodegroup, group, activities, waited - self._grace)
 
     def _removal_progress(self, operation: Operation, nodegroup: responses.Nodegroup | None) -> Progress:
-        existing = {instance.id for instance in self._group_of(nodegroup).instances} if nodegroup else set()
-        left = sorted(existing & set(operation.instances))
-        return Progress(
-            state="running" if left else "done", message=f"not terminated yet: {', '.join(left)}" if left else ""
-        )
+        instances = self._group_of(nodegroup).instances if nodegroup else ()
+        remaining = sorted({each.id for each in instances if each.id in operation.instances})
+        if not remaining:
+            return Progress(state="done")
+        return Progress(state="running", message=f"not terminated yet: {', '.join(remaining)}")
 
     def _not_offered(self) -> NoReturn:
         raise NotOfferedError(f"{self.title}: AWS manages the masters")
@@ -233,12 +239,6 @@ def _deletion_progress(nodegroup: responses.Nodegroup | None) -> Progress:
     if nodegroup.status == "DELETE_FAILED":
         return progress.failed_progress(nodegroup.issues, "EKS: DELETE_FAILED")
     return Progress(state="running", message=f"EKS: {nodegroup.status}")
-
-
-def _limits_progress(operation: Operation, nodegroup: responses.Nodegroup) -> Progress:
-    wanted = operation.more.get("minSize", str(nodegroup.min)), operation.more.get("maxSize", str(nodegroup.max))
-    done = wanted == (str(nodegroup.min), str(nodegroup.max))
-    return Progress(state="done" if done else "running", message=f"min {nodegroup.min}, max {nodegroup.max}")
 
 
 DRIVER = EksCloud

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import uuid
 from functools import cached_property, partial
+from itertools import batched, chain
 from typing import TYPE_CHECKING, Any, Literal
 
 import boto3
@@ -17,7 +18,7 @@ from scaler.gateways.timeouts import scaled
 from scaler.model.clouds import Eks
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
     from datetime import datetime
 
     from mypy_boto3_autoscaling import AutoScalingClient
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     from scaler.cloud.providers import DriverContext
 
 # The number of groups that Auto Scaling returns for one request by default.
-_GROUPS = 50
+_GROUPS_AT_ONCE = 50
 _PAGE = 100
 _TERMINATED_AT_ONCE = 100
 CONNECT_SECONDS, READ_SECONDS = 10, 60
@@ -77,80 +78,76 @@ class EksApi:
 
     def names(self) -> Iterator[str]:
         """Yield the names of all nodegroups."""
-        for page in self._pages(
-            lambda more: self.eks.list_nodegroups(clusterName=self.cluster, maxResults=_PAGE, **more), "nextToken"
-        ):
+        pages = self._pages(
+            lambda cursor: self.eks.list_nodegroups(clusterName=self.cluster, maxResults=_PAGE, **cursor), "nextToken"
+        )
+        for page in pages:
             yield from page["nodegroups"]
 
     def describe(self, name: str) -> Mapping[str, Any] | None:
         """Return a nodegroup as EKS describes it; None where there is none."""
-        try:
-            response = self.calls.read(
-                lambda: self.eks.describe_nodegroup(clusterName=self.cluster, nodegroupName=name)
-            )
-        except CloudError as e:
-            if is_missing(e):
-                return None
-            raise
-        return response["nodegroup"]
+        response = _if_found(
+            self.calls.read, lambda: self.eks.describe_nodegroup(clusterName=self.cluster, nodegroupName=name)
+        )
+        return response["nodegroup"] if response else None
 
     def nodegroup(self, name: str) -> responses.Nodegroup | None:
         """Return a nodegroup; None where there is none."""
         found = self.describe(name)
         return responses.read_nodegroup(found) if found else None
 
+    def nodegroups(self, names: Iterable[str]) -> list[responses.Nodegroup]:
+        """Return those of the nodegroups ``names`` that exist."""
+        return list(filter(None, map(self.nodegroup, names)))
+
     def groups(self, nodegroups: Sequence[responses.Nodegroup]) -> list[responses.ScalingGroup]:
         """Return the groups below each of these nodegroups, in their order."""
-        names = [name for nodegroup in nodegroups for name in nodegroup.groups]
-        found: dict[str, Mapping[str, Any]] = {}
-        for at in range(0, len(names), _GROUPS):
-            found |= {group["AutoScalingGroupName"]: group for group in self._groups(names[at : at + _GROUPS])}
-        return [
-            responses.read_groups([found[name] for name in nodegroup.groups if name in found])
-            for nodegroup in nodegroups
-        ]
+        names = chain.from_iterable(nodegroup.groups for nodegroup in nodegroups)
+        by_name: dict[str, Mapping[str, Any]] = {}
+        for batch in batched(names, _GROUPS_AT_ONCE, strict=False):
+            by_name |= {group["AutoScalingGroupName"]: group for group in self._groups(list(batch))}
+
+        def groups_of(nodegroup: responses.Nodegroup) -> responses.ScalingGroup:
+            return responses.read_groups([by_name[name] for name in nodegroup.groups if name in by_name])
+
+        return list(map(groups_of, nodegroups))
 
     def _groups(self, names: list[str]) -> Iterator[Mapping[str, Any]]:
-        for page in self._pages(
-            lambda more: self.scaling.describe_auto_scaling_groups(AutoScalingGroupNames=names, **more), "NextToken"
-        ):
+        pages = self._pages(
+            lambda cursor: self.scaling.describe_auto_scaling_groups(AutoScalingGroupNames=names, **cursor), "NextToken"
+        )
+        for page in pages:
             yield from page["AutoScalingGroups"]
 
     def activities(self, nodegroup: responses.Nodegroup, since: datetime) -> list[responses.GroupActivity]:
         """Return the scaling activities of a nodegroup that began at ``since`` or later."""
-        return [activity for name in nodegroup.groups for activity in self._activities(name, since)]
+        return list(chain.from_iterable(self._activities(group, since) for group in nodegroup.groups))
 
     def _activities(self, group: str, since: datetime) -> Iterator[responses.GroupActivity]:
-        for page in self._pages(
-            lambda more: self.scaling.describe_scaling_activities(AutoScalingGroupName=group, MaxRecords=_PAGE, **more),
-            "NextToken",
-        ):
-            found = [responses.read_activity(activity) for activity in page["Activities"]]
-            yield from (activity for activity in found if activity.started >= since)
-            # The newest come first.
-            if found and found[-1].started < since:
+        def describe(cursor: dict[str, Any]) -> Mapping[str, Any]:
+            return self.scaling.describe_scaling_activities(AutoScalingGroupName=group, MaxRecords=_PAGE, **cursor)
+
+        for page in self._pages(describe, "NextToken"):
+            newest_first = [responses.read_activity(activity) for activity in page["Activities"]]
+            yield from (activity for activity in newest_first if activity.started >= since)
+            if newest_first and newest_first[-1].started < since:
                 return
 
     def _pages(self, send: Callable[[dict[str, Any]], Mapping[str, Any]], token: str) -> Iterator[Mapping[str, Any]]:
-        more: dict[str, Any] = {}
+        cursor: dict[str, Any] = {}
         while True:
-            page = self.calls.read(partial(send, more))
+            page = self.calls.read(partial(send, cursor))
             yield page
             if not page.get(token):
                 return
-            more = {token: page[token]}
+            cursor = {token: page[token]}
 
     def update(self, name: str, update: str) -> Mapping[str, Any] | None:
         """Return an update; None if EKS does not have it any more."""
-        try:
-            response = self.calls.read(
-                lambda: self.eks.describe_update(name=self.cluster, updateId=update, nodegroupName=name)
-            )
-        except CloudError as e:
-            if is_missing(e):
-                return None
-            raise
-        return response["update"]
+        response = _if_found(
+            self.calls.read, lambda: self.eks.describe_update(name=self.cluster, updateId=update, nodegroupName=name)
+        )
+        return response["update"] if response else None
 
     def scale(self, name: str, scaling: NodegroupScalingConfigTypeDef) -> Mapping[str, Any]:
         """Set the fields in ``scaling``, and nothing else; by their token, all retries are one request to EKS."""
@@ -177,12 +174,9 @@ class EksApi:
 
     def delete(self, name: str) -> Mapping[str, Any] | None:
         """Delete a nodegroup; None where there is none."""
-        try:
-            return self.calls.absolute(lambda: self.eks.delete_nodegroup(clusterName=self.cluster, nodegroupName=name))
-        except CloudError as e:
-            if is_missing(e):
-                return None
-            raise
+        return _if_found(
+            self.calls.absolute, lambda: self.eks.delete_nodegroup(clusterName=self.cluster, nodegroupName=name)
+        )
 
     def terminated_at_once(self) -> int:
         """Return how many instances one request can terminate; an older SDK takes only one."""
@@ -211,6 +205,16 @@ class EksApi:
         except CloudError as e:
             if e.code != "ValidationError" or any(self._groups([group])):
                 raise
+
+
+def _if_found[T](call: Callable[[Callable[[], T]], T], request: Callable[[], T]) -> T | None:
+    """Make ``request`` by ``call``, a method of ``Calls``; return None if EKS does not have the object."""
+    try:
+        return call(request)
+    except CloudError as e:
+        if is_missing(e):
+            return None
+        raise
 
 
 def request_of(response: Mapping[str, Any] | None) -> str:

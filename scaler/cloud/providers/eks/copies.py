@@ -30,24 +30,20 @@ _OWNERS = re.compile(r"terraform|opentofu|pulumi|crossplane", re.IGNORECASE)
 def request_for(api: EksApi, like: Pool, spec: PoolSpec) -> dict[str, Any]:
     """Return the fields of the new nodegroup; raises the errors of ``Cloud.check_copy``."""
     must_match_name(spec.name, r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}", "use at most 63 letters, digits, '-' and '_'")
-    found = api.describe(like.id)
-    if found is None:
+    original = api.describe(like.id)
+    if original is None:
         raise CloudError(f"{like.name}: the nodegroup to copy does not exist")
-    _must_not_be_in_template(found, like, spec)
-    if spec.version and spec.version != (version := api.version()):
-        raise InputError(
-            f"--version {spec.version}: EKS creates nodegroups only with the cluster's version, which is {version}",
-            hint=f"use --version {version}, or upgrade the control plane first",
-        )
-    if spec.image and spec.image not in (images := [each for each in api.images() if each != _CUSTOM]):
-        raise InputError(f"--image {spec.image}: not an AMI type of EKS", hint=f"one of {', '.join(images)}")
-    copied = api.writable() - _OF_CLUSTER - (_IN_TEMPLATE if found.get("launchTemplate") else frozenset())
-    body = {name: value for name, value in found.items() if name in copied and value}
+    _must_not_be_in_template(original, like, spec)
+    _must_accept_version_and_image(api, spec)
+    copied = api.writable() - _OF_CLUSTER
+    if original.get("launchTemplate"):
+        copied -= _IN_TEMPLATE
+    body = {name: value for name, value in original.items() if name in copied and value}
     if template := body.get("launchTemplate"):
         # EKS accepts either the ID or the name, and returns both.
         body["launchTemplate"] = {"id": template["id"], "version": template["version"]}
     # Customers cannot write AWS' own tags.
-    tags = {key: value for key, value in found.get("tags", {}).items() if not key.startswith("aws:")}
+    tags = {key: value for key, value in original.get("tags", {}).items() if not key.startswith("aws:")}
     body["tags"] = pool_tags.tags_for(spec.name, like, tags)
     if labels := body.get("labels"):
         body["labels"] = pool_tags.labels_for(spec.name, labels)
@@ -63,6 +59,20 @@ def request_for(api: EksApi, like: Pool, spec: PoolSpec) -> dict[str, Any]:
     if spec.image:
         body["amiType"] = spec.image
     return body
+
+
+def _must_accept_version_and_image(api: EksApi, spec: PoolSpec) -> None:
+    if spec.version:
+        version = api.version()
+        if spec.version != version:
+            raise InputError(
+                f"--version {spec.version}: EKS creates nodegroups only with the cluster's version, which is {version}",
+                hint=f"use --version {version}, or upgrade the control plane first",
+            )
+    if spec.image:
+        images = [each for each in api.images() if each != _CUSTOM]
+        if spec.image not in images:
+            raise InputError(f"--image {spec.image}: not an AMI type of EKS", hint=f"one of {', '.join(images)}")
 
 
 def must_not_label_as_other_pool(api: EksApi, like: Pool, request: Mapping[str, Any]) -> None:
@@ -84,10 +94,10 @@ def must_not_label_as_other_pool(api: EksApi, like: Pool, request: Mapping[str, 
 
 def warnings(api: EksApi, like: Pool, spec: PoolSpec) -> Iterator[Finding]:
     """Yield what a copy shares with ``like``, and could lose with it."""
-    found = api.describe(like.id) or {}
-    template = found.get("launchTemplate")
-    if owner := _owner(found):
-        shared = f"role {found['nodeRole'].rpartition('/')[2]}"
+    nodegroup = api.describe(like.id) or {}
+    template = nodegroup.get("launchTemplate")
+    if owner := _owner(nodegroup):
+        shared = f"role {nodegroup['nodeRole'].rpartition('/')[2]}"
         if template:
             shared += f" and launch template {template['id']}"
         yield Finding.action(
@@ -96,7 +106,7 @@ def warnings(api: EksApi, like: Pool, spec: PoolSpec) -> Iterator[Finding]:
             fix=f"keep what they share when you delete pool {like.name} there",
         )
     try:
-        _template_labels(api, like, found)
+        _template_labels(api, like, nodegroup)
     except ScalerError as e:
         yield Finding.action(
             "launch-template-unread",
@@ -110,10 +120,10 @@ def _template_labels(api: EksApi, like: Pool, nodegroup: Mapping[str, Any]) -> d
     return user_data.pool_labels(api.user_data(template["id"], template["version"]), like.name) if template else {}
 
 
-def _owner(found: Mapping[str, Any]) -> str:
+def _owner(nodegroup: Mapping[str, Any]) -> str:
     """Return the tool that has created a nodegroup, as far as its tags show it."""
-    tags = found.get("tags", {})
-    by_eksctl = pool_tags.EKSCTL_LABEL in {*tags, *found.get("labels", {})}
+    tags = nodegroup.get("tags", {})
+    by_eksctl = pool_tags.EKSCTL_LABEL in {*tags, *nodegroup.get("labels", {})}
     if _STACK in tags:
         return f"the CloudFormation stack {tags[_STACK]}" + (" of eksctl" if by_eksctl else "")
     if by_eksctl:
@@ -122,14 +132,17 @@ def _owner(found: Mapping[str, Any]) -> str:
     return tool[0].capitalize() if tool else ""
 
 
-def _must_not_be_in_template(found: Mapping[str, Any], like: Pool, spec: PoolSpec) -> None:
-    custom = found.get("amiType") == _CUSTOM
-    for option, fixed in (
-        ("--machine", spec.machine and found.get("launchTemplate") and not found.get("instanceTypes")),
-        ("--version", spec.version and custom),
-        ("--image", spec.image and custom),
-    ):
-        if fixed:
+def _must_not_be_in_template(nodegroup: Mapping[str, Any], like: Pool, spec: PoolSpec) -> None:
+    """Refuse an option for a setting that the nodegroup takes from its launch template."""
+    has_own_image = nodegroup.get("amiType") == _CUSTOM
+    has_own_machine = nodegroup.get("launchTemplate") and not nodegroup.get("instanceTypes")
+    conflicts = {
+        "--machine": spec.machine and has_own_machine,
+        "--version": spec.version and has_own_image,
+        "--image": spec.image and has_own_image,
+    }
+    for option, is_conflict in conflicts.items():
+        if is_conflict:
             raise NotOfferedError(
                 f"{option}: the launch template of pool {like.name} determines this",
                 hint="create a new version of the template, and apply it with aws eks update-nodegroup-version",

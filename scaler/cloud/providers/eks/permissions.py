@@ -6,7 +6,7 @@ from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
-from scaler.cloud.driver_checks import with_results
+from scaler.cloud.driver_checks import Verdict, with_verdicts
 from scaler.errors import CredentialsError
 from scaler.model.pools import Permission
 
@@ -52,37 +52,44 @@ _SERVICE_ROLE = "aws-service-role/eks-nodegroup.amazonaws.com/AWSServiceRoleForA
 def permissions(api: EksApi, pools: Sequence[Pool]) -> tuple[Permission, ...]:
     """Return all permissions; one is granted if it is on the resources of all ``pools``."""
     distinct = dict.fromkeys(chain.from_iterable(_NEEDED.values()))
-    return with_results(list(distinct), lambda: _simulate(api, pools))
+    return with_verdicts(list(distinct), lambda: _simulate(api, pools))
 
 
-def _simulate(api: EksApi, pools: Sequence[Pool]) -> dict[str, tuple[bool | None, str]]:
-    iam, principal = api.client("iam"), _principal(api)
+def _simulate(api: EksApi, pools: Sequence[Pool]) -> dict[str, Verdict]:
+    """Simulate each permission on each of its resources, and return its worst verdict."""
+    iam = api.client("iam")
+    principal = _principal(api)
     _, partition, _, _, account, _ = principal.split(":", 5)
-    nodegroups = [found for pool in pools if (found := api.nodegroup(pool.id))]
+    nodegroups = api.nodegroups(pool.id for pool in pools)
     resources = {
         "cluster": [f"arn:{partition}:eks:{api.region}:{account}:cluster/{api.cluster}"],
         "any": ["*"],
         "nodegroup": [each.arn for each in nodegroups],
-        "group": [arn for group in api.groups(nodegroups) for arn in group.arns],
+        "group": list(chain.from_iterable(group.arns for group in api.groups(nodegroups))),
         "role": sorted({each.role for each in nodegroups}),
         "service role": [f"arn:{partition}:iam::{account}:role/{_SERVICE_ROLE}"],
     }
-    results: dict[str, list[tuple[bool | None, str]]] = {}
+    verdicts: dict[str, list[Verdict]] = {}
     for kind, needed in _NEEDED.items():
         request = {"PolicySourceArn": principal, "ActionNames": [each.name for each in needed]}
         for arn in resources[kind]:
             response = api.calls.read(partial(iam.simulate_principal_policy, **request, ResourceArns=[arn]))
             for result in response["EvaluationResults"]:
-                results.setdefault(result["EvalActionName"], []).append(_result(result, arn))
-    return {name: min(found, key=lambda each: (False, None, True).index(each[0])) for name, found in results.items()}
+                verdicts.setdefault(result["EvalActionName"], []).append(_verdict(result, arn))
+    return {name: _worst(on_resources) for name, on_resources in verdicts.items()}
 
 
-def _result(result: Mapping[str, Any], arn: str) -> tuple[bool | None, str]:
+def _worst(verdicts: Sequence[Verdict]) -> Verdict:
+    worst_first = (False, None, True)
+    return min(verdicts, key=lambda verdict: worst_first.index(verdict.granted))
+
+
+def _verdict(result: Mapping[str, Any], arn: str) -> Verdict:
     if result["EvalDecision"] == "allowed":
-        return True, ""
+        return Verdict(granted=True)
     if missing := result.get("MissingContextValues"):
-        return None, f"a policy has a condition on {', '.join(missing)}"
-    return False, f"{result['EvalDecision']} on {arn}"
+        return Verdict(granted=None, reason=f"a policy has a condition on {', '.join(missing)}")
+    return Verdict(granted=False, reason=f"{result['EvalDecision']} on {arn}")
 
 
 def _principal(api: EksApi) -> str:

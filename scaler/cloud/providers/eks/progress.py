@@ -5,6 +5,9 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
+from pydantic import Field
+
+from scaler.cloud.poll_data import PollData, Time, Words
 from scaler.cloud.providers.eks import responses
 from scaler.cloud.providers.eks.errors import cause_of, code_in
 from scaler.model.pools import PoolError, Progress
@@ -14,40 +17,52 @@ if TYPE_CHECKING:
     from typing import Any
 
     from scaler.cloud.providers.eks.responses import GroupActivity, Nodegroup, ScalingGroup
-    from scaler.model.pools import Operation, Pool
+    from scaler.model.pools import Cause, Operation
 
 # A group that fails in one zone tries the others: the resize has failed only after this many polls without a launch.
 _POLLS = 3
 # EKS' code for errors that the group's own activities report in full.
-_SAME = "AsgInstanceLaunchFailures"
+_LAUNCH_FAILURES = "AsgInstanceLaunchFailures"
 
 
-def poll_state(pool: Pool, since: datetime | None) -> dict[str, str]:
-    """Return what a later poll needs: the earlier size, number of instances and errors, and AWS' own start time."""
-    codes = sorted({error.code for error in pool.troubles if error.code})
-    more = {"had": str(pool.actual), "from": str(pool.target), "before": " ".join(codes)}
-    return more | ({"since": since.isoformat()} if since else {})
+class EksPollData(PollData):
+    """The pool before a change, AWS' own time of its start, and the limits that it sets."""
+
+    machines_before: int = Field(default=0, validation_alias="had", serialization_alias="had")
+    target_before: int | None = Field(default=None, validation_alias="from", serialization_alias="from")
+    error_codes_before: Words = Field(default=(), validation_alias="before", serialization_alias="before")
+    since: Time | None = None
+    min: int | None = Field(default=None, validation_alias="minSize", serialization_alias="minSize")
+    max: int | None = Field(default=None, validation_alias="maxSize", serialization_alias="maxSize")
 
 
-def since(operation: Operation) -> datetime:
+def start_time(operation: Operation) -> datetime:
     """Return when the change began, by AWS' clock if its response had the time."""
-    recorded = operation.more.get("since", "")
-    began = datetime.fromisoformat(recorded) if recorded else operation.started
+    began = EksPollData.of(operation).since or operation.started
     # Auto Scaling returns times in whole seconds.
     return began.replace(microsecond=0)
 
 
 def failed_progress(pool_errors: Sequence[PoolError], message: str) -> Progress:
-    """Return the progress of a change that failed; its cause is that of the first error that has one."""
-    codes = [code for error in pool_errors for code in (error.code, code_in(error.message))]
-    cause = next((cause for code in codes if (cause := cause_of(code)) != "cloud"), "cloud")
-    return Progress(state="failed", message=message, cause=cause, troubles=tuple(pool_errors))
+    """Return the progress of a change that failed."""
+    return Progress(state="failed", message=message, cause=_first_cause(pool_errors), troubles=tuple(pool_errors))
+
+
+def _first_cause(pool_errors: Sequence[PoolError]) -> Cause:
+    """Return the cause of the first error that has a known code, in its field or in its message."""
+    for error in pool_errors:
+        for code in (error.code, code_in(error.message)):
+            if cause_of(code) != "cloud":
+                return cause_of(code)
+    return "cloud"
 
 
 def with_failures(running: Progress, activities: Sequence[GroupActivity]) -> Progress:
     """Return ``running`` with the errors of the launches that have failed so far."""
     failures = responses.distinct(activity.error for activity in activities if activity.failed)
-    return failed_progress(failures, running.message).model_copy(update={"state": "running"}) if failures else running
+    if not failures:
+        return running
+    return Progress(state="running", message=running.message, cause=_first_cause(failures), troubles=failures)
 
 
 def awaited(operation: Operation, group: ScalingGroup) -> ScalingGroup:
@@ -58,7 +73,15 @@ def awaited(operation: Operation, group: ScalingGroup) -> ScalingGroup:
 
 
 def _grows(operation: Operation) -> bool:
-    return "from" in operation.more and int(operation.more["from"]) < (operation.target or 0)
+    before = EksPollData.of(operation).target_before
+    return before is not None and before < (operation.target or 0)
+
+
+def of_limits(operation: Operation, nodegroup: Nodegroup) -> Progress:
+    """Return whether the nodegroup has the limits that ``operation`` sets."""
+    wanted = EksPollData.of(operation)
+    is_done = wanted.min in {None, nodegroup.min} and wanted.max in {None, nodegroup.max}
+    return Progress(state="done" if is_done else "running", message=f"min {nodegroup.min}, max {nodegroup.max}")
 
 
 def of_update(update: Mapping[str, Any]) -> Progress | None:
@@ -89,12 +112,12 @@ def of_size(operation: Operation, group: ScalingGroup) -> Progress | None:
         # The update was successful, so the group had our size: someone else has changed it since.
         other = PoolError(message=f"the group was set to {target}, and then by someone else to {group.desired}")
         return Progress(state="failed", message=other.message, cause="conflict", troubles=(other,))
-    number = f"{len(group.instances)} of {target} instances"
+    summary = f"{len(group.instances)} of {target} instances"
     if len(group.instances) == target and group.settled:
-        return Progress(state="done", message=number)
+        return Progress(state="done", message=summary)
     if len(group.instances) >= target or not group.settled:
-        return Progress(state="running", message=number)
-    return failed_progress(group.suspensions, number) if group.suspensions else None
+        return Progress(state="running", message=summary)
+    return failed_progress(group.suspensions, summary) if group.suspensions else None
 
 
 def of_shortage(
@@ -102,24 +125,29 @@ def of_shortage(
     nodegroup: Nodegroup,
     group: ScalingGroup,
     activities: Sequence[GroupActivity],
-    waited: timedelta,
+    *,
+    quiet_since: datetime,
 ) -> Progress:
     """Return the progress of a group that has fewer instances than its target, and starts none now.
 
-    ``waited`` is the time since its last activity ended, without the ``grace`` period; below 0 the group may still try.
+    It has given up if a launch has failed, and all its activities had ended by ``quiet_since``.
     """
-    target, count = operation.target or 0, len(group.instances)
-    message = f"{count} of {target} instances"
+    message = f"{len(group.instances)} of {operation.target or 0} instances"
     failures = [activity.error for activity in activities if activity.failed]
-    in_progress = any(activity.ended is None for activity in activities)
-    if not failures or in_progress or waited < timedelta():
+    may_still_try = any(activity.ended is None or activity.ended > quiet_since for activity in activities)
+    if not failures or may_still_try:
         return with_failures(Progress(state="running", message=message), activities)
-    before = operation.more.get("before", "").split()
-    issues = [issue for issue in nodegroup.issues if issue.code not in {*before, _SAME}]
-    pool_errors = responses.distinct([*failures, *issues])
-    partly = count > int(operation.more.get("had", "0"))
-    end = failed_progress(pool_errors, message)
-    return end.model_copy(update={"state": "partial"}) if partly else end
+    start = EksPollData.of(operation)
+    known_codes = {*start.error_codes_before, _LAUNCH_FAILURES}
+    new_issues = [issue for issue in nodegroup.issues if issue.code not in known_codes]
+    pool_errors = responses.distinct([*failures, *new_issues])
+    has_grown = len(group.instances) > start.machines_before
+    return Progress(
+        state="partial" if has_grown else "failed",
+        message=message,
+        cause=_first_cause(pool_errors),
+        troubles=pool_errors,
+    )
 
 
 def grace(poll_seconds: float) -> timedelta:

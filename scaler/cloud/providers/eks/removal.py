@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING
+from itertools import batched
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud.providers.eks import responses
 from scaler.cloud.providers.eks.api import request_of
-from scaler.cloud.retry import code_of
+from scaler.cloud.retry import code_of, is_refusal
 from scaler.errors import AmbiguousError, CloudError, ScalerError
 from scaler.model.pools import PoolError
 
@@ -15,6 +16,13 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.providers.eks.api import EksApi
+
+
+class _Batch(NamedTuple):
+    """The instances of one request; a single instance needs no ``group``."""
+
+    instances: Sequence[str]
+    group: str = ""
 
 
 class InstanceRemoval:
@@ -26,7 +34,7 @@ class InstanceRemoval:
 
     def __init__(self, api: EksApi, nodegroup: str) -> None:
         self._api, self._nodegroup = api, nodegroup
-        self._queue: deque[tuple[str, Sequence[str]]] = deque()
+        self._queue: deque[_Batch] = deque()
         self.terminated: list[str] = []
         self.errors: list[PoolError] = []
         self.request = ""
@@ -39,50 +47,62 @@ class InstanceRemoval:
         """
         self._queue.extend(self._batches(instances))
         while self._queue:
-            group, batch = self._queue.popleft()
+            batch = self._queue.popleft()
             try:
-                self._send(group, batch)
-            except ScalerError as e:
-                ambiguous = isinstance(e, AmbiguousError)
-                own = ambiguous or type(e) is CloudError
-                nothing_yet = not self.terminated and all(error.code != AmbiguousError.kind for error in self.errors)
-                if (ambiguous and len(batch) == len(instances)) or (not own and nothing_yet):
+                self._send(batch)
+            except AmbiguousError as e:
+                if len(batch.instances) == len(instances):
                     raise
-                affected = [each for each in batch if each not in self.terminated]
-                while self._queue and not own:
-                    affected += self._queue.popleft()[1]
-                self.errors += [PoolError(what=each, code=code_of(e), message=e.message) for each in affected]
+                self._report(batch, e)
+            except ScalerError as e:
+                ends_removal = not is_refusal(e)
+                if ends_removal and not self._may_have_terminated_any():
+                    raise
+                self._report(batch, e)
+                while ends_removal and self._queue:
+                    self._report(self._queue.popleft(), e)
 
-    def _batches(self, instances: Sequence[str]) -> list[tuple[str, Sequence[str]]]:
-        """Return the instances of each request with their group; a single instance needs no group."""
-        most = self._api.terminated_at_once()
-        members = self._read().members if min(len(instances), most) > 1 else {}
+    def _may_have_terminated_any(self) -> bool:
+        return bool(self.terminated) or any(error.code == AmbiguousError.kind for error in self.errors)
+
+    def _report(self, batch: _Batch, error: ScalerError) -> None:
+        affected = [each for each in batch.instances if each not in self.terminated]
+        self.errors += [PoolError(what=each, code=code_of(error), message=error.message) for each in affected]
+
+    def _batches(self, instances: Sequence[str]) -> list[_Batch]:
+        """Divide ``instances`` by their groups; one whose group is unknown gets a request of its own."""
+        at_once = self._api.terminated_at_once()
+        group_by_instance = self._read().members if len(instances) > 1 and at_once > 1 else {}
         by_group: dict[str, list[str]] = {}
         for each in instances:
-            by_group.setdefault(members.get(each, ""), []).append(each)
-        singles: list[tuple[str, Sequence[str]]] = [("", [each]) for each in by_group.pop("", [])]
-        return singles + [
-            (name, ids[at : at + most]) for name, ids in by_group.items() for at in range(0, len(ids), most)
-        ]
+            by_group.setdefault(group_by_instance.get(each, ""), []).append(each)
+        batches = [_Batch([each]) for each in by_group.pop("", [])]
+        for group, members in by_group.items():
+            batches += [_Batch(part, group) for part in batched(members, at_once, strict=False)]
+        return batches
 
-    def _send(self, group: str, batch: Sequence[str]) -> None:
+    def _send(self, batch: _Batch) -> None:
+        """Send one request, and queue another for each of its instances that still runs."""
+        is_single = len(batch.instances) == 1
         try:
-            response = self._api.terminate(group, batch)
+            response = self._api.terminate(batch.group, batch.instances)
         except CloudError as e:
-            if len(batch) == 1 or type(e) is not CloudError:
+            if is_single or not is_refusal(e):
                 raise
-            accepted = []
+            accepted: Sequence[str] = ()
         else:
             self.request = request_of(response)
-            accepted = responses.terminated(response, batch) if len(batch) > 1 else list(batch)
+            accepted = batch.instances if is_single else responses.terminated(response, batch.instances)
         self.terminated += accepted
-        if rest := [each for each in batch if each not in accepted]:
-            try:
-                staying = {each.id for each in self._read().instances if each.state != "leaving"}
-            except ScalerError as e:
-                raise AmbiguousError(e.message, hint="check the result before you repeat it") from e
-            self.terminated += [each for each in rest if each not in staying]
-            self._queue.extend(("", [each]) for each in rest if each in staying)
+        unconfirmed = [each for each in batch.instances if each not in accepted]
+        if not unconfirmed:
+            return
+        try:
+            staying = {each.id for each in self._read().instances if each.state != "leaving"}
+        except ScalerError as e:
+            raise AmbiguousError(e.message, hint="check the result before you repeat it") from e
+        self.terminated += [each for each in unconfirmed if each not in staying]
+        self._queue.extend(_Batch([each]) for each in unconfirmed if each in staying)
 
     def _read(self) -> responses.ScalingGroup:
         nodegroup = self._api.nodegroup(self._nodegroup)

@@ -100,16 +100,24 @@ def read_nodegroup(data: Mapping[str, Any]) -> Nodegroup:
     )
 
 
-def read_groups(data: Sequence[Mapping[str, Any]]) -> ScalingGroup:
+def read_groups(groups: Sequence[Mapping[str, Any]]) -> ScalingGroup:
     """Read the groups that DescribeAutoScalingGroups returned for one nodegroup."""
+    zones: set[str] = set()
+    instances = []
+    members = {}
+    for group in groups:
+        zones.update(group["AvailabilityZones"])
+        for instance in group.get("Instances", []):
+            instances.append(_instance(instance))
+            members[instance["InstanceId"]] = group["AutoScalingGroupName"]
     return ScalingGroup(
-        desired=sum(one["DesiredCapacity"] for one in data),
-        zones=tuple(sorted({zone for one in data for zone in one["AvailabilityZones"]})),
-        instances=tuple(_instance(instance) for one in data for instance in one.get("Instances", [])),
-        members={each["InstanceId"]: one["AutoScalingGroupName"] for one in data for each in one.get("Instances", [])},
-        arns=tuple(one["AutoScalingGroupARN"] for one in data if "AutoScalingGroupARN" in one),
-        rebalancing=tuple(one["AutoScalingGroupName"] for one in data if _rebalances(one)),
-        suspensions=tuple(_suspension(one) for one in data if "Launch" in _suspended(one)),
+        desired=sum(group["DesiredCapacity"] for group in groups),
+        zones=tuple(sorted(zones)),
+        instances=tuple(instances),
+        members=members,
+        arns=tuple(group["AutoScalingGroupARN"] for group in groups if "AutoScalingGroupARN" in group),
+        rebalancing=tuple(group["AutoScalingGroupName"] for group in groups if _rebalances(group)),
+        suspensions=tuple(_suspension(group) for group in groups if "Launch" in _suspended(group)),
     )
 
 
@@ -129,7 +137,8 @@ def _rebalances(group: Mapping[str, Any]) -> bool:
 def terminated(data: Mapping[str, Any], instances: Sequence[str]) -> list[str]:
     """Return those of ``instances`` for which the response to their termination has an activity that did not fail."""
     activities = [each for each in data.get("Activities", []) if each["StatusCode"] not in {"Failed", "Cancelled"}]
-    words = {word for each in activities for word in each.get("Description", "").split()}
+    # Only the description of an activity names its instance.
+    words = " ".join(each.get("Description", "") for each in activities).split()
     return [each for each in instances if each in words]
 
 

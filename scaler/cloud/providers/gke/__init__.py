@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import uuid
 from functools import cached_property
+from itertools import batched, chain
 from typing import TYPE_CHECKING, ClassVar
 from urllib.parse import urlsplit
 
@@ -15,8 +16,9 @@ from google.api_core.exceptions import NotFound
 from google.cloud import container_v1 as container
 
 from scaler.cloud.driver_checks import must_match_name, must_not_be_newer
+from scaler.cloud.poll_data import ResizeStart
 from scaler.cloud.providers.gke.errors import cause_of, duplicate_taint, translate
-from scaler.cloud.providers.gke.groups import DELETED_AT_ONCE, InstanceGroups
+from scaler.cloud.providers.gke.groups import DELETED_AT_ONCE, InstanceGroups, OperationPath
 from scaler.cloud.providers.gke.permissions import permissions
 from scaler.cloud.providers.gke.pools import (
     Status,
@@ -46,7 +48,7 @@ from scaler.model.clouds import Gke
 from scaler.model.pools import Operation, Pool, PoolError, Progress
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Sequence
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
     from scaler.cloud.providers import DriverContext, Offer
     from scaler.cloud.providers.gke.groups import InstanceGroup
@@ -88,8 +90,11 @@ class GkeCloud:
 
     def instances(self, pool: Pool) -> tuple[Instance, ...]:
         """Return the machines of all groups of the pool."""
-        response = self._get(pool.id)
-        return tuple(each for group in groups_of(response) for each in self._groups.instances(group))
+        return tuple(self._machines(pool.id))
+
+    def _machines(self, pool_id: str) -> Iterator[Instance]:
+        for group in groups_of(self._get(pool_id)):
+            yield from self._groups.instances(group)
 
     def set_size(self, pool: Pool, size: int) -> Operation:
         """Request a size, divided evenly over the zones; raises InputError if that is not possible."""
@@ -102,10 +107,7 @@ class GkeCloud:
 
     def set_autoscaling(self, pool: Pool, wanted: Autoscaling) -> Operation:
         """Switch the autoscaler on with min and max for the whole pool, or off: then GKE has no min and max."""
-        response = self._get(pool.id)
-        if response is None:
-            raise CloudError(f"pool {pool.name} no longer exists")
-        autoscaling = autoscaling_of(wanted, response.autoscaling)
+        autoscaling = autoscaling_of(wanted, self._must_get(pool).autoscaling)
         request = container.SetNodePoolAutoscalingRequest(name=self._name(pool.id), autoscaling=autoscaling)
         started = self._calls.absolute(
             lambda: self._client.set_node_pool_autoscaling(request, retry=None, timeout=self._timeout)
@@ -130,9 +132,7 @@ class GkeCloud:
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
         """Create a pool with all fields that GKE returns for ``like`` and accepts for a new one."""
-        response = self._get(like.id)
-        if response is None:
-            raise CloudError(f"pool {like.name} no longer exists")
+        response = self._must_get(like)
         count = in_each_zone(spec.size, tuple(response.locations))
         started = self._create(copy_pool(response, like, spec, count))
         return self._new_operation("create", spec.name, started.name, target=spec.size)
@@ -172,45 +172,39 @@ class GkeCloud:
 
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
         """Terminate these machines, with requests for each of their groups; the groups' sizes go down with them."""
-        wanted = {each.id for each in instances}
         terminating: list[str] = []
-        started: list[str] = []
-        pool_errors: list[PoolError] = []
-        errors: list[ScalerError] = []
-        requests: list[str] = []
-        for group, names in self._by_group(pool, wanted):
-            request = str(uuid.uuid4())
+        started: dict[str, OperationPath] = {}
+        errors: dict[str, ScalerError] = {}
+        for group, names in self._batches(pool, {each.id for each in instances}):
+            request_id = str(uuid.uuid4())
             try:
-                operation = self._groups.delete(group, names, request)
+                started[request_id] = self._groups.delete(group, names, request_id)
             except (CloudError, UnreachableError) as e:
-                errors.append(e)
-                pool_errors += [PoolError(what=name, code=code_of(e), message=e.message) for name in names]
-                continue
-            started.append(f"{group.project}/{group.zone}/{operation}")
-            requests.append(request)
-            terminating += names
+                errors |= dict.fromkeys(names, e)
+            else:
+                terminating += names
         if errors and not started:
-            raise next((e for e in errors if isinstance(e, AmbiguousError)), errors[0])
-        listed = {*terminating, *(error.what for error in pool_errors)}
+            ambiguous = [e for e in errors.values() if isinstance(e, AmbiguousError)]
+            raise ambiguous[0] if ambiguous else next(iter(errors.values()))
+        # A machine that is in no group does not exist any more.
+        deleted_already = [each.id for each in instances if each.id not in terminating and each.id not in errors]
         return Operation(
             change="remove-instances",
-            id=" ".join(started),
+            id=" ".join(map(str, started.values())),
             pool=pool.id,
-            # A machine that is in no group does not exist any more.
-            instances=(*terminating, *(each.id for each in instances if each.id not in listed)),
+            instances=(*terminating, *deleted_already),
             started=self._context.clock.now(),
-            request=" ".join(requests),
-            troubles=tuple(pool_errors),
+            request=" ".join(started.keys()),
+            troubles=tuple(PoolError(what=name, code=code_of(e), message=e.message) for name, e in errors.items()),
         )
 
-    def _by_group(self, pool: Pool, wanted: Collection[str]) -> list[tuple[InstanceGroup, list[str]]]:
+    def _batches(self, pool: Pool, wanted: Collection[str]) -> list[tuple[InstanceGroup, Sequence[str]]]:
         """Return the wanted machines by group, at most as many together as one request may delete."""
-        found: list[tuple[InstanceGroup, list[str]]] = []
+        batches: list[tuple[InstanceGroup, Sequence[str]]] = []
         for group in groups_of(self._get(pool.id)):
             names = [each.id for each in self._groups.instances(group) if each.id in wanted]
-            cuts = range(0, len(names), DELETED_AT_ONCE)
-            found += [(group, names[at : at + DELETED_AT_ONCE]) for at in cuts]
-        return found
+            batches += [(group, batch) for batch in batched(names, DELETED_AT_ONCE, strict=False)]
+        return batches
 
     def masters(self) -> tuple[Instance, ...]:
         """Raise NotOfferedError: Google runs the masters."""
@@ -234,14 +228,14 @@ class GkeCloud:
             pool = self.pool(operation.pool)
             return self._progress_by_pool(operation, pool) if pool is not None else _progress_without_pool(operation)
         if response.status != container.Operation.Status.DONE:
-            kind, status = container.Operation.Type, container.Operation.Status
-            summary = f"{enum_name(kind, response.operation_type)} is {enum_name(status, response.status)}"
+            kind = enum_name(container.Operation.Type, response.operation_type)
+            summary = f"{kind} is {enum_name(container.Operation.Status, response.status)}"
             return self._running_progress(operation, f"{summary}: {response.detail}" if response.detail else summary)
         pool_errors = errors_of(operation.pool, response)
         if operation.change in _SIZE_CHANGES:
             return self._size_progress(operation, pool_errors)
         if pool_errors:
-            return failure("failed", pool_errors)
+            return failure(pool_errors)
         return Progress(state="done")
 
     def _running_progress(self, operation: Operation, message: str) -> Progress:
@@ -251,36 +245,38 @@ class GkeCloud:
         return Progress(state="running", message=message, cause=cause, troubles=tuple(reasons))
 
     def _creation_errors(self, pool_id: str) -> list[PoolError]:
-        return [error for group in groups_of(self._get(pool_id)) for error in self._groups.creation_errors(group)]
+        groups = groups_of(self._get(pool_id))
+        return list(chain.from_iterable(map(self._groups.creation_errors, groups)))
 
     def _removal_progress(self, operation: Operation) -> Progress:
         """Check which machines are left: Compute Engine's operation is DONE before the first machine is deleted."""
         pool_errors: list[PoolError] = []
-        for each in operation.id.split():
-            project, zone, name = each.split("/")
-            zone_operation = self._groups.operation(project, zone, name)
-            if zone_operation is not None and zone_operation.status != "DONE":
-                return Progress(state="running", message=f"removal in {zone} is {zone_operation.status}")
-            faults = zone_operation.error.errors if zone_operation is not None else ()
-            pool_errors += [PoolError(what=zone, code=fault.code, message=fault.message) for fault in faults]
-        groups = groups_of(self._get(operation.pool))
-        machines = [each for group in groups for each in self._groups.instances(group)]
-        left = [each for each in machines if each.id in operation.instances]
-        stay = [each for each in left if each.state != "leaving"] if operation.id else []
-        if len(left) > len(stay):
-            return Progress(state="running", message=f"{len(left) - len(stay)} machines are leaving")
-        if not left:
+        for path in OperationPath.all_of(operation):
+            deletion = self._groups.operation(path)
+            if deletion is None:
+                continue
+            if deletion.status != "DONE":
+                return Progress(state="running", message=f"removal in {path.zone} is {deletion.status}")
+            pool_errors += [
+                PoolError(what=path.zone, code=each.code, message=each.message) for each in deletion.error.errors
+            ]
+        remaining = [each for each in self._machines(operation.pool) if each.id in operation.instances]
+        if not remaining:
             return Progress(state="done")
+        # Without an ID, the response was lost, and any of the machines may still begin to leave.
+        leaving = [each for each in remaining if each.state == "leaving" or not operation.id]
+        if leaving:
+            return Progress(state="running", message=f"{len(leaving)} machines are leaving")
         skipped = "Compute Engine skipped it: the group has no such machine that can be deleted"
-        pool_errors += [PoolError(what=each.id, code="SKIPPED", message=skipped) for each in stay]
-        return failure("partial" if len(stay) < len(operation.instances) else "failed", pool_errors)
+        pool_errors += [PoolError(what=each.id, code="SKIPPED", message=skipped) for each in remaining]
+        return failure(pool_errors, partly=len(remaining) < len(operation.instances))
 
     def _progress_by_pool(self, operation: Operation, pool: Pool) -> Progress:
         """Return the progress of a change that has no operation, by the state of the pool."""
         if operation.change == "delete" or pool.state in {"changing", "deleting"}:
             return self._running_progress(operation, f"pool {pool.name} is {pool.cloud_state}")
         if pool.state == "failed":
-            return failure("failed", pool.troubles)
+            return failure(pool.troubles)
         if operation.change == "set-autoscaling":
             return Progress(state="done")
         changing = [each for each in self.instances(pool) if each.state in {"starting", "leaving"}]
@@ -298,10 +294,8 @@ class GkeCloud:
         reasons = self._creation_errors(operation.pool)
         if not pool_errors and not reasons:
             return Progress(state="done")
-        machines = [each for group in groups_of(self._get(operation.pool)) for each in self._groups.instances(group)]
-        alive = sum(each.state in {"running", "starting"} for each in machines)
-        partly = alive > int(operation.more.get("before", "0"))
-        return failure("partial" if partly else "failed", [*pool_errors, *reasons])
+        started = sum(each.state in {"running", "starting"} for each in self._machines(operation.pool))
+        return failure([*pool_errors, *reasons], partly=started > ResizeStart.of(operation).machines_before)
 
     @cached_property
     def _client(self) -> container.ClusterManagerClient:
@@ -315,6 +309,12 @@ class GkeCloud:
     def _get(self, pool_id: str) -> container.NodePool | None:
         request = container.GetNodePoolRequest(name=self._name(pool_id))
         return self._if_found(lambda: self._client.get_node_pool(request, retry=None, timeout=self._timeout))
+
+    def _must_get(self, pool: Pool) -> container.NodePool:
+        response = self._get(pool.id)
+        if response is None:
+            raise CloudError(f"pool {pool.name} no longer exists")
+        return response
 
     def _read_operation(self, name: str) -> container.Operation | None:
         request = container.GetOperationRequest(name=f"{self._place}/operations/{name}")
@@ -333,12 +333,12 @@ class GkeCloud:
         return f"{self._parent}/nodePools/{pool_id}"
 
     def _pool(self, response: container.NodePool) -> Pool:
-        return pool_of(response, [self._groups.sizes(group) for group in groups_of(response)])
+        return pool_of(response, [self._groups.size(group) for group in groups_of(response)])
 
     def _new_operation(
         self, change: Change, pool: str, name: str, *, target: int | None = None, before: int | None = None
     ) -> Operation:
-        more = {} if before is None else {"before": str(before)}
+        more = {} if before is None else ResizeStart(machines_before=before).to_journal()
         return Operation(change=change, id=name, pool=pool, target=target, started=self._context.clock.now(), more=more)
 
 

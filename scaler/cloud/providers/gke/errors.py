@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import requests
@@ -64,7 +65,14 @@ _TLS = re.compile(r"certificate|wrong_version|handshake|hostname", re.IGNORECASE
 _DUPLICATE_TAINT = re.compile(r"more than one taint with key \W?([\w./-]*\w)", re.IGNORECASE)
 _DURATION = re.compile(r"(\d+(?:\.\d+)?)s")
 _PLUGIN = "Getting metadata from plugin failed"
-_SERVER_ERRORS = 500
+# The first match counts.
+_KINDS: dict[re.Pattern[str], type[CloudError]] = {
+    _CONFLICT: ConflictError,
+    _THROTTLED: ThrottledError,
+    _SOLD_OUT: CapacityError,
+    _QUOTA: QuotaError,
+}
+_CAUSES: dict[re.Pattern[str], Cause] = {_SOLD_OUT: "sold-out", _QUOTA: "quota", _DENIED: "credentials"}
 
 
 class _Details(NamedTuple):
@@ -97,12 +105,7 @@ def translate(error: Exception) -> ScalerError | None:
 def cause_of(texts: Iterable[str]) -> Cause:
     """Return the cause of an operation that failed with the errors ``texts``."""
     text = " ".join(texts)
-    kinds: tuple[tuple[re.Pattern[str], Cause], ...] = (
-        (_SOLD_OUT, "sold-out"),
-        (_QUOTA, "quota"),
-        (_DENIED, "credentials"),
-    )
-    return next((cause for pattern, cause in kinds if pattern.search(text)), "cloud")
+    return next((cause for pattern, cause in _CAUSES.items() if pattern.search(text)), "cloud")
 
 
 def duplicate_taint(error: CloudError) -> str:
@@ -144,7 +147,7 @@ def _of_response(error: api.GoogleAPICallError) -> ScalerError:
             return AmbiguousError(f"the connection to GKE broke: {details.message}", code=details.code)
     kind = _kind(details)
     hint = CHAIN if kind is CredentialsError else ""
-    transient = kind is CloudError and details.http >= _SERVER_ERRORS
+    transient = kind is CloudError and details.http >= HTTPStatus.INTERNAL_SERVER_ERROR
     translated = kind(details.message, hint=hint, code=details.code, request=details.request, transient=transient)
     headers = error.response.headers if isinstance(error.response, requests.Response) else {}
     translated.retry_after = max([retry_after(headers), *map(_retry_delay, error.details or ())])
@@ -162,21 +165,14 @@ def _retry_delay(detail: object) -> float:
 
 def _kind(details: _Details) -> type[CloudError]:
     text = f"{details.reason} {details.message}"
-    for pattern, kind in (
-        (_CONFLICT, ConflictError),
-        (_THROTTLED, ThrottledError),
-        (_SOLD_OUT, CapacityError),
-        (_QUOTA, QuotaError),
-    ):
+    for pattern, kind in _KINDS.items():
         if pattern.search(text):
             return kind
-    if details.http in {requests.codes.conflict, requests.codes.precondition_failed} and "exists" not in text.lower():
+    if details.http in {HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED} and "exists" not in text.lower():
         return ConflictError
-    return {
-        int(requests.codes.unauthorized): CredentialsError,
-        int(requests.codes.forbidden): CredentialsError,
-        int(requests.codes.too_many_requests): ThrottledError,
-    }.get(details.http, CloudError)
+    if details.http in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}:
+        return CredentialsError
+    return ThrottledError if details.http == HTTPStatus.TOO_MANY_REQUESTS else CloudError
 
 
 def _is_grpc(error: api.GoogleAPICallError) -> bool:

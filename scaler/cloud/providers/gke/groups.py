@@ -17,7 +17,7 @@ from pydantic.alias_generators import to_camel
 
 from scaler.cloud.providers.gke.rest import RestApi, RestResponse
 from scaler.errors import CloudError
-from scaler.model.pools import Instance, PoolError
+from scaler.model.pools import Instance, Operation, PoolError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -106,6 +106,29 @@ class InstanceGroup(NamedTuple):
         return cls(*found.groups())
 
 
+class GroupSize(NamedTuple):
+    """The target size of a group, and the number of its machines without those that failed."""
+
+    target: int
+    actual: int
+
+
+class OperationPath(NamedTuple):
+    """Where an operation of Compute Engine is; a journal stores it as ``project/zone/name``."""
+
+    project: str
+    zone: str
+    name: str
+
+    def __str__(self) -> str:
+        return "/".join(self)
+
+    @classmethod
+    def all_of(cls, removal: Operation) -> list[OperationPath]:
+        """Return the operations of a removal, whose ID has one for each request."""
+        return [cls(*path.split("/")) for path in removal.id.split()]
+
+
 class InstanceGroups:
     """Send requests to Compute Engine; a group that does not exist (any more) counts as empty."""
 
@@ -113,14 +136,16 @@ class InstanceGroups:
         self._api = RestApi(context, "compute", "/compute/v1")
         self._calls = calls
 
-    def sizes(self, group: InstanceGroup) -> tuple[int, int]:
-        """Return the target size, and the number of machines without those that failed."""
-        found = self._calls.read(lambda: self._if_found(GroupManager, "GET", _path(group)))
-        if found is None:
-            return 0, 0
-        if found.current_actions and not any(found.current_actions.get(to_camel(each.lower())) for each in _CREATING):
-            return found.target_size, sum(found.current_actions.values())
-        return found.target_size, sum(each.state != "failed" for each in self.instances(group))
+    def size(self, group: InstanceGroup) -> GroupSize:
+        """Return the size of a group; its machines are listed only if some may have failed to start."""
+        manager = self._calls.read(lambda: self._if_found(GroupManager, "GET", _path(group)))
+        if manager is None:
+            return GroupSize(target=0, actual=0)
+        counts = manager.current_actions
+        is_creating = any(counts.get(to_camel(action.lower())) for action in _CREATING)
+        if counts and not is_creating:
+            return GroupSize(manager.target_size, actual=sum(counts.values()))
+        return GroupSize(manager.target_size, actual=sum(each.state != "failed" for each in self.instances(group)))
 
     def instances(self, group: InstanceGroup) -> list[Instance]:
         """Return the machines of a group."""
@@ -132,31 +157,35 @@ class InstanceGroups:
         return [each.reason for each in new if each.reason]
 
     def _list(self, group: InstanceGroup) -> list[ManagedInstance]:
-        path, found, token = f"{_path(group)}/listManagedInstances", list[ManagedInstance](), ""
+        path = f"{_path(group)}/listManagedInstances"
+        params = {"maxResults": str(PAGE)}
+        machines: list[ManagedInstance] = []
         while True:
-            params: dict[str, str] = {"maxResults": str(PAGE)} | ({"pageToken": token} if token else {})
             page = self._calls.read(partial(self._if_found, InstancePage, "POST", path, params))
             if page is None:
-                return found
-            found += page.managed_instances
-            token = page.next_page_token
-            if not token:
-                return found
+                return machines
+            machines += page.managed_instances
+            if not page.next_page_token:
+                return machines
+            params["pageToken"] = page.next_page_token
 
-    def delete(self, group: InstanceGroup, names: Sequence[str], request: str) -> str:
-        """Start to terminate these machines and to lower the group's size; return the operation's name.
+    def delete(self, group: InstanceGroup, names: Sequence[str], request: str) -> OperationPath:
+        """Start to terminate these machines, and to lower the group's size.
 
         ``request`` is a UUID: the API runs a request with the same UUID only once. A machine that does not exist any
         more does not prevent the deletion of the others.
         """
         urls = [f"zones/{group.zone}/instances/{name}" for name in names]
         body = {"instances": urls, "skipInstancesOnValidationError": True}
-        path, params = f"{_path(group)}/deleteInstances", {"requestId": request}
-        return self._calls.absolute(lambda: self._api.send(ZoneOperation, "POST", path, params, body)).name
+        path = f"{_path(group)}/deleteInstances"
+        started = self._calls.absolute(
+            lambda: self._api.send(ZoneOperation, "POST", path, {"requestId": request}, body)
+        )
+        return OperationPath(group.project, group.zone, started.name)
 
-    def operation(self, project: str, zone: str, name: str) -> ZoneOperation | None:
-        """Return an operation of that zone; None if it does not exist any more."""
-        path = f"/projects/{project}/zones/{zone}/operations/{name}"
+    def operation(self, at: OperationPath) -> ZoneOperation | None:
+        """Return an operation; None if it does not exist any more."""
+        path = f"/projects/{at.project}/zones/{at.zone}/operations/{at.name}"
         return self._calls.read(lambda: self._if_found(ZoneOperation, "GET", path))
 
     def _if_found[T: RestResponse](
@@ -173,10 +202,13 @@ def _path(group: InstanceGroup) -> str:
 
 
 def _instance(group: InstanceGroup, response: ManagedInstance) -> Instance:
-    action, status, faults = response.current_action, response.instance_status, response.last_attempt.errors.errors
+    action = response.current_action
+    status = response.instance_status
+    faults = response.last_attempt.errors.errors
     reason = None
     if action in _CREATING and faults:
-        state, reason = "failed", PoolError(what=response.name, code=faults[0].code, message=faults[0].message)
+        state = "failed"
+        reason = PoolError(what=response.name, code=faults[0].code, message=faults[0].message)
     elif action in _LEAVING:
         state = "leaving"
     elif action in _CREATING or status in _STARTING:
@@ -185,7 +217,8 @@ def _instance(group: InstanceGroup, response: ManagedInstance) -> Instance:
         state = "running"
     else:
         # It was stopped or preempted, and stays in the group.
-        state, reason = "failed", PoolError(what=response.name, code=status, message="the instance does not run")
+        state = "failed"
+        reason = PoolError(what=response.name, code=status, message="the instance does not run")
     return Instance(
         id=response.name,
         provider_id=f"gce://{group.project}/{group.zone}/{response.name}",

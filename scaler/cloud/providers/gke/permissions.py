@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.driver_checks import with_results
+from scaler.cloud.driver_checks import Verdict, with_verdicts
 from scaler.cloud.providers.gke.rest import RestApi, RestResponse
 from scaler.model.pools import Permission
 
@@ -38,10 +38,11 @@ class GrantedPermissions(RestResponse):
 def permissions(context: DriverContext, calls: Calls, project: str) -> tuple[Permission, ...]:
     """Return all permissions, and whether the caller has them on ``project``."""
 
-    def test() -> dict[str, tuple[bool | None, str]]:
-        api, path = RestApi(context, "cloudresourcemanager", "/v1"), f"/projects/{project}:testIamPermissions"
+    def test() -> dict[str, Verdict]:
+        api = RestApi(context, "cloudresourcemanager", "/v1")
+        path = f"/projects/{project}:testIamPermissions"
         names = [each.name for each in _NEEDED if not each.reason]
         granted = calls.read(lambda: api.send(GrantedPermissions, "POST", path, body={"permissions": names}))
-        return {name: (name in granted.permissions, f"no role on project {project} has it") for name in names}
+        return {name: Verdict(name in granted.permissions, f"no role on project {project} has it") for name in names}
 
-    return with_results(_NEEDED, test)
+    return with_verdicts(_NEEDED, test)

@@ -10,7 +10,7 @@ from google.cloud import container_v1 as container
 
 from scaler.cloud import pool_tags, secrets
 from scaler.cloud.providers.gke.errors import cause_of
-from scaler.cloud.providers.gke.groups import InstanceGroup
+from scaler.cloud.providers.gke.groups import GroupSize, InstanceGroup
 from scaler.errors import InputError
 from scaler.model.pools import SHORTAGES, Pool, PoolError, Progress
 
@@ -41,21 +41,20 @@ _OUTPUT_ONLY_INSIDE = (
     ("config", "effective_cgroup_mode"),
     ("management", "upgrade_options"),
     # The address range exists already, and ``pod_range`` has its name; its addresses are output only.
-    *(
-        ("network_config", name)
-        for name in ("pod_ipv4_cidr_block", "pod_ipv4_range_utilization", "network_tier_config")
-    ),
+    ("network_config", "pod_ipv4_cidr_block"),
+    ("network_config", "pod_ipv4_range_utilization"),
+    ("network_config", "network_tier_config"),
 )
 _OWN_LABELS = "goog-"
-# GKE adds this label and taint to a pool with a sandbox, and refuses them in a request.
 _SECRET_METADATA = re.compile(r"user-data|script|password|secret|token")
+# GKE adds this label and taint to a pool with a sandbox, and refuses them in a request.
 _SANDBOX = "sandbox.gke.io/runtime"
 # GKE adds this taint to a pool of Arm machines. Another machine type may have another architecture.
 _ARCHITECTURE = "kubernetes.io/arch"
 
 
-def pool_of(response: container.NodePool, sizes: Sequence[tuple[int, int]]) -> Pool:
-    """Return a pool; ``sizes`` has the target and the present number of machines of each of its groups."""
+def pool_of(response: container.NodePool, sizes: Sequence[GroupSize]) -> Pool:
+    """Return a pool whose instance groups have ``sizes``."""
     secrets.learn_user_data(*(text for key, text in response.config.metadata.items() if _SECRET_METADATA.search(key)))
     least, most = _bounds(response)
     policy = response.autoscaling.location_policy
@@ -63,8 +62,8 @@ def pool_of(response: container.NodePool, sizes: Sequence[tuple[int, int]]) -> P
     return Pool(
         id=response.name,
         name=response.name,
-        target=sum(target for target, _ in sizes),
-        actual=sum(actual for _, actual in sizes),
+        target=sum(size.target for size in sizes),
+        actual=sum(size.actual for size in sizes),
         min=least,
         max=most,
         autoscaled=response.autoscaling.enabled,
@@ -136,12 +135,14 @@ def copy_pool(response: container.NodePool, like: Pool, spec: PoolSpec, count: i
     for part, name in _OUTPUT_ONLY_INSIDE:
         if raw.HasField(part):
             getattr(raw, part).ClearField(name)
-    for name in [name for name in raw.config.resource_labels if name.startswith(_OWN_LABELS)]:
-        del raw.config.resource_labels[name]
+    for name in list(raw.config.resource_labels):
+        if name.startswith(_OWN_LABELS):
+            del raw.config.resource_labels[name]
     raw.config.resource_labels.update(pool_tags.tags_for(spec.name, like, raw.config.resource_labels))
     raw.config.labels.pop(_SANDBOX, None)
     copy.config.taints = [each for each in response.config.taints if each.key != _SANDBOX]
-    copy.name, copy.initial_node_count = spec.name, count
+    copy.name = spec.name
+    copy.initial_node_count = count
     copy.version = spec.version or copy.version
     copy.config.machine_type = spec.machine or copy.config.machine_type
     if spec.image:
@@ -155,8 +156,9 @@ def copy_pool(response: container.NodePool, like: Pool, spec: PoolSpec, count: i
 
 def without_taint(pool: container.NodePool, key: str) -> container.NodePool:
     """Return ``pool`` without the taint ``key`` of the effect NoSchedule, which is the effect of GKE's own taints."""
-    copy, own = container.NodePool(pool), (key, container.NodeTaint.Effect.NO_SCHEDULE)
-    copy.config.taints = [each for each in pool.config.taints if (each.key, each.effect) != own]
+    copy = container.NodePool(pool)
+    no_schedule = container.NodeTaint.Effect.NO_SCHEDULE
+    copy.config.taints = [each for each in pool.config.taints if each.key != key or each.effect != no_schedule]
     return copy
 
 
@@ -172,21 +174,17 @@ def _pool_error(what: str, condition: container.StatusCondition) -> PoolError:
 
 def errors_of(pool: str, response: container.Operation) -> list[PoolError]:
     """Return the errors of an operation; none if it succeeded."""
-    found = [_pool_error(pool, each) for each in (*response.nodepool_conditions, *response.cluster_conditions)]
+    pool_errors = [_pool_error(pool, each) for each in (*response.nodepool_conditions, *response.cluster_conditions)]
     if response.error.code:
-        return [
-            PoolError(
-                what=pool,
-                code=_CODES.get(response.error.code, str(response.error.code)),
-                message=response.error.message,
-            ),
-            *found,
-        ]
-    # Before the field `error` existed, a failure was reported here.
-    return [PoolError(what=pool, message=response.status_message), *found] if response.status_message else found
+        code = _CODES.get(response.error.code, str(response.error.code))
+        pool_errors.insert(0, PoolError(what=pool, code=code, message=response.error.message))
+    elif response.status_message:
+        # Before the field `error` existed, a failure was reported here.
+        pool_errors.insert(0, PoolError(what=pool, message=response.status_message))
+    return pool_errors
 
 
-def failure(state: str, pool_errors: Sequence[PoolError]) -> Progress:
+def failure(pool_errors: Sequence[PoolError], *, partly: bool = False) -> Progress:
     """Return the progress of an operation that did not succeed, with the cause from its errors."""
     cause = cause_of(f"{error.code} {error.message}" for error in pool_errors)
-    return Progress(state="partial" if state == "partial" else "failed", cause=cause, troubles=tuple(pool_errors))
+    return Progress(state="partial" if partly else "failed", cause=cause, troubles=tuple(pool_errors))

@@ -22,19 +22,20 @@ from tencentcloud.common.profile.http_profile import HttpProfile
 from tencentcloud.tke.v20180525.tke_client import TkeClient as TkeClient2018
 from tencentcloud.tke.v20220501.tke_client import TkeClient as TkeClient2022
 
+from scaler.cloud.poll_data import OldFailures
 from scaler.cloud.providers.tke import api, progress, responses
 from scaler.cloud.providers.tke.removal import terminate
 from scaler.cloud.providers.tke.responses import NATIVE, REGULAR, is_native
 from scaler.cloud.providers.tke.servers import TkeServerApi, master_params
 from scaler.cloud.read_permissions import try_read, untested
-from scaler.cloud.retry import is_temporary
+from scaler.cloud.retry import is_refusal, is_temporary
 from scaler.errors import CloudError, CredentialsError, NotOfferedError
 from scaler.gateways.timeouts import scaled_int
 from scaler.model.pools import Operation, Progress
 from scaler.model.servers import ServerSetup
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from scaler.cloud.providers import DriverContext, Offer
     from scaler.model.pools import Autoscaling, Change, Instance, Permission, Pool, PoolSpec
@@ -71,7 +72,7 @@ class TkeCloud:
         self._context = context
         self._cluster = context.cluster.cluster_id
         self._calls = context.make_calls(api.translate)
-        self._clients: dict[str, Any] = {}
+        self._clients: dict[type[Any], Any] = {}
 
     def pools(self) -> tuple[Pool, ...]:
         """Return the regular and native pools; super nodes and machines of other owners have no size to set."""
@@ -85,26 +86,31 @@ class TkeCloud:
     def instances(self, pool: Pool) -> tuple[Instance, ...]:
         """Return the machines of a pool; only the newer API returns the instance behind a native one."""
         if is_native(pool):
-            return tuple(map(responses.instance_of, self._machines(_filters({"NodePoolIds": pool.id}), TkeClient2022)))
+            return self._native_instances(pool.id)
 
-        def added_by(origin: str) -> list[api.ClusterInstance]:
-            return list(self._machines(_filters({"nodepool-id": pool.id, "nodepool-instance-type": origin})))
+        def machines_of_origin(origin: str) -> list[api.ClusterInstance]:
+            return self._machines(_filters({"nodepool-id": pool.id, "nodepool-instance-type": origin}))
 
-        found = added_by("ALL")
+        machines = machines_of_origin("ALL")
+        attached = set()
         # The pool's counts may be older than this list.
-        may_have_attached = pool.attached or len(found) > pool.actual
-        attached = {each.instance_id for each in added_by("MANUALLY_ADDED")} if may_have_attached else set()
-        return tuple(responses.instance_of(each, attached=each.instance_id in attached) for each in found)
+        if pool.attached or len(machines) > pool.actual:
+            attached = {each.instance_id for each in machines_of_origin("MANUALLY_ADDED")}
+        return tuple(responses.instance_of(each, attached=each.instance_id in attached) for each in machines)
+
+    def _native_instances(self, pool_id: str) -> tuple[Instance, ...]:
+        machines = self._machines(_filters({"NodePoolIds": pool_id}), TkeClient2022)
+        return tuple(map(responses.instance_of, machines))
 
     def set_size(self, pool: Pool, size: int) -> Operation:
         """Request a size for the pool."""
-        if is_native(pool):
-            action, version, params = "ScaleNodePool", TkeClient2022, {"Replicas": size}
-        else:
-            action, version, params = "ModifyNodePoolDesiredCapacityAboutAsg", TkeClient2018, {"DesiredCapacity": size}
         before = progress.before_resize(pool, self.instances(pool))
-        response = self._write(version, action, {"NodePoolId": pool.id, **params})
-        return self._operation("set-size", pool.id, response, target=size, more=before)
+        if is_native(pool):
+            response = self._write(TkeClient2022, "ScaleNodePool", {"NodePoolId": pool.id, "Replicas": size})
+        else:
+            params = {"NodePoolId": pool.id, "DesiredCapacity": size}
+            response = self._write(TkeClient2018, "ModifyNodePoolDesiredCapacityAboutAsg", params)
+        return self._operation("set-size", pool.id, response, target=size, before=before)
 
     def set_autoscaling(self, pool: Pool, wanted: Autoscaling) -> Operation:
         """Set min and max size and the autoscaler; for a regular pool they must include its size."""
@@ -129,7 +135,7 @@ class TkeCloud:
         try:
             return modify({"Replicas": nearest})
         except CloudError as e:
-            if type(e) is not CloudError or e.transient:
+            if not is_refusal(e) or e.transient:
                 raise
         # Tencent's Terraform provider sends both, but its manual allows no size while the autoscaler is on.
         return modify({})
@@ -182,8 +188,10 @@ class TkeCloud:
             return send(TkeClient2022, "DeleteClusterMachines", params)
 
         def regular(names: list[str], force: bool) -> api.DeleteResponse:  # noqa: FBT001 - as above
-            params = {"InstanceIds": names, "InstanceDeleteMode": "retain" if keeps else "terminate"}
-            return send(TkeClient2018, "DeleteClusterInstances", params | ({"ForceDelete": True} if force else {}))
+            params: dict[str, Any] = {"InstanceIds": names, "InstanceDeleteMode": "retain" if keeps else "terminate"}
+            if force:
+                params["ForceDelete"] = True
+            return send(TkeClient2018, "DeleteClusterInstances", params)
 
         if is_native(pool):
             result = terminate(instances, native, is_special=lambda each: each.prepaid)
@@ -210,32 +218,33 @@ class TkeCloud:
     def add_masters(self, machines: Sequence[str], setup: ServerSetup | None = None) -> Operation:
         """Add existing CVMs as masters; TKE reinstalls their operating system."""
         masters = self.masters()
-        count = len([each for each in masters if each.state != "failed"])
-        failed = [each.id for each in masters if each.state == "failed"]
+        failed = tuple(each.id for each in masters if each.state == "failed")
+        target = len(masters) - len(failed) + len(machines)
         params = master_params(machines, setup or ServerSetup())
         response = self._calls.once(
             lambda: self._call(TkeClient2018, "ScaleOutClusterMaster", params, api.WriteResponse)
         )
-        return self._operation(
-            "add-masters", "", response, target=count + len(machines), more={"failed": " ".join(failed)}
-        )
+        return self._operation("add-masters", "", response, target=target, before=OldFailures(not_running=failed))
 
     def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
         """Return the CAM actions for the types of ``pools``; only those that read are tested."""
-        types = {NATIVE if is_native(pool) else REGULAR for pool in pools}
+        pool_types = {NATIVE if is_native(pool) else REGULAR for pool in pools}
+        writes = []
+        for pool_type in sorted(pool_types):
+            writes += [untested(f"tke:{action}", change) for change, action in _WRITES[pool_type].items()]
         return (
             try_read("tke:DescribeNodePools", self.pools),
             try_read("tke:DescribeClusterInstances", partial(self.instances, pools[0]) if pools else None),
             try_read("tke:DescribeClusters", self._cluster_type, "add-masters", "add-instances"),
             untested("tke:DescribeExistedInstances", "add-masters", "add-instances"),
-            *(untested(f"tke:{action}", change) for each in sorted(types) for change, action in _WRITES[each].items()),
+            *writes,
             untested("tke:ScaleOutClusterMaster", "add-masters"),
         )
 
     def poll(self, operation: Operation) -> Progress:
         """Return the progress of a change, from the state of the pool and its machines."""
         if operation.change == "add-masters":
-            return self._poll_masters(operation)
+            return progress.of_masters(operation, self.masters())
         response = self._get(operation.pool)
         if operation.change == "delete":
             return Progress(state="running" if response or self._has_leaving_machines(operation.pool) else "done")
@@ -244,8 +253,10 @@ class TkeCloud:
         pool = responses.pool_of(response)
         instances = self.instances(pool)
         if operation.change == "remove-instances":
-            left = [each.id for each in instances if each.id in operation.instances]
-            return Progress(state="running" if left else "done", message=f"instances not terminated yet: {len(left)}")
+            remaining = [each.id for each in instances if each.id in operation.instances]
+            return Progress(
+                state="running" if remaining else "done", message=f"instances not terminated yet: {len(remaining)}"
+            )
         if operation.change == "set-autoscaling":
             message = f"pool {pool.name} is {pool.cloud_state}"
             return Progress(state="running", message=message) if pool.state == "changing" else Progress(state="done")
@@ -255,13 +266,13 @@ class TkeCloud:
     def _has_leaving_machines(self, pool_id: str) -> bool:
         """Return whether TKE still terminates machines of a deleted pool, as it does with native ones."""
         try:
-            machines = list(self._machines(_filters({"NodePoolIds": pool_id}), TkeClient2022))
+            machines = self._native_instances(pool_id)
         except CloudError as e:
             if is_temporary(e):
                 raise
             # TKE may refuse the ID of a pool that no longer exists.
             return False
-        return any(responses.instance_of(each).state == "leaving" for each in machines)
+        return any(each.state == "leaving" for each in machines)
 
     def _activities(self, group: str) -> tuple[api.Activity, ...]:
         """Return the last activities of a scaling group; none if they cannot be read, since they only add reasons."""
@@ -274,19 +285,6 @@ class TkeCloud:
             )
             return response.activity_set
         return ()
-
-    def _poll_masters(self, operation: Operation) -> Progress:
-        instances = self.masters()
-        # Masters that had failed before are not this operation's.
-        before = operation.more.get("failed", "").split()
-        failed = [each.reason for each in instances if each.state == "failed" and each.reason and each.id not in before]
-        running = sum(each.state == "running" for each in instances)
-        settled = not any(each.state == "starting" for each in instances)
-        if running >= (operation.target or 0):
-            return Progress(state="done")
-        if failed and settled:
-            return Progress(state="failed", cause="cloud", troubles=tuple(failed))
-        return Progress(state="running", message=f"{running} of {operation.target} masters run")
 
     def _cluster_type(self) -> str:
         params = {"ClusterIds": [self._cluster]}
@@ -308,43 +306,41 @@ class TkeCloud:
         return next((pool for pool in self._all_pools() if pool.node_pool_id == pool_id), None)
 
     def _read_pool_json(self, pool_id: str) -> dict[str, Any]:
-        response = self._calls.read(
-            lambda: self._send(TkeClient2022, "DescribeNodePools", self._with_cluster(_by_id(pool_id)))
-        )
-        found: list[dict[str, Any]] = response["NodePools"]
-        pool = next((pool for pool in found if pool["NodePoolId"] == pool_id), None)
-        if pool is None:
-            raise CloudError(f"pool {pool_id} no longer exists")
-        return pool
+        """Return all fields of a pool, also those that scaler only copies."""
+        params = self._with_cluster(_filters({"NodePoolsId": pool_id}))
+        response = self._calls.read(partial(self._send, TkeClient2022, "DescribeNodePools", params))
+        for pool in response["NodePools"]:
+            if pool["NodePoolId"] == pool_id:
+                return dict(pool)
+        raise CloudError(f"pool {pool_id} no longer exists")
 
     def _all_pools(self) -> list[api.NodePool]:
-        pages = self._pages(TkeClient2022, "DescribeNodePools", {}, api.NodePools, lambda page: page.node_pools)
-        return [pool for page in pages for pool in page if pool.life_state.lower() != "deleted"]
+        pools = self._read_all(TkeClient2022, "DescribeNodePools", {}, api.NodePools, lambda page: page.node_pools)
+        return [pool for pool in pools if pool.life_state.lower() != "deleted"]
 
-    def _machines(self, more: Mapping[str, Any], version: type[Any] = TkeClient2018) -> Iterator[api.ClusterInstance]:
-        def of(page: api.Instances) -> tuple[api.ClusterInstance, ...]:
-            return page.instance_set
+    def _machines(self, params: Mapping[str, Any], version: type[Any] = TkeClient2018) -> list[api.ClusterInstance]:
+        return self._read_all(
+            version, "DescribeClusterInstances", params, api.Instances, lambda page: page.instance_set
+        )
 
-        for page in self._pages(version, "DescribeClusterInstances", more, api.Instances, of):
-            yield from page
-
-    def _pages[T: api.Response](
+    def _read_all[Page: api.Response, Item](
         self,
         version: type[Any],
         action: str,
-        more: Mapping[str, Any],
-        kind: type[T],
-        items: Callable[[T], tuple[Any, ...]],
-    ) -> Iterator[tuple[Any, ...]]:
-        """Yield page after page, until one is not full."""
+        params: Mapping[str, Any],
+        page_type: type[Page],
+        items_of: Callable[[Page], Sequence[Item]],
+    ) -> list[Item]:
+        """Return the items of all pages; the last page is the one that is not full."""
+        items: list[Item] = []
         offset = 0
         while True:
-            params = {**more, "Offset": offset, "Limit": PAGE}
-            page = items(self._calls.read(partial(self._call, version, action, params, kind)))
-            yield page
+            paged = {**params, "Offset": offset, "Limit": PAGE}
+            on_page = items_of(self._calls.read(partial(self._call, version, action, paged, page_type)))
+            items += on_page
+            if len(on_page) < PAGE:
+                return items
             offset += PAGE
-            if len(page) < PAGE:
-                return
 
     def _write(self, version: type[Any], action: str, params: Mapping[str, Any]) -> api.WriteResponse:
         return self._calls.absolute(lambda: self._call(version, action, params, api.WriteResponse))
@@ -358,9 +354,8 @@ class TkeCloud:
         *,
         without_cluster: bool = False,
     ) -> T:
-        return kind.model_validate(
-            self._send(version, action, dict(params) if without_cluster else self._with_cluster(params))
-        )
+        sent = dict(params) if without_cluster else self._with_cluster(params)
+        return kind.model_validate(self._send(version, action, sent))
 
     def _with_cluster(self, params: Mapping[str, Any]) -> dict[str, Any]:
         return {"ClusterId": self._cluster, **params}
@@ -371,27 +366,31 @@ class TkeCloud:
         return response
 
     def _client(self, version: type[Any]) -> Any:  # noqa: ANN401 - the SDK has no types
-        if version.__module__ not in self._clients:
-            where = urlsplit(self._context.endpoint("tke") or "https://tke.tencentcloudapi.com")
-            # The common client is for Auto Scaling, whose host differs only in the name of the service.
-            service = ("as", "2018-04-19") if version is CommonClient else ()
-            host = re.sub(r"^tke\.", "as.", where.netloc) if service else where.netloc
-            http = HttpProfile(protocol=where.scheme, endpoint=host, reqTimeout=scaled_int(60))
-            profile = ClientProfile(httpProfile=http, language="en-US")
-            # The SDK's retries treat a past failure as a lasting one, and its region breaker sends requests to other
-            # endpoints.
-            profile.retryer = None
-            profile.disable_region_breaker = True
-            self._clients[version.__module__] = version(
-                *service, self._credential(), self._context.cluster.region, profile
-            )
-        return self._clients[version.__module__]
+        if version not in self._clients:
+            self._clients[version] = self._new_client(version)
+        return self._clients[version]
+
+    def _new_client(self, version: type[Any]) -> Any:  # noqa: ANN401 - as above
+        address = urlsplit(self._context.endpoint("tke") or "https://tke.tencentcloudapi.com")
+        # The common client is for Auto Scaling, whose host differs only in the name of the service.
+        is_auto_scaling = version is CommonClient
+        host = re.sub(r"^tke\.", "as.", address.netloc) if is_auto_scaling else address.netloc
+        http = HttpProfile(protocol=address.scheme, endpoint=host, reqTimeout=scaled_int(60))
+        profile = ClientProfile(httpProfile=http, language="en-US")
+        # The SDK's retries treat a past failure as a lasting one, and its region breaker sends requests to other
+        # endpoints.
+        profile.retryer = None
+        profile.disable_region_breaker = True
+        region = self._context.cluster.region
+        if is_auto_scaling:
+            return CommonClient("as", "2018-04-19", self._credential(), region, profile)
+        return version(self._credential(), region, profile)
 
     def _credential(self) -> Any:  # noqa: ANN401 - as above
         environment = self._context.environment
-        key, secret, token = (
-            environment.get(f"TENCENTCLOUD_{name}", "") for name in ("SECRET_ID", "SECRET_KEY", "TOKEN")
-        )
+        key = environment.get("TENCENTCLOUD_SECRET_ID")
+        secret = environment.get("TENCENTCLOUD_SECRET_KEY")
+        token = environment.get("TENCENTCLOUD_TOKEN")
         # The SDK's own chain omits the token of temporary credentials.
         return Credential(key, secret, token) if key and secret and token else self._default_credential()
 
@@ -411,22 +410,16 @@ class TkeCloud:
         response: api.WriteResponse,
         *,
         target: int | None = None,
-        instances: Sequence[str] = (),
-        more: dict[str, str] | None = None,
+        before: OldFailures | None = None,
     ) -> Operation:
         return Operation(
             change=change,
             pool=pool,
             target=target,
-            instances=tuple(instances),
             started=self._context.clock.now(),
             request=response.request_id,
-            more=more or {},
+            more=before.to_journal() if before else {},
         )
-
-
-def _by_id(pool_id: str) -> dict[str, Any]:
-    return _filters({"NodePoolsId": pool_id})
 
 
 def _filters(values: Mapping[str, str]) -> dict[str, Any]:

@@ -73,11 +73,9 @@ class Response(BaseModel):
     @model_validator(mode="before")
     @classmethod
     def _without_nulls(cls, response: Any) -> Any:  # noqa: ANN401 - whatever the API sent
-        return (
-            {name: value for name, value in response.items() if value is not None}
-            if isinstance(response, dict)
-            else response
-        )
+        if not isinstance(response, dict):
+            return response
+        return {name: value for name, value in response.items() if value is not None}
 
 
 class Counts(Response):
@@ -140,7 +138,6 @@ class NodePools(Response):
     """One page of pools."""
 
     node_pools: tuple[NodePool, ...] = ()
-    total_count: int = 0
 
 
 class NativeMachine(Response):
@@ -167,7 +164,6 @@ class Instances(Response):
     """One page of machines."""
 
     instance_set: tuple[ClusterInstance, ...] = ()
-    total_count: int = 0
     errors: tuple[str, ...] = ()
     request_id: str = ""
 

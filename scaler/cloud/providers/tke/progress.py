@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from scaler.cloud.poll_data import OldFailures
 from scaler.cloud.providers.tke import api
 from scaler.errors import CapacityError, QuotaError
 from scaler.model.pools import PoolError, Progress
@@ -18,13 +19,11 @@ if TYPE_CHECKING:
 ATTEMPTS = 5
 
 
-def before_resize(pool: Pool, instances: Sequence[Instance]) -> dict[str, str]:
-    """Return what an operation records: the machines that do not run, and how many are listed beyond the size."""
+def before_resize(pool: Pool, instances: Sequence[Instance]) -> OldFailures:
+    """Return the machines that a resize must not wait for."""
     staying = [each for each in instances if not each.attached and each.state != "leaving"]
-    return {
-        "failed": " ".join(each.id for each in staying if each.state != "running"),
-        "surplus": str(max(len(staying) - pool.target, 0)),
-    }
+    not_running = tuple(each.id for each in staying if each.state != "running")
+    return OldFailures(not_running=not_running, surplus=max(len(staying) - pool.target, 0))
 
 
 def of_resize(
@@ -34,27 +33,45 @@ def of_resize(
     read_activities: Callable[[], Sequence[api.Activity]],
 ) -> Progress:
     """Return the progress of a resize; machines that were broken before it keep their places, and are not awaited."""
-    instances = [each for each in instances if not each.attached]
-    not_awaited = operation.more.get("failed", "").split()
-    old = [each for each in instances if each.id in not_awaited and each.state in {"failed", "starting"}]
-    states = [each.state for each in instances if each not in old]
+    before = OldFailures.of(operation)
+    machines = [each for each in instances if not each.attached]
+    broken = [each for each in machines if each.id in before.not_running and each.state in {"failed", "starting"}]
+    awaited = [each for each in machines if each not in broken]
+    states = [each.state for each in awaited]
     running = states.count("running")
-    filled = running + max(len(old) - int(operation.more.get("surplus", 0)), 0)
+    filled_places = running + max(len(broken) - before.surplus, 0)
     summary = f"{running} of {pool.target} machines run"
-    errors = _machine_errors([each for each in instances if each not in old])
     has_ended = pool.state != "changing" and "starting" not in states and "leaving" not in states
-    if has_ended and running <= pool.target <= filled:
+    if has_ended and running <= pool.target <= filled_places:
         # An old machine may never have become a Node. The wait for nodes then fails with this cause.
-        old_errors = _machine_errors(old)
+        old_errors = _machine_errors(broken)
         return Progress(state="done", message=summary, cause=_cause(old_errors) if old_errors else "")
-    if filled + states.count("failed") + states.count("starting") < pool.target:
+
+    errors = _machine_errors(awaited)
+    listed = filled_places + states.count("failed") + states.count("starting")
+    if listed < pool.target:
         # A machine that the scaling group could not create is not listed.
         activities = read_activities()
-        errors += _activity_errors(activities[0]) if activities else ()
+        if activities:
+            errors += _activity_errors(activities[0])
         has_ended = has_ended and _has_given_up(activities, operation)
     if not errors:
         return Progress(state="running", message=summary)
     return Progress(state="partial" if has_ended else "running", message=summary, cause=_cause(errors), troubles=errors)
+
+
+def of_masters(operation: Operation, masters: Sequence[Instance]) -> Progress:
+    """Return the progress of adding masters; those that had failed before are not this operation's."""
+    states = [each.state for each in masters]
+    running = states.count("running")
+    if running >= (operation.target or 0):
+        return Progress(state="done")
+    failed_before = OldFailures.of(operation).not_running
+    failed = [each for each in masters if each.state == "failed" and each.id not in failed_before]
+    reasons = tuple(each.reason for each in failed if each.reason)
+    if reasons and "starting" not in states:
+        return Progress(state="failed", cause="cloud", troubles=reasons)
+    return Progress(state="running", message=f"{running} of {operation.target} masters run")
 
 
 def _machine_errors(instances: Sequence[Instance]) -> tuple[PoolError, ...]:

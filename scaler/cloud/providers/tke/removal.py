@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections import deque
+from itertools import batched
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud.retry import code_of
-from scaler.errors import AmbiguousError, CloudError, ScalerError
+from scaler.cloud.retry import code_of, is_refusal
+from scaler.errors import AmbiguousError, ScalerError
 from scaler.model.pools import PoolError
 
 if TYPE_CHECKING:
@@ -26,6 +28,13 @@ class RemovalResult(NamedTuple):
     requests: tuple[str, ...]
 
 
+class _Batch(NamedTuple):
+    """The machines of one request."""
+
+    names: list[str]
+    are_special: bool
+
+
 def terminate(
     instances: Sequence[Instance],
     send: Callable[[list[str], bool], DeleteResponse],
@@ -41,21 +50,22 @@ def terminate(
     machines that are left. If no request was answered, the first error is raised, unless only some of the errors are an
     AmbiguousError.
     """
-    batches = list(_batches(instances, is_special))
+    queue = deque(_batches(instances, is_special))
     terminated: list[str] = []
     pool_errors: list[PoolError] = []
     requests: list[str] = []
     errors: list[ScalerError] = []
-    for at, (names, are_special) in enumerate(batches):
+    while queue:
+        names, are_special = queue.popleft()
         try:
             response = send(names, are_special)
         except ScalerError as e:
-            own = isinstance(e, AmbiguousError) or type(e) is CloudError
-            affected = names if own else [name for left, _ in batches[at:] for name in left]
             errors.append(e)
+            affected = list(names)
+            is_about_machines = isinstance(e, AmbiguousError) or is_refusal(e)
+            while queue and not is_about_machines:
+                affected += queue.popleft().names
             pool_errors += [PoolError(what=name, code=code_of(e), message=e.message) for name in affected]
-            if not own:
-                break
             continue
         requests.append(response.request_id)
         terminated += [name for name in names if name not in response.failed_instance_ids]
@@ -63,15 +73,14 @@ def terminate(
             PoolError(what=name, code="FailedInstanceIds", message=f"not terminated (request {response.request_id})")
             for name in response.failed_instance_ids
         ]
-    unknown = [isinstance(e, AmbiguousError) for e in errors]
-    if errors and not requests and (all(unknown) or not any(unknown)):
+    ambiguous_count = sum(isinstance(e, AmbiguousError) for e in errors)
+    if errors and not requests and ambiguous_count in {0, len(errors)}:
         raise errors[0]
     return RemovalResult(tuple(terminated), tuple(pool_errors), tuple(requests))
 
 
-def _batches(instances: Sequence[Instance], is_special: Callable[[Instance], bool]) -> Iterator[tuple[list[str], bool]]:
-    """Yield the machines of each request, and whether they are special."""
+def _batches(instances: Sequence[Instance], is_special: Callable[[Instance], bool]) -> Iterator[_Batch]:
     for are_special in (False, True):
         names = [each.id for each in instances if is_special(each) is are_special]
-        for at in range(0, len(names), AT_ONCE):
-            yield names[at : at + AT_ONCE], are_special
+        for batch in batched(names, AT_ONCE, strict=False):
+            yield _Batch(list(batch), are_special)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import base64
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from scaler.cloud import pool_tags, secrets
 from scaler.model.pools import Instance, Pool, PoolError
@@ -18,7 +18,11 @@ LABEL, NATIVE_LABEL = "tke.cloud.tencent.com/nodepool-id", "node.tke.cloud.tence
 _MACHINE_LABEL = "node.tke.cloud.tencent.com/machine"
 REGULAR, NATIVE = "Regular", "Native"
 _STATES = {"normal": "ready", "running": "ready", "deleting": "deleting", "abnormal": "degraded"}
-_MACHINES = {"running": "running", "initializing": "starting", "failed": "failed"}
+_MACHINE_STATES: dict[str, Literal["running", "starting", "failed"]] = {
+    "running": "running",
+    "initializing": "starting",
+    "failed": "failed",
+}
 # The beginnings of the charge types whose machines TKE does not terminate.
 _SUBSCRIPTIONS = ("PREPAID", "UNDERWRITE")
 # The fields that are copied to a pool like another one; the API sets all others itself, or does not return them.
@@ -94,44 +98,45 @@ def instance_of(response: api.ClusterInstance, *, attached: bool = False) -> Ins
     state = _state_of(response)
     # A regular machine has the ID of its CVM; a native one has a name instead, and the CVM's ID in another field.
     name = native.machine_name or response.instance_id
-    cvm = native.instance_id or (response.instance_id if response.instance_id.startswith("ins-") else "")
-    reason = PoolError(what=name, message=response.failed_reason) if response.failed_reason else None
-    return Instance.model_validate(
-        {
-            "id": name,
-            # The format is qcloud:///<number of the zone>/ins-…, and TKE does not return that number.
-            "provider_id": f"/{cvm}" if cvm else "",
-            # A native Node may have tencentcloud://kn-…, while TKE returns eks-… for its instance.
-            "id_label": _MACHINE_LABEL if native.machine_name else "",
-            "node": response.lan_i_p,
-            "state": state,
-            "zone": native.zone,
-            "reason": reason if state != "running" else None,
-            "attached": attached,
-            "prepaid": is_prepaid(native.instance_charge_type),
-        }
+    cvm = native.instance_id
+    if not cvm and response.instance_id.startswith("ins-"):
+        cvm = response.instance_id
+    has_reason = response.failed_reason and state != "running"
+    return Instance(
+        id=name,
+        # The format is qcloud:///<number of the zone>/ins-…, and TKE does not return that number.
+        provider_id=f"/{cvm}" if cvm else "",
+        # A native Node may have tencentcloud://kn-…, while TKE returns eks-… for its instance.
+        id_label=_MACHINE_LABEL if native.machine_name else "",
+        node=response.lan_i_p,
+        state=state,
+        zone=native.zone,
+        reason=PoolError(what=name, message=response.failed_reason) if has_reason else None,
+        attached=attached,
+        prepaid=is_prepaid(native.instance_charge_type),
     )
 
 
-def _state_of(response: api.ClusterInstance) -> str:
+def _state_of(response: api.ClusterInstance) -> Literal["running", "starting", "leaving", "failed"]:
     if response.native.machine_state == "Deleting":
         return "leaving"
     # The reference of StopMachines has more states than that of the list, like stopped_with_charging.
     if response.native.machine_state in {"Stopping", "Stopped"} or response.instance_state.startswith("stop"):
         return "failed"
-    return _MACHINES.get(response.instance_state, "starting")
+    return _MACHINE_STATES.get(response.instance_state, "starting")
 
 
 def copy_of(response: Mapping[str, Any], like: Pool, spec: PoolSpec) -> dict[str, Any]:
     """Return the parameters to create a native pool like the one in ``response``, with the values of ``spec``."""
-    old = _without_nulls(response)
-    native = {name: old["Native"][name] for name in _COPIED_NATIVE if name in old["Native"]}
+    original = _without_nulls(response)
+    native = {name: original["Native"][name] for name in _COPIED_NATIVE if name in original["Native"]}
     if not native.get("InternetAccessible", {}).get("ChargeType"):
         # TKE returns empty values for "no public address", and a request needs a charge type.
         native.pop("InternetAccessible", None)
     if "Lifecycle" in native:
         native["Lifecycle"] = {name: _encode_script(script) for name, script in native["Lifecycle"].items()}
-    scaling, bounds = old["Native"].get("Scaling", {}), spec.bounds_like(like)
+    scaling = original["Native"].get("Scaling", {})
+    bounds = spec.bounds_like(like)
     if bounds.on:
         # TKE may ignore Replicas then, and start only min machines.
         scaling |= {"MinReplicas": max(bounds.min, spec.size), "MaxReplicas": bounds.max}
@@ -143,7 +148,7 @@ def copy_of(response: Mapping[str, Any], like: Pool, spec: PoolSpec) -> dict[str
         native["InstanceTypes"] = spec.machine.replace(",", " ").split()
     if spec.image:
         native["CustomImage"] = spec.image
-    common = {name: old[name] for name in _COPIED if name in old}
+    common = {name: original[name] for name in _COPIED if name in original}
     if "Labels" in common:
         common["Labels"] = [each for each in common["Labels"] if each["Name"] not in {LABEL, NATIVE_LABEL}]
     for resource in common.get("Tags", ()):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from functools import partial
+from itertools import batched
 from typing import TYPE_CHECKING, Any
 
 from pydantic import Field, ValidationError
@@ -88,12 +89,10 @@ class TkeServerApi:
     def describe(self, servers: Sequence[str], *, as_masters: bool) -> list[ExistingServer]:
         """Return the servers with TKE's own verdict."""
         found = {}
-        for at in range(0, len(servers), _VALUES_OF_A_FILTER):
+        for batch in batched(servers, _VALUES_OF_A_FILTER, strict=False):
             # ClusterId limits the search to the cluster's VPC, and excludes the parameter InstanceIds.
-            by_id = {"Name": "instance-id", "Values": list(servers[at : at + _VALUES_OF_A_FILTER])}
-            params = {"ClusterId": self._cluster, "Filters": [by_id]}
-            response = self._calls.read(partial(self._send, "DescribeExistedInstances", params))
-            for cvm in _Cvms.model_validate(response).existed_instance_set:
+            by_id = {"Name": "instance-id", "Values": list(batch)}
+            for cvm in self._read_cvms({"ClusterId": self._cluster, "Filters": [by_id]}):
                 found[cvm.instance_id] = ExistingServer(
                     id=cvm.instance_id,
                     name=cvm.instance_name,
@@ -136,13 +135,14 @@ class TkeServerApi:
         """Return the prepaid CVMs of a regular pool; TKE's list of its instances lacks their charge type."""
         if is_native(pool):
             return set()
-        ids, prepaid = [each.id for each in instances], set[str]()
-        for at in range(0, len(ids), AT_ONCE):
-            params = {"InstanceIds": ids[at : at + AT_ONCE], "Limit": AT_ONCE}
-            response = self._calls.read(partial(self._send, "DescribeExistedInstances", params))
-            cvms = _Cvms.model_validate(response).existed_instance_set
-            prepaid.update(cvm.instance_id for cvm in cvms if is_prepaid(cvm.instance_charge_type))
-        return prepaid
+        cvms: list[_Cvm] = []
+        for batch in batched(instances, AT_ONCE, strict=False):
+            cvms += self._read_cvms({"InstanceIds": [each.id for each in batch], "Limit": AT_ONCE})
+        return {cvm.instance_id for cvm in cvms if is_prepaid(cvm.instance_charge_type)}
+
+    def _read_cvms(self, params: dict[str, Any]) -> tuple[_Cvm, ...]:
+        response = self._calls.read(partial(self._send, "DescribeExistedInstances", params))
+        return _Cvms.model_validate(response).existed_instance_set
 
     def _check_hostnames(self, setup: ServerSetup) -> None:
         for name in setup.hostnames.values():
@@ -188,7 +188,7 @@ def master_params(servers: Sequence[str], setup: ServerSetup) -> dict[str, Any]:
 def _batches(servers: Sequence[str], setup: ServerSetup) -> list[Sequence[str]]:
     # A request has only one host name.
     size = 1 if setup.hostnames else AT_ONCE
-    return [servers[at : at + size] for at in range(0, len(servers), size)]
+    return list(batched(servers, size, strict=False))
 
 
 def _reinstallation(servers: Sequence[str], setup: ServerSetup) -> dict[str, Any]:
