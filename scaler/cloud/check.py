@@ -85,10 +85,10 @@ _OFFERS: tuple[Offer, ...] = ("create", "delete", "add-instances", "remove-insta
 
 
 class _Right(NamedTuple):
-    """The RBAC ``verbs``, with spaces between them, on one resource."""
+    """The RBAC ``verbs`` on one resource; ``need`` is what a command in ``_COMMANDS`` needs them for."""
 
     need: str
-    verbs: str
+    verbs: list[str]
     resource: Resource
     subresource: str = ""
     namespace: str = ""
@@ -113,29 +113,29 @@ class _Right(NamedTuple):
 
 
 def _rights(test_namespace: str | None) -> Iterator[_Right]:
-    yield _Right("nodes", "get list", resources.NODES)
-    yield _Right("status", "list", resources.LEASES, namespace="kube-system")
-    yield _Right("lock", "create", resources.LEASES, namespace="kube-system")
-    yield _Right("lock", "get update", resources.LEASES, namespace="kube-system", name="scaler")
-    yield _Right("drain", "patch delete", resources.NODES)
-    yield _Right("drain", "get list patch delete", resources.PODS)
-    yield _Right("drain", "create", resources.PODS, "eviction")
+    yield _Right("nodes", ["get", "list"], resources.NODES)
+    yield _Right("status", ["list"], resources.LEASES, namespace="kube-system")
+    yield _Right("lock", ["create"], resources.LEASES, namespace="kube-system")
+    yield _Right("lock", ["get", "update"], resources.LEASES, namespace="kube-system", name="scaler")
+    yield _Right("drain", ["patch", "delete"], resources.NODES)
+    yield _Right("drain", ["get", "list", "patch", "delete"], resources.PODS)
+    yield _Right("drain", ["create"], resources.PODS, "eviction")
     for each in (resources.REPLICA_SETS, resources.DEPLOYMENTS, resources.STATEFUL_SETS):
-        yield _Right("drain", "get list", each)
+        yield _Right("drain", ["get", "list"], each)
     for each in (resources.SERVICES, resources.DAEMON_SETS, resources.RESOURCE_QUOTAS):
-        yield _Right("drain", "list", each)
+        yield _Right("drain", ["list"], each)
     for each in (resources.DISRUPTION_BUDGETS, resources.PERSISTENT_VOLUMES, resources.VOLUME_ATTACHMENTS):
-        yield _Right("drain", "list", each)
-    yield _Right("drain", "list", resources.JOBS)
+        yield _Right("drain", ["list"], each)
+    yield _Right("drain", ["list"], resources.JOBS)
     if test_namespace is None:
-        yield _Right("verify", "create get delete", resources.NAMESPACES)
+        yield _Right("verify", ["create", "get", "delete"], resources.NAMESPACES)
     where = test_namespace or ""
-    yield _Right("verify", "create get list delete", resources.PODS, namespace=where)
-    yield _Right("verify", "create list delete", resources.SERVICES, namespace=where)
+    yield _Right("verify", ["create", "get", "list", "delete"], resources.PODS, namespace=where)
+    yield _Right("verify", ["create", "list", "delete"], resources.SERVICES, namespace=where)
     for each in (resources.EVENTS, resources.LIMIT_RANGES, resources.RESOURCE_QUOTAS):
-        yield _Right("verify", "list", each, namespace=where)
+        yield _Right("verify", ["list"], each, namespace=where)
     for subresource in ("exec", "log", "portforward"):
-        yield _Right("verify", "get", resources.PODS, subresource, namespace=where)
+        yield _Right("verify", ["get"], resources.PODS, subresource, namespace=where)
 
 
 def collect(
@@ -144,39 +144,40 @@ def collect(
     """Try the cloud and the Kubernetes API, each also if the other fails; if both work, check the jobs."""
     pools = catch_error(lambda: session.cloud.pools())  # noqa: PLW0108 - an error in creating the driver is reported too
     nodes = catch_error(lambda: kube.nodes(session.kube))
+    access_errors = [each for each in (pools, nodes) if isinstance(each, ScalerError)]
+    read_nodes = None if isinstance(nodes, ScalerError) else nodes
+    api_answers = read_nodes is not None or isinstance(nodes, kube.ForbiddenError)
     settings = session.cluster.settings
     checks = [
         _access_check("credentials", f"the pools of {settings.kind} cluster {settings.cluster_id}", pools, "read"),
         _access_check("kubeconfig", f"the Nodes of {settings.admin_kubeconfig}", nodes, "nodes"),
     ]
-    if not isinstance(pools, ScalerError):
-        all_needs = set[str]().union(*_COMMANDS.values())
-        permissions = session.cloud.permissions(pools)
-        checks += [_permission(each) for each in permissions if all_needs.intersection(each.needed_for)]
-    if not isinstance(nodes, ScalerError) or isinstance(nodes, kube.ForbiddenError):
-        checks += _rbac(session)
     if isinstance(pools, ScalerError):
-        commands = _commands(checks, not_offered=set())
-    else:
-        checks += _pools(session, pools, None if isinstance(nodes, ScalerError) else nodes)
-        checks += _jobs(pools, pools_of_jobs)
-        if not isinstance(nodes, ScalerError):
-            checks += check_jobs()
-        not_offered = set[str](_OFFERS) - session.cloud.offers
-        commands = _commands([*checks, *_lacking_pools(checks, pools)], not_offered)
-    access_errors = [each for each in (pools, nodes) if isinstance(each, ScalerError)]
+        checks += _check_rbac(session) if api_answers else ()
+        return AccessReport(checks, _commands(checks, not_offered=set()), _error(checks, access_errors))
+
+    all_needs = set[str]().union(*_COMMANDS.values())
+    permissions = [each for each in session.cloud.permissions(pools) if all_needs.intersection(each.needed_for)]
+    checks += map(_check_permission, permissions)
+    checks += _check_rbac(session) if api_answers else ()
+    checks += _check_pools(session, pools, read_nodes)
+    checks += _check_pools_of_jobs(pools, pools_of_jobs)
+    if read_nodes is not None:
+        checks += check_jobs()
+    not_offered = set[str](_OFFERS) - session.cloud.offers
+    commands = _commands([*checks, *_lacking_pools(checks, pools)], not_offered)
     return AccessReport(checks, commands, _error(checks, access_errors))
 
 
 def _commands(checks: Sequence[AccessCheck], not_offered: set[str]) -> list[CommandAccess]:
     """Return what ``checks`` mean for each command, except those that need what the cloud does not offer."""
-    return [
-        CommandAccess(
-            command=command, missing=_subjects(checks, "failed", needs), untested=_subjects(checks, "untested", needs)
-        )
-        for command, needs in _COMMANDS.items()
-        if not_offered.isdisjoint(needs)
-    ]
+    commands = []
+    for command, needs in _COMMANDS.items():
+        if not_offered.isdisjoint(needs):
+            missing = _subjects(checks, "failed", needs)
+            untested = _subjects(checks, "untested", needs)
+            commands.append(CommandAccess(command=command, missing=missing, untested=untested))
+    return commands
 
 
 def _error(checks: Sequence[AccessCheck], access_errors: Sequence[ScalerError]) -> ScalerError | None:
@@ -193,7 +194,7 @@ def _error(checks: Sequence[AccessCheck], access_errors: Sequence[ScalerError]) 
 
 def rights(session: CloudSession) -> list[AccessCheck]:
     """Test the permissions in the cloud, and the RBAC rights."""
-    return [*map(_permission, session.cloud.permissions(session.cloud.pools())), *_rbac(session)]
+    return [*map(_check_permission, session.cloud.permissions(session.cloud.pools())), *_check_rbac(session)]
 
 
 def _lacking_pools(checks: Sequence[AccessCheck], pools: Sequence[Pool]) -> Iterator[AccessCheck]:
@@ -203,7 +204,7 @@ def _lacking_pools(checks: Sequence[AccessCheck], pools: Sequence[Pool]) -> Iter
             yield AccessCheck("pool", subject, (need,), Finding.unmet("no-usable-pool", "there is none"))
 
 
-def _jobs(pools: Sequence[Pool], pools_of_jobs: Mapping[str, str]) -> Iterator[AccessCheck]:
+def _check_pools_of_jobs(pools: Sequence[Pool], pools_of_jobs: Mapping[str, str]) -> Iterator[AccessCheck]:
     names = ", ".join(pool.name for pool in pools) or "none"
     for job, wanted in pools_of_jobs.items():
         check = partial(AccessCheck, "job", f"the pool of job {job}")
@@ -227,7 +228,7 @@ def _access_check(
     return check(summary=f"{len(read)} found")
 
 
-def _permission(permission: Permission) -> AccessCheck:
+def _check_permission(permission: Permission) -> AccessCheck:
     check = partial(AccessCheck, "permission", permission.name, permission.needed_for)
     if permission.is_unreadable:
         fix = "check the address of that service and the way to it, or try again later"
@@ -238,16 +239,17 @@ def _permission(permission: Permission) -> AccessCheck:
     return check(summary=permission.reason, is_tested=bool(permission.granted))
 
 
-def _rbac(session: CloudSession) -> Iterator[AccessCheck]:
+def _check_rbac(session: CloudSession) -> Iterator[AccessCheck]:
     """Query the API server for each right; it stores nothing for that."""
     requests: dict[str, dict[str, str]] = {}
     needs: dict[str, list[str]] = {}
     for right in _rights(session.cluster.settings.verify_pods.namespace):
-        for verb in right.verbs.split():
+        for verb in right.verbs:
             subject = right.describe(verb)
             requests[subject] = right.attributes(verb)
             needs.setdefault(subject, []).append(right.need)
-    for subject, allowed in run_each(requests, lambda subject: session.kube.can_i(**requests[subject])).items():
+    answers = run_each(requests, lambda subject: session.kube.can_i(**requests[subject]))
+    for subject, allowed in answers.items():
         check = partial(AccessCheck, "rbac", subject, tuple(needs[subject]))
         if isinstance(allowed, ScalerError):
             yield check(summary=allowed.message, is_tested=False)
@@ -258,7 +260,7 @@ def _rbac(session: CloudSession) -> Iterator[AccessCheck]:
             yield check(problem=Finding.unmet("permission-denied", "", fix=fix))
 
 
-def _pools(session: CloudSession, pools: Sequence[Pool], nodes: Sequence[Node] | None) -> Iterator[AccessCheck]:
+def _check_pools(session: CloudSession, pools: Sequence[Pool], nodes: Sequence[Node] | None) -> Iterator[AccessCheck]:
     managed, unknown = cluster_autoscaler.managed_pools(session, pools)
     if unknown and nodes is not None:
         yield AccessCheck("pool", "Cluster Autoscaler", summary=unknown.message, is_tested=False)
@@ -267,33 +269,32 @@ def _pools(session: CloudSession, pools: Sequence[Pool], nodes: Sequence[Node] |
         if isinstance(instances, ScalerError) or nodes is None:
             yield _access_check("pool", f"the machines of pool {pool.name}", instances, "read")
         else:
-            yield _match(pool, instances, nodes)
+            yield _check_nodes_match(pool, instances, nodes)
         yield from _restrictions(session, pool, has_cluster_autoscaler=pool.id in managed)
 
 
-def _match(pool: Pool, instances: Sequence[Instance], nodes: Sequence[Node]) -> AccessCheck:
+def _check_nodes_match(pool: Pool, instances: Sequence[Instance], nodes: Sequence[Node]) -> AccessCheck:
     """Check that each running machine has a Node with the pool's label, and each such Node a machine."""
-    pairs = nodes_of(instances, nodes)
+    node_by_id = nodes_of(instances, nodes)
     running = [each for each in instances if each.state == "running"]
-    matched = {node.name for node in pairs.values()}
+    matched = {node.name for node in node_by_id.values()}
+    without_label = [node.name for node in node_by_id.values() if not has_label_of(pool, node)]
     problems = {
-        "machines without a Node": [each.id for each in running if each.id not in pairs],
+        "machines without a Node": [each.id for each in running if each.id not in node_by_id],
         "Nodes without a machine": [node.name for node in members(pool, (), nodes) if node.name not in matched],
-        f"Nodes without the label {pool.label}={pool.value}": [
-            node.name for node in pairs.values() if not has_label_of(pool, node)
-        ],
+        f"Nodes without the label {pool.label}={pool.value}": without_label,
     }
-    found = "; ".join(f"{what}: {host_list(names)}" for what, names in problems.items() if names)
+    mismatches = "; ".join(f"{what}: {host_list(names)}" for what, names in problems.items() if names)
     subject = f"a Node for each machine of pool {pool.name}"
     check = partial(AccessCheck, "pool", subject, ("match",))
-    if not found:
-        return check(summary=f"{len(pairs)} match")
+    if not mismatches:
+        return check(summary=f"{len(node_by_id)} match")
     if pool.state == "changing":
-        return check(summary=f"the cloud is changing the pool; {found}", is_tested=False)
+        return check(summary=f"the cloud is changing the pool; {mismatches}", is_tested=False)
     fix = f"see the machines: scaler pool show {pool.name}"
-    if not pairs:
+    if not node_by_id:
         fix = f"check that admin_kubeconfig is for this cluster; {fix}"
-    return check(problem=Finding.unmet("nodes-unmatched", found, fix=fix))
+    return check(problem=Finding.unmet("nodes-unmatched", mismatches, fix=fix))
 
 
 def _restrictions(session: CloudSession, pool: Pool, *, has_cluster_autoscaler: bool) -> Iterator[AccessCheck]:

@@ -52,11 +52,12 @@ def read_status(session: CloudSession) -> ClusterAutoscalerStatus | None:
     """Return the status; None if there is none, or the cloud reports its own autoscaler. Raises KubeError."""
     if "autoscaler" in session.cloud.offers:
         return None
-    found = session.kube.get(resources.CONFIG_MAPS, [STATUS], namespace="kube-system")
-    if not found:
+    config_maps = session.kube.get(resources.CONFIG_MAPS, [STATUS], namespace="kube-system")
+    if not config_maps:
         return None
-    text = str((found[0].get("data") or {}).get("status", ""))
-    updated = _last_update(found[0])
+    data = config_maps[0].get("data") or {}
+    text = str(data.get("status", ""))
+    updated = _last_update(config_maps[0])
     recent = updated is None or session.clock.now() - updated < FRESH
     return ClusterAutoscalerStatus(frozenset(_GROUP.findall(text)), updated, recent)
 
@@ -119,17 +120,17 @@ def with_warning(session: CloudSession, pools: Collection[Pool], plan: PoolPlan)
 
 def _check_status(pool: Pool, plan: PoolPlan, status: ClusterAutoscalerStatus) -> PoolPlan:
     group = status.group_of(pool)
-    since = f"status of {status.updated:%Y-%m-%d %H:%M} UTC" if status.updated else "status"
+    source = f"status of {status.updated:%Y-%m-%d %H:%M} UTC" if status.updated else "status"
     if status.manages(pool) and not plan.wants.autoscaler and _resizes(plan, pool):
         raise AutoscaledError(
-            f"a Cluster Autoscaler has {group} in its {since}: it may change the size of pool {pool.name} again",
+            f"a Cluster Autoscaler has {group} in its {source}: it may change the size of pool {pool.name} again",
             hint=_KEEP.format(pool=pool.name),
         )
     if group:
-        message = f"a Cluster Autoscaler has {group} in its {since}: it may change the size again"
+        message = f"a Cluster Autoscaler has {group} in its {source}: it may change the size again"
         return plan.with_warnings(Finding.impact("autoscaler-stays-on", message))
     if status.recent:
-        message = f"a Cluster Autoscaler is running ({since}): it may change the size again if it manages the pool"
+        message = f"a Cluster Autoscaler is running ({source}): it may change the size again if it manages the pool"
         return plan.with_warnings(Finding.note("cluster-autoscaler-runs", message))
     return plan
 

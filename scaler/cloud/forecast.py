@@ -61,7 +61,8 @@ def scale(session: CloudSession, before: FuturePool, wanted: str | SizeRange, op
     if limits:
         options = options._replace(autoscaler="keep")
     size = sizes.new_size(pool, wanted, limits, machines)
-    if size >= pool.target or isinstance(wanted, str):
+    is_exact_size = isinstance(wanted, str)
+    if size >= pool.target or is_exact_size:
         pool_rules.must_allow_size(pool, size, options.autoscaler, limits=limits)
     if size > pool.target:
         zones.must_keep(pool, size, machines)
@@ -70,6 +71,7 @@ def scale(session: CloudSession, before: FuturePool, wanted: str | SizeRange, op
     else:
         settled = size == pool.target
         plan = recipes.grow(session.name, pool, size, autoscaler=options.autoscaler, limits=limits, settled=settled)
+    # Only its refusal matters here: nobody reads this plan.
     cluster_autoscaler.with_warning(session, [pool], plan)
     if plan.wants.autoscaling:
         pool = _with_limits(session, pool, plan.wants.autoscaling)

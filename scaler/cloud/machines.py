@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError, InputError
 from scaler.model.findings import Finding
@@ -19,26 +19,40 @@ if TYPE_CHECKING:
 _PREPAID = "it is prepaid, so the cloud does not terminate it"
 
 
+class _PoolRemoval(NamedTuple):
+    """The machines of a pool that are not leaving yet, and those to remove, in the order of their removal."""
+
+    pool: Pool
+    present: list[Instance]
+    to_remove: list[Instance]
+
+
 class Machines:
     """The machines of ``pools`` and the cluster's ``nodes``; each pool's machines are read once."""
 
     def __init__(self, cloud: Cloud, pools: Iterable[Pool], nodes: Sequence[Node]) -> None:
         self.pools = {pool.id: pool for pool in pools}
         self._cloud, self._nodes = cloud, nodes
-        self._read: dict[str, tuple[Instance, ...]] = {}
+        self._node_by_name = {node.name: node for node in nodes}
+        self._by_pool_id: dict[str, tuple[Instance, ...]] = {}
 
     def in_pool(self, pool: Pool) -> tuple[Instance, ...]:
         """Return the machines of ``pool``."""
-        if pool.id not in self._read:
-            self._read[pool.id] = self._cloud.instances(pool)
-        return self._read[pool.id]
+        if pool.id not in self._by_pool_id:
+            self._by_pool_id[pool.id] = self._cloud.instances(pool)
+        return self._by_pool_id[pool.id]
 
-    def of_node(self, node: Node, known: NodeMachine | None) -> NodeMachine:
-        """Return the machine of ``node``; its ``instance`` is empty if the machine no longer exists.
+    def find(self, name: str, known: NodeMachine | None = None) -> NodeMachine | None:
+        """Return the machine of the Node ``name``, or the machine with that ID; None if neither exists.
 
         ``known`` is the machine that an earlier run found. If it no longer exists, it was removed since then, so no
         other machine can be the Node's.
         """
+        node = self._node_by_name.get(name)
+        return self.of_node(node, known) if node else self.of_deleted_node(name, known)
+
+    def of_node(self, node: Node, known: NodeMachine | None) -> NodeMachine:
+        """Return the machine of ``node``; its ``instance`` is empty if the machine no longer exists."""
         pool = pool_of_node(node, self.pools.values())
         if pool is None:
             raise InputError(
@@ -46,11 +60,13 @@ class Machines:
                 hint=f"pools: {', '.join(p.name for p in self.pools.values())}",
             )
         instance = next((each for each in self.in_pool(pool) if runs_on(each, node)), None)
-        if instance is None and not known:
-            must_match_nodes(pool, self.in_pool(pool), [node], self._nodes)
-        if instance and known and known.terminating and known.instance == instance.id:
+        if instance is None:
+            if not known:
+                must_match_nodes(pool, self.in_pool(pool), [node], self._nodes)
+            return NodeMachine(pool=pool.id, instance="")
+        if known and known.terminating and known.instance == instance.id:
             return known
-        return NodeMachine.from_instance(pool, instance) if instance else NodeMachine(pool=pool.id, instance="")
+        return NodeMachine.from_instance(pool, instance)
 
     def of_deleted_node(self, name: str, known: NodeMachine | None) -> NodeMachine | None:
         """Return the machine of a deleted Node, by the Node's name or the machine's ID; None if it no longer exists.
@@ -62,9 +78,9 @@ class Machines:
             return known if pool and any(each.id == known.instance for each in self.in_pool(pool)) else None
         without_node = []
         for pool in self.pools.values():
-            pairs = nodes_of(self.in_pool(pool), self._nodes)
+            node_by_id = nodes_of(self.in_pool(pool), self._nodes)
             for each in self.in_pool(pool):
-                node = pairs.get(each.id)
+                node = node_by_id.get(each.id)
                 if node and each.id == name:
                     raise InputError(f"{name} is the machine of node {node.name}", hint=f"use the name {node.name}")
                 if not node and each.state != "leaving" and name in {each.id, each.node}:
@@ -83,34 +99,33 @@ class Machines:
         """Return ``leaving`` in an order that keeps the zones of each pool even while its machines leave."""
         names = {machine.instance: name for name, machine in leaving.items() if machine.instance}
         ordered = [name for name, machine in leaving.items() if not machine.instance]
-        for _, present, to_remove in self._pools_of(leaving):
+        for _, present, to_remove in self._by_pool(leaving):
             ordered += [names[each.id] for each in zones.fullest_first(to_remove, present, len(to_remove))]
         return {name: leaving[name] for name in ordered}
 
     def crowded(self, leaving: Mapping[str, NodeMachine]) -> Iterator[tuple[Pool, list[str]]]:
         """Yield each pool whose zones are uneven without ``leaving``, with the nodes of its fuller zones."""
-        for pool, present, removed in self._pools_of(leaving):
-            staying = [each for each in present if each not in removed]
+        for pool, present, to_remove in self._by_pool(leaving):
+            staying = [each for each in present if each not in to_remove]
             if machines := zones.crowded(pool, present, staying):
                 yield pool, [node.name for node in nodes_of(machines, self._nodes).values()]
 
-    def _pools_of(self, leaving: Mapping[str, NodeMachine]) -> list[tuple[Pool, list[Instance], list[Instance]]]:
-        """Return each pool that loses machines, with its machines that are not leaving yet and those to remove.
-
-        The machines to remove are in the order of ``leaving``.
-        """
-        found = []
+    def _by_pool(self, leaving: Mapping[str, NodeMachine]) -> Iterator[_PoolRemoval]:
         for pool_id in dict.fromkeys(machine.pool for machine in leaving.values() if machine.instance):
             pool = self.pools[pool_id]
             by_id = {each.id: each for each in self.in_pool(pool)}
             to_remove = [by_id[machine.instance] for machine in leaving.values() if machine.instance in by_id]
-            found.append((pool, [each for each in by_id.values() if each.state != "leaving"], to_remove))
-        return found
+            yield _PoolRemoval(pool, not_leaving(by_id.values()), to_remove)
 
 
 def counted(instances: Iterable[Instance]) -> list[Instance]:
     """Return the machines that are part of their pool's size."""
     return [each for each in instances if not each.attached]
+
+
+def not_leaving(instances: Iterable[Instance]) -> list[Instance]:
+    """Return the machines that the cloud is not removing."""
+    return [each for each in instances if each.state != "leaving"]
 
 
 def alive(instances: Iterable[Instance]) -> list[Instance]:
@@ -142,7 +157,7 @@ def without_stopped(pool: Pool, instances: Sequence[Instance], nodes: Iterable[N
     """
     if not pool.stopped:
         return instances
-    ready = nodes_of(instances, (node for node in nodes if node.ready))
+    ready = ready_nodes_of(instances, nodes)
     are_identified = len(instances) - len(ready) == pool.stopped
     return [each for each in instances if each.id in ready] if are_identified else instances
 
@@ -165,21 +180,22 @@ def must_match_nodes(pool: Pool, instances: Sequence[Instance], named: Iterable[
 
     That machine may be the Node's: it would keep running if only the Node is deleted, or be terminated without a drain.
     """
-    pairs = nodes_of(instances, nodes)
-    matched = {node.name for node in pairs.values()}
-    unmatched = [node for node in named if node.name not in matched]
-    orphan = next((node for node in unmatched if not _has_machine(node, instances)), None)
-    others = [each.id for each in instances if each.state == "running" and each.id not in pairs]
-    if orphan and others:
+    node_by_id = nodes_of(instances, nodes)
+    matched = {node.name for node in node_by_id.values()}
+    without_machine = [node for node in named if node.name not in matched and not has_machine(node, instances)]
+    without_node = [each.id for each in instances if each.state == "running" and each.id not in node_by_id]
+    if without_machine and without_node:
+        node = without_machine[0]
         raise GuardError(
-            f"cannot identify the machine of node {orphan.name}: no machine of pool {pool.name} has its "
-            f"providerID ({orphan.spec.provider_id or 'none'}), and {', '.join(others)} has no node",
+            f"cannot identify the machine of node {node.name}: no machine of pool {pool.name} has its "
+            f"providerID ({node.spec.provider_id or 'none'}), and {', '.join(without_node)} has no node",
             hint="wait until all machines have joined; if the node's machine no longer exists: "
-            f"scaler kubectl -- delete node {orphan.name}",
+            f"scaler kubectl -- delete node {node.name}",
         )
 
 
-def _has_machine(node: Node, instances: Iterable[Instance]) -> bool:
+def has_machine(node: Node, instances: Iterable[Instance]) -> bool:
+    """Return whether ``node`` runs on one of ``instances``."""
     return any(runs_on(each, node) for each in instances)
 
 
@@ -208,18 +224,30 @@ def nodes_of(instances: Iterable[Instance], nodes: Iterable[Node]) -> dict[str, 
     """Return the Node of each machine that has one, by the machine's ID."""
     instances = list(instances)
     index = _index_nodes(nodes, {each.id_label for each in instances if each.id_label})
-    found = {}
-    for each in instances:
+    node_by_id = {}
+    for instance in instances:
         candidates: list[Node] = []
-        for key in (_last_part(each.id), _last_part(each.provider_id), each.node):
+        for key in (_last_part(instance.id), _last_part(instance.provider_id), instance.node):
             candidates += index.get(key, [])
-        if own := next((node for node in candidates if runs_on(each, node)), None):
-            found[each.id] = own
-    return found
+        matches = [node for node in candidates if runs_on(instance, node)]
+        if matches:
+            node_by_id[instance.id] = matches[0]
+    return node_by_id
+
+
+def ready_nodes_of(instances: Iterable[Instance], nodes: Iterable[Node]) -> dict[str, Node]:
+    """Return the Node of each machine whose Node is Ready, by the machine's ID."""
+    return nodes_of(instances, (node for node in nodes if node.ready))
+
+
+def names_of(instances: Sequence[Instance], nodes: Iterable[Node]) -> dict[str, str]:
+    """Return each machine's name in plans and commands, by its ID: that of its Node, or the ID if it has none."""
+    node_names = {instance_id: node.name for instance_id, node in nodes_of(instances, nodes).items()}
+    return {each.id: node_names.get(each.id, each.id) for each in instances}
 
 
 def _index_nodes(nodes: Iterable[Node], id_labels: Collection[str]) -> dict[str, list[Node]]:
-    """Return ``nodes`` by each key that their machines may have, so that not all pairs need to be compared.
+    """Return ``nodes`` by each key that their machines may have, so that not all node_by_id need to be compared.
 
     The keys are a Node's name, and the last part of its providerID and of its values for ``id_labels``.
     """

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud.machines import nodes_of
+from scaler.cloud.machines import nodes_of, not_leaving
 from scaler.engine import history
 from scaler.model.findings import Finding
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from scaler.model.pools import Instance, Pool
     from scaler.model.state import Node
@@ -33,13 +33,18 @@ class OldMachines(NamedTuple):
 
     def includes(self, machine: Instance, node: Node | None) -> bool:
         """Return whether ``machine``, with its Node, is one of them."""
-        return machine.id in self.unjoined or (node is not None and self.nodes.get(node.name) == node.metadata.uid)
+        has_old_node = node is not None and self.nodes.get(node.name) == node.metadata.uid
+        return has_old_node or machine.id in self.unjoined
 
     def broken(self, instances: Sequence[Instance], nodes: Iterable[Node]) -> dict[str, Node | None]:
         """Return the Node, if any, of each of them that does not work now, by the machine's ID."""
-        pairs = nodes_of(instances, nodes)
-        old = [each for each in instances if each.state != "leaving" and self.includes(each, pairs.get(each.id))]
-        return {each.id: pairs.get(each.id) for each in old if not works(each, pairs.get(each.id))}
+        node_by_id = nodes_of(instances, nodes)
+        broken = {}
+        for machine in not_leaving(instances):
+            node = node_by_id.get(machine.id)
+            if self.includes(machine, node) and not works(machine, node):
+                broken[machine.id] = node
+        return broken
 
 
 def works(machine: Instance, node: Node | None) -> bool:
@@ -52,18 +57,19 @@ def find(cluster: str, pool: Pool, size: int, instances: Sequence[Instance], nod
 
     A command that repeats an unfinished growth continues to wait for the machines of that growth.
     """
-    pairs = nodes_of(instances, nodes)
-    old = [each for each in instances if each.state != "leaving"]
-    all_work = all(works(each, pairs.get(each.id)) for each in old)
-    if not all_work and size == pool.target and (first := _before_unfinished_growth(cluster, pool)):
-        old = [each for each in old if works(each, pairs.get(each.id)) or first.includes(each, pairs.get(each.id))]
+    node_by_id = nodes_of(instances, nodes)
+    old = not_leaving(instances)
+    not_working = [each for each in old if not works(each, node_by_id.get(each.id))]
+    before_growth = _before_unfinished_growth(cluster, pool) if not_working and size == pool.target else None
+    if before_growth is not None:
+        awaited = {each.id for each in not_working if not before_growth.includes(each, node_by_id.get(each.id))}
+        old = [each for each in old if each.id not in awaited]
     elif pool.state == "changing":
-        # These may be about to join.
-        old = [each for each in old if each.id in pairs]
-    return OldMachines(
-        nodes={pairs[each.id].name: pairs[each.id].metadata.uid for each in old if each.id in pairs},
-        unjoined=tuple(each.id for each in old if each.id not in pairs and each.state == "running"),
-    )
+        # A machine without a Node may be about to join.
+        old = [each for each in old if each.id in node_by_id]
+    old_nodes = [node_by_id[each.id] for each in old if each.id in node_by_id]
+    unjoined = tuple(each.id for each in old if each.id not in node_by_id and each.state == "running")
+    return OldMachines({node.name: node.metadata.uid for node in old_nodes}, unjoined)
 
 
 def _before_unfinished_growth(cluster: str, pool: Pool) -> OldMachines | None:
@@ -75,13 +81,9 @@ def _before_unfinished_growth(cluster: str, pool: Pool) -> OldMachines | None:
     return None
 
 
-def to_replace(pool: str, broken: Mapping[str, Node | None]) -> list[Finding]:
-    """Return an action for each of the pool's ``broken`` machines."""
-    found = []
+def to_replace(pool: str, broken: Mapping[str, Node | None]) -> Iterator[Finding]:
+    """Yield an action for each of the pool's ``broken`` machines."""
     for machine, node in broken.items():
         name = node.name if node else machine
-        problem = (
-            f"this old node of pool {pool} is not Ready" if node else f"this old machine of pool {pool} has no node"
-        )
-        found.append(Finding.action("old-node-broken", problem, fix=f"scaler replace-node {name}", subject=name))
-    return found
+        problem = f"node of pool {pool} is not Ready" if node else f"machine of pool {pool} has no node"
+        yield Finding.action("old-node-broken", f"this old {problem}", fix=f"scaler replace-node {name}", subject=name)

@@ -31,7 +31,8 @@ def must_have_own_nodes(
     if any(nodes_of(machines.in_pool(pool), nodes) for pool in machines.pools.values()):
         return
     path = session.cluster.settings.admin_kubeconfig
-    where = f"context {pin.identity.context} of {path}" if (pin := pins.find(path)) and pin.identity else path
+    pin = pins.find(path)
+    where = f"context {pin.identity.context} of {path}" if pin and pin.identity else path
     raise GuardError(
         f"no machine of cluster {session.name} has a node in {where}, so none can be drained",
         hint=f"check the current context: {shlex.join(['kubectl', f'--kubeconfig={path}', 'config', 'get-contexts'])}; "

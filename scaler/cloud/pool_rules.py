@@ -90,8 +90,8 @@ def must_be_deletable(pool: Pool) -> None:
 
 def must_divide_evenly(pool: Pool, size: int) -> None:
     """Refuse a size that cannot be divided evenly, if the pool has the same number of nodes in each zone."""
-    if pool.per_zone and size % max(len(pool.zones), 1):
-        zones = len(pool.zones)
+    zones = max(len(pool.zones), 1)
+    if pool.per_zone and size % zones:
         low = size - size % zones
         raise GuardError(
             f"pool {pool.name} has {zones} zones of equal size: {size} is not a multiple of {zones}",

@@ -28,9 +28,10 @@ def tags_for(name: str, like: Pool, tags: Mapping[str, str]) -> dict[str, str]:
     """Return the tags for the copy ``name`` of ``like``; those with its ID are left out, as the new ID is unknown."""
     copied = {}
     for key, value in tags.items():
+        is_pool_id = value == like.id and like.id != like.name
         if _names_pool(like, key, value):
             copied[key] = name
-        elif value != like.id or value == like.name:
+        elif not is_pool_id:
             copied[key] = value
     return copied
 

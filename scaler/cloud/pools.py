@@ -73,7 +73,8 @@ def delete(session: CloudSession, ref: str, drain: Drain) -> PoolPlan:
     must_have_own_nodes(session, instances, state.nodes)
     names = [node.name for node in members(pool, instances, state.nodes)]
     # Nodes may belong to no pool, like those of Karpenter and of EKS Auto Mode.
-    if len(pools) == 1 and not any(node.takes_pods and node.name not in names for node in state.nodes):
+    has_other_nodes = any(node.takes_pods and node.name not in names for node in state.nodes)
+    if len(pools) == 1 and not has_other_nodes:
         raise GuardError(
             f"{pool.name} is the last pool: the cluster would have no nodes that take pods",
             hint=f"create another one first: scaler pool create NAME --like {pool.name} --size {pool.target}",
@@ -94,8 +95,9 @@ def autoscale(session: CloudSession, ref: str, *, low: int | None, high: int | N
     switchable = "autoscaler" in session.cloud.offers
     if off:
         session.must_offer("autoscaler", "an autoscaler that can be switched off")
-    least = low if low is not None else pool.min or int(pool.system)
-    most = high if high is not None else pool.max
+    smallest_size = 1 if pool.system else 0
+    least = (pool.min or smallest_size) if low is None else low
+    most = pool.max if high is None else high
     if most is None and off:
         most = max(pool.target, least)
     if most is None:

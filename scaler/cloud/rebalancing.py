@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 
 class _Session(Protocol):
+    """A ``CloudSession``, whose module imports this one."""
+
     @property
     def name(self) -> str: ...
 
@@ -36,7 +38,8 @@ class _Session(Protocol):
 def of_uneven_zones(session: _Session, pool: Pool, crowded: Sequence[str], drain: Drain) -> list[Finding]:
     """Return what follows if the zones of ``pool`` stay uneven; ``crowded`` are the nodes of its fuller zones."""
     uneven = f"the zones of pool {pool.name} will be uneven"
-    if not (isinstance(session.cloud, Rebalancing) and session.cloud.rebalancing_groups(pool.id)):
+    is_rebalanced = isinstance(session.cloud, Rebalancing) and session.cloud.rebalancing_groups(pool.id)
+    if not is_rebalanced:
         return [Finding.note("zones-uneven", uneven)]
     message = f"{uneven}: the cloud may terminate any of {host_list(crowded)} to balance them"
     risk = Finding.loss("zones-uneven", message, fix="remove nodes from the fuller zones first, or use replace-node")

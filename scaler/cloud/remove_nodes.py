@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.session import CloudSession
     from scaler.model.drain import Drain
+    from scaler.model.findings import Finding
     from scaler.model.pools import Autoscaling, Instance, Pool
     from scaler.model.workload import Workload
     from scaler.plan.pool_plan import Autoscaler, PoolPlan
@@ -65,7 +66,7 @@ def prepare(
     progress(f"reading cluster {session.name}")
     state = read_state(session)
     machines = Machines(session.cloud, session.cloud.pools(), state.nodes)
-    found = _find_machines(names, state, machines, known or {})
+    found = _find_machines(names, machines, known or {})
     absent = tuple(name for name in names if name not in found)
     if known is None:
         unknown_names.must_be_known(session, absent, "nodes", [node.name for node in state.nodes])
@@ -79,13 +80,12 @@ def prepare(
 
 
 def _find_machines(
-    names: Sequence[str], state: ClusterState, machines: Machines, known: Mapping[str, NodeMachine]
+    names: Sequence[str], machines: Machines, known: Mapping[str, NodeMachine]
 ) -> dict[str, NodeMachine]:
     """Return the machine for each of ``names`` that still has a Node or a machine."""
     found = {}
     for name in names:
-        node = state.node(name)
-        machine = machines.of_node(node, known.get(name)) if node else machines.of_deleted_node(name, known.get(name))
+        machine = machines.find(name, known.get(name))
         if machine is None:
             continue
         pool = machines.pools[machine.pool]
@@ -121,46 +121,53 @@ def read_state(session: CloudSession) -> ClusterState:
 def node_uids(state: ClusterState, names: Iterable[str]) -> dict[str, RecordedIdentity]:
     """Return the UIDs of the Nodes called ``names``."""
     # Identify a Node only by its UID, not by its machine ID: a Node of the same name may be on another machine.
-    return {name: RecordedIdentity(uid=node.metadata.uid) for name in names if (node := state.node(name))}
+    nodes = filter(None, map(state.node, names))
+    return {node.name: RecordedIdentity(uid=node.metadata.uid) for node in nodes}
 
 
 def _plan(
     session: CloudSession,
-    found: Mapping[str, NodeMachine],
+    leaving: Mapping[str, NodeMachine],
     machines: Machines,
     state: ClusterState,
     workload: Workload | None,
     options: RemovalOptions,
 ) -> PoolPlan:
-    drain, max_unavailable, autoscaler, limits, give_up_missing, keep = options
-    pools = {machine.pool: machines.pools[machine.pool] for machine in found.values()}
-    drained = check_drain(session, state, found, drain, workload=workload)
-    ids = {machine.instance for machine in found.values()}
-    instances = [each for pool in pools.values() for each in machines.in_pool(pool) if each.id in ids]
-    warnings = [*prepaid_impact(instances), *drained.warnings]
-    for pool, crowded in machines.crowded(found):
-        warnings += rebalancing.of_uneven_zones(session, pool, crowded, drain)
+    """Return the plan that removes the ``leaving`` machines, or refuse it."""
+    pools = {machine.pool: machines.pools[machine.pool] for machine in leaving.values()}
+    forecast = check_drain(session, state, leaving, options.drain, workload=workload)
+    leaving_ids = {machine.instance for machine in leaving.values()}
+    warnings: list[Finding] = []
     missing = 0
-    if give_up_missing:
-        # Only ``scale`` and its resumption do that, so there is one pool.
-        for pool in pools.values():
+    for pool in pools.values():
+        warnings += prepaid_impact(each for each in machines.in_pool(pool) if each.id in leaving_ids)
+        if options.give_up_missing:
+            # Only ``scale`` and its resumption do that, so there is one pool.
             missing = max(pool.target - len(holding_a_place(pool, machines.in_pool(pool))), 0)
+    warnings += forecast.warnings
+    for pool, crowded in machines.crowded(leaving):
+        warnings += rebalancing.of_uneven_zones(session, pool, crowded, options.drain)
     removal = MachineRemoval(
-        machines=machines.in_order(found),
+        machines=machines.in_order(leaving),
         pools=pools,
-        identities=node_uids(state, found),
-        pods=drained.pods,
+        identities=node_uids(state, leaving),
+        pods=forecast.pods,
         warnings=tuple(warnings),
         not_ready={node.name for node in state.nodes if not node.ready},
         missing=missing,
     )
     for pool_id, size in removal.sizes().items():
-        cluster_autoscaler.must_be_switchable(session, pools[pool_id], autoscaler)
-        pool_rules.must_allow_removal(pools[pool_id], size, autoscaler, limits)
+        cluster_autoscaler.must_be_switchable(session, pools[pool_id], options.autoscaler)
+        pool_rules.must_allow_removal(pools[pool_id], size, options.autoscaler, options.limits)
     plan = recipes.shrink(
-        session.name, removal, drain, max_unavailable=max_unavailable, autoscaler=autoscaler, limits=limits
+        session.name,
+        removal,
+        options.drain,
+        max_unavailable=options.max_unavailable,
+        autoscaler=options.autoscaler,
+        limits=options.limits,
     )
     plan = recipes.with_hooks(plan, session.cluster.settings.hooks)
-    plan = with_kept_servers(session.cloud, session.kube, plan, pools.values(), keep=keep)
+    plan = with_kept_servers(session.cloud, session.kube, plan, pools.values(), keep=options.keep)
     plan = rebalancing.with_steps(session, plan, pools.values())
     return cluster_autoscaler.with_warning(session, pools.values(), plan)

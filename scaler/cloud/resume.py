@@ -6,6 +6,7 @@ from pkgutil import resolve_name
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import pools, rebalancing, recipes, remove_nodes, scale
+from scaler.cloud.machines import not_leaving
 from scaler.cloud.old_machines import OldMachines
 from scaler.cloud.replace import runs as replacements
 from scaler.engine import history
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.session import CloudSession
     from scaler.engine.run_summary import Run
-    from scaler.model.pools import Operation
+    from scaler.model.pools import Autoscaling, Change, Operation, Pool
     from scaler.plan.pool_plan import NodeMachine, Wants
 
 
@@ -44,10 +45,11 @@ def plan_resume(
         raise InputError(f"run {run.name} changed hosts of a self-managed cluster")
     if not intended.kind.replan:
         raise InputError(f"{intended.change} cannot be resumed")
-    others = history.changed_later(run, all_runs)
+    changed_later = history.changed_later(run, all_runs)
+    is_taken_over = changed_later and all(host.name in changed_later for host in intended.hosts)
     # A replacement has its own rules for that.
-    if not intended.wants.replacement and others and set(others) >= {host.name for host in intended.hosts}:
-        later = ", ".join(sorted(set(others.values())))
+    if is_taken_over and not intended.wants.replacement:
+        later = ", ".join(sorted(set(changed_later.values())))
         raise InputError(f"run {run.name} was taken over by {later}", hint=f"see scaler runs show {later}")
     rest = resolve_name(f"scaler.{intended.kind.replan}")(session, intended, ResumedRun(run, all_runs, progress))
     return rebalancing.with_warning(session, rest.model_copy(update={"resumes": run.name}))
@@ -60,7 +62,8 @@ def replan_replacement(session: CloudSession, plan: PoolPlan, resumed: ResumedRu
 
 def replan_size(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> PoolPlan:
     """Plan the absolute size that the run requested: another "+3" would add more nodes."""
-    wants, pool = plan.wants, session.find(plan.wants.pool)
+    wants = plan.wants
+    pool = session.find(wants.pool)
     if pool.target not in {wants.before, wants.size}:
         raise ConflictError(
             f"pool {pool.name} was to have {wants.size} nodes in place of {wants.before}, now it has {pool.target}",
@@ -68,8 +71,8 @@ def replan_size(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> P
         )
     known_nodes = _known_nodes(resumed.run, wants)
     options = scale.ScaleOptions(
-        wants.autoscaler,
-        plan.on_failure == "undo",
+        autoscaler=wants.autoscaler,
+        rollback=plan.on_failure == "undo",
         provider_picks=wants.provider_picks,
         drain=plan.drain or Drain(),
         verify=wants.verify is not None,
@@ -85,8 +88,8 @@ def replan_size(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> P
 
 def replan_removal(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> PoolPlan:
     """Plan the removal of the nodes that no later run has taken over."""
-    others = history.changed_later(resumed.run, resumed.all_runs)
-    names = [host.name for host in plan.hosts if host.name not in others]
+    changed_later = history.changed_later(resumed.run, resumed.all_runs)
+    names = [host.name for host in plan.hosts if host.name not in changed_later]
     options = remove_nodes.RemovalOptions(
         plan.drain or Drain(),
         max_unavailable=max(map(len, plan.batches("drains")), default=1),
@@ -97,12 +100,18 @@ def replan_removal(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -
     )
     known = _known_machines(session, plan, resumed)
     rest = remove_nodes.prepare(session, names, options, progress=resumed.progress, known=known)
-    if rest.empty and (limits := plan.wants.autoscaling):
+    limits = plan.wants.autoscaling
+    if rest.empty and limits:
+        # The limits are set last.
         pool = session.cloud.pool(plan.wants.pool)
-        # The limits are set last. They are outdated if the pool was resized or switched since.
-        if pool and pool.autoscaled == limits.on and limits.min <= pool.target <= limits.max and not pool.has(limits):
+        if pool and _still_needs(pool, limits):
             return recipes.autoscale(session.name, pool, limits)
-    return rest.with_warnings(*_high_targets(session, plan.wants, rest.wants, others))
+    return rest.with_warnings(*_high_targets(session, plan.wants, rest.wants, changed_later))
+
+
+def _still_needs(pool: Pool, limits: Autoscaling) -> bool:
+    """Return whether ``pool`` lacks ``limits``; they are outdated if it was resized or switched since."""
+    return pool.autoscaled == limits.on and limits.min <= pool.target <= limits.max and not pool.has(limits)
 
 
 def _known_machines(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> dict[str, NodeMachine]:
@@ -136,7 +145,8 @@ def replan_creation(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) 
 
 def replan_autoscaling(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> PoolPlan:
     """Plan the same limits again."""
-    if not (bounds := plan.wants.autoscaling):
+    bounds = plan.wants.autoscaling
+    if not bounds:
         raise InputError(f"run {resumed.run.name} cannot be resumed: its journal lacks the limits")
     # A cloud without an autoscaler also has ``on=False``, but the run did not request that.
     off = not bounds.on and "autoscaler" in session.cloud.offers
@@ -164,9 +174,7 @@ def _high_targets(
         if pool.target > remaining:
             # A rollback has kept these machines.
             taken_over = {machine.instance for name, machine in first.machines.items() if name in changed_later}
-            remaining += sum(
-                each.id in taken_over and each.state != "leaving" for each in session.cloud.instances(pool)
-            )
+            remaining += sum(each.id in taken_over for each in not_leaving(session.cloud.instances(pool)))
         if pool.target <= remaining:
             continue
         message = f"pool {pool.name} has a target of {pool.target} nodes, {remaining} were to remain"
@@ -184,7 +192,7 @@ def _known_nodes(run: Run, first: Wants) -> dict[str, str] | None:
     return recorded[-1] if recorded and run.status in {"done", "failed"} else first.original_nodes
 
 
-def _operations(run: Run, change: str) -> list[Operation]:
+def _operations(run: Run, change: Change) -> list[Operation]:
     """Return the operations for ``change`` in the journal of the run, oldest first."""
     operations = [fact.operation for fact in facts_of_type(OperationStarted, run.facts)]
     return [operation for operation in operations if operation.change == change]

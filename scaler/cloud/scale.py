@@ -6,7 +6,16 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, losses, old_machines, pool_rules, recipes, remove_nodes, sizes
-from scaler.cloud.machines import alive, counted, holding_a_place, must_match_nodes, nodes_of, without_stopped
+from scaler.cloud.machines import (
+    alive,
+    counted,
+    holding_a_place,
+    must_match_nodes,
+    names_of,
+    nodes_of,
+    ready_nodes_of,
+    without_stopped,
+)
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.servers import kept
 from scaler.cloud.steps import count_nodes
@@ -190,13 +199,14 @@ def _has_its_nodes(resize: _Resize, limits: SizeRange, broken: Collection[str]) 
     """Return whether there is no node to wait for; the old machines that are ``broken`` keep their places."""
     if resize.pool.target != resize.size:
         return False
-    others = [each for each in resize.instances if each.id not in broken]
-    running = [each for each in others if each.state == "running"]
-    ready = len(nodes_of(running, (node for node in resize.nodes if node.ready)))
+    awaited = [each for each in resize.instances if each.id not in broken]
+    running = [each for each in awaited if each.state == "running"]
+    ready = len(ready_nodes_of(running, resize.nodes))
     if isinstance(resize.wanted, SizeRange):
         # Nodes beyond the requested ones are not waited for.
-        return ready + len(broken) >= (resize.wanted.within(limits).least or 0)
-    not_failed = sum(each.state != "failed" for each in others)
+        at_least = resize.wanted.within(limits).least or 0
+        return ready + len(broken) >= at_least
+    not_failed = sum(each.state != "failed" for each in awaited)
     return resize.pool.state != "changing" and ready == not_failed == resize.size - len(broken)
 
 
@@ -229,15 +239,18 @@ def _plan_removal(session: CloudSession, resize: _Resize, options: ScaleOptions)
     choice = _choose(present, len(present) - resize.size, state, workload, rules)
 
     requested = Sizing(pool=pool.name, before=len(present), wanted=resize.size)
-    if options.partial_shrink and not choice.chosen and limits and limits.min < (pool.min or 0):
-        # No node can leave now. With the lower min, the autoscaler removes nodes once their pods allow it.
+    no_node_can_leave = options.partial_shrink and not choice.chosen
+    if no_node_can_leave and limits and limits.min < (pool.min or 0):
+        # With the lower min, the autoscaler removes nodes once their pods allow it.
         lowered = limits.including(pool.target)
         plan = recipes.grow(session.name, pool, pool.target, autoscaler="keep", limits=lowered, settled=True)
         return plan.model_copy(update={"sizing": with_choice(requested, choice)})
     sizing = apply_choice(requested, choice, partial=options.partial_shrink)
     leaving = {name: present[name] for name in choice.chosen}
-    how = remove_nodes.RemovalOptions(drain, options.max_unavailable, options.autoscaler, limits, give_up_missing=True)
-    plan = remove_nodes.plan_for(session, pool, leaving, state, workload, how)
+    removal = remove_nodes.RemovalOptions(
+        drain, options.max_unavailable, options.autoscaler, limits, give_up_missing=True
+    )
+    plan = remove_nodes.plan_for(session, pool, leaving, state, workload, removal)
     staying = [machine for machine in resize.instances if machine not in leaving.values()]
     old = old_machines.find(session.name, pool, resize.size, staying, resize.nodes)
     plan = plan.with_warnings(*old_machines.to_replace(pool.name, old.broken(staying, resize.nodes)))
@@ -248,7 +261,8 @@ def _choose(
     machines: Mapping[str, Instance], count: int, state: ClusterState, workload: Workload, rules: ChoiceRules
 ) -> Choice:
     """Choose ``count`` of the ``machines``; those that failed and have no Node come first."""
-    failed = [name for name, machine in machines.items() if machine.state == "failed" and not state.node(name)][:count]
+    never_joined = [name for name, machine in machines.items() if machine.state == "failed" and not state.node(name)]
+    failed = never_joined[:count]
     candidates = [
         Candidate(name, machine.zone, running=machine.state == "running")
         for name, machine in machines.items()
@@ -260,8 +274,8 @@ def _choose(
 
 def _by_name(instances: Sequence[Instance], nodes: Sequence[Node]) -> dict[str, Instance]:
     """Return machines by the names of their Nodes; a machine without a Node has its own ID as its name."""
-    pairs = nodes_of(instances, nodes)
-    return {pairs[each.id].name if each.id in pairs else each.id: each for each in instances}
+    names = names_of(instances, nodes)
+    return {names[each.id]: each for each in instances}
 
 
 def _removal_order(instances: Sequence[Instance], nodes: Sequence[Node]) -> list[Instance]:
@@ -270,17 +284,14 @@ def _removal_order(instances: Sequence[Instance], nodes: Sequence[Node]) -> list
     Machines that do not run come first, then those whose Node is not Ready, then those whose Node is cordoned, then the
     newest.
     """
-    pairs = nodes_of(instances, nodes)
+    node_by_id = nodes_of(instances, nodes)
 
     def rank(instance: Instance) -> tuple[bool, bool, bool, float]:
-        node = pairs.get(instance.id)
+        node = node_by_id.get(instance.id)
         created = node.metadata.created.timestamp() if node and node.metadata.created else 0.0
-        return (
-            instance.state == "running",
-            bool(node and node.ready),
-            bool(node and not node.spec.unschedulable),
-            -created,
-        )
+        is_ready = node is not None and node.ready
+        is_schedulable = node is not None and not node.spec.unschedulable
+        return instance.state == "running", is_ready, is_schedulable, -created
 
     return sorted(instances, key=rank)
 

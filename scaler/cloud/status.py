@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from enum import StrEnum
+from typing import TYPE_CHECKING, Any
 
 from scaler.cloud.machines import has_label_of, nodes_of, pool_of_node
 from scaler.cloud.providers import AcceptsServers
@@ -23,13 +24,24 @@ from scaler.plan.health import released_pods
 from scaler.verify import dns_placement
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from scaler.cloud.session import CloudSession
     from scaler.model.pools import Pool, PoolError
     from scaler.model.state import Node
 
 SECONDS = 30.0
+
+
+class _Source(StrEnum):
+    """What is queried; the values are for messages."""
+
+    pools = "the pools"
+    nodes = "the nodes"
+    version = "the API's version"
+    dns = "DNS"
+    journals = "the journals"
+    lease = "the lease"
 
 
 def problems(status: CloudStatus) -> tuple[Finding, ...]:
@@ -54,36 +66,37 @@ def problems(status: CloudStatus) -> tuple[Finding, ...]:
 
 def _pool_problems(pool: PoolSnapshot, *, nodes_read: bool) -> Iterator[Finding]:
     """Report each node that is not Ready, and the pool's size, state and errors."""
-    busy = pool.state == "changing"
+    is_changing = pool.state == "changing"
     wait = f"wait, the cloud is changing the pool ({pool.cloud_state})"
     for name, reason in pool.not_ready_reasons.items():
-        fix = wait if busy else f"if it does not recover: scaler replace-node {name}"
+        fix = wait if is_changing else f"if it does not recover: scaler replace-node {name}"
         message = f"pool {pool.name}: node {name} is not Ready: {reason}"
         yield Finding.unmet("node-not-ready", message, fix=fix, subject=name)
 
-    count = f"{pool.ready} of {pool.expected} nodes are Ready" if nodes_read and pool.ready != pool.expected else ""
-    state = f"is {pool.cloud_state or pool.state}" if pool.state in {"failed", "degraded"} else ""
-    details = f"see the cloud's console, and the machines: scaler pool show {pool.name}"
+    has_wrong_size = nodes_read and pool.ready != pool.expected
+    ready_count = f"{pool.ready} of {pool.expected} nodes are Ready"
+    is_unhealthy = pool.state in {"failed", "degraded"}
+    headline = f"pool {pool.name} is {pool.cloud_state or pool.state}" if is_unhealthy else f"pool {pool.name}"
+    see_console = f"see the cloud's console, and the machines: scaler pool show {pool.name}"
     # The clouds go on reporting a shortage, some of them until the next change.
     has_recovered = nodes_read and pool.joined >= pool.expected and not (pool.faulty or pool.failed_servers)
     if pool.troubles and not has_recovered:
         # The errors explain the missing nodes and the state, so all of them are one problem.
-        subject = f"pool {pool.name} {state}".rstrip()
-        message = ": ".join(filter(None, [subject, count, _reasons(pool.troubles)]))
-        yield Finding.unmet("pool-error", message, fix=details)
+        parts = [headline, ready_count if has_wrong_size else "", _reasons(pool.troubles)]
+        yield Finding.unmet("pool-error", ": ".join(filter(None, parts)), fix=see_console)
         return
-    if count:
+    if has_wrong_size:
         # The cloud lowers the target before the Nodes are gone.
         is_shrinking = pool.expected < pool.ready <= pool.expected + len(pool.leaving)
-        kind = FindingKind.note if busy or is_shrinking else FindingKind.unmet
-        fix = wait if busy else f"see scaler pool show {pool.name}"
-        yield Finding(kind, "pool-size", f"pool {pool.name}: {count}", fix)
+        kind = FindingKind.note if is_changing or is_shrinking else FindingKind.unmet
+        fix = wait if is_changing else f"see scaler pool show {pool.name}"
+        yield Finding(kind, "pool-size", f"pool {pool.name}: {ready_count}", fix)
     if pool.troubles:
         message = f"pool {pool.name} has all its nodes, after an earlier error: {_reasons(pool.troubles)}"
-        yield Finding(FindingKind.note, "pool-recovered", message, details)
-    elif state:
+        yield Finding(FindingKind.note, "pool-recovered", message, see_console)
+    elif is_unhealthy:
         kind = FindingKind.note if has_recovered and pool.state == "degraded" else FindingKind.unmet
-        yield Finding(kind, "pool-state", f"pool {pool.name} {state}", details)
+        yield Finding(kind, "pool-state", headline, see_console)
 
 
 def _failed_servers(pool: PoolSnapshot) -> Iterator[Finding]:
@@ -117,50 +130,55 @@ def _cordons(status: CloudStatus, pool: PoolSnapshot) -> Iterator[Finding]:
 
 def collect(session: CloudSession) -> CloudStatus:
     """Query all sources in parallel; ``unknown`` has those that did not answer."""
-    settings = session.cluster.settings
-    work: dict[str, Callable[[], object]] = {
-        "the pools": lambda: session.cloud.pools(),  # noqa: PLW0108 - an error in creating the driver is reported too
-        "the nodes": lambda: nodes(session.kube),
-        "the API's version": lambda: api_version(session.kube),
-        "DNS": lambda: dns_placement.read(session.kube),
-        "the journals": session.download_journals,
-        "the lease": lambda: lease.summary(session.kube.get(resources.LEASES, namespace="kube-system")),
+    sources: dict[_Source, Callable[[], object]] = {
+        _Source.pools: lambda: session.cloud.pools(),  # noqa: PLW0108 - an error in creating the driver is reported too
+        _Source.nodes: lambda: nodes(session.kube),
+        _Source.version: lambda: api_version(session.kube),
+        _Source.dns: lambda: dns_placement.read(session.kube),
+        _Source.journals: session.download_journals,
+        _Source.lease: lambda: lease.summary(session.kube.get(resources.LEASES, namespace="kube-system")),
     }
-    results = run_each(work, lambda what: work[what](), seconds=SECONDS)
-    # This finds nothing unhealthy, so a kubeconfig does not need the rights for it.
-    dns = results.pop("DNS")
-    answered = {what: None if isinstance(result, ScalerError) else result for what, result in results.items()}
-    pools: tuple[Pool, ...] | None = answered["the pools"]  # type: ignore[assignment]
-    read_nodes: list[Node] | None = answered["the nodes"]  # type: ignore[assignment]
+    results = run_each(sources, lambda source: sources[_Source(source)](), seconds=SECONDS)
+    answers: dict[str, Any] = _without_errors(results)
+    # DNS makes no cluster unhealthy, so a kubeconfig does not need the rights for it.
+    del results[_Source.dns]
+    pools: tuple[Pool, ...] | None = answers.get(_Source.pools)
+    all_nodes: list[Node] = answers.get(_Source.nodes, [])
+    dns: dns_placement.DnsPlacement | None = answers.get(_Source.dns)
 
-    nodes_read, all_nodes = read_nodes is not None, read_nodes or []
+    nodes_read = _Source.nodes in answers
     ready_names = tuple(node.name for node in all_nodes if node.ready)
     snapshots = [_with_nodes(pool, all_nodes) for pool in pools or ()]
     if nodes_read:
         snapshots = _with_shortage_reasons(session, snapshots)
-        failed = _read_failed_servers(session, snapshots, all_nodes)
-        results |= {f"the machines of pool {name}": result for name, result in failed.items()}
-        known = {name: result for name, result in failed.items() if not isinstance(result, ScalerError)}
-        snapshots = [pool.model_copy(update={"failed_servers": known.get(pool.id, ())}) for pool in snapshots]
+        by_pool = _read_failed_servers(session, snapshots, all_nodes)
+        results |= {f"the machines of pool {pool_id}": result for pool_id, result in by_pool.items()}
+        failed_servers = _without_errors(by_pool)
+        snapshots = [pool.model_copy(update={"failed_servers": failed_servers.get(pool.id, ())}) for pool in snapshots]
+    unknown = [Unknown(what=str(what), why=e.message) for what, e in results.items() if isinstance(e, ScalerError)]
     return CloudStatus(
         cluster=session.name,
-        kind=settings.kind,
-        region=settings.region,
+        kind=session.cluster.settings.kind,
+        region=session.cluster.settings.region,
         at=session.clock.now(),
         api=nodes_read,
-        version=str(answered["the API's version"] or ""),
+        version=answers.get(_Source.version, ""),
         pools=None if pools is None else tuple(snapshots),
         nodes=len(all_nodes) if nodes_read else None,
         ready=len(ready_names) if nodes_read else None,
         ready_nodes=ready_names if nodes_read else None,
         foreign_nodes=() if pools is None else _in_no_pool(all_nodes, pools),
         released_pods={node.name: released_on(node) for node in all_nodes if released_on(node)},
-        dns_on_one_node=dns.on_one_node(all_nodes) if isinstance(dns, dns_placement.DnsPlacement) else None,
+        dns_on_one_node=None if dns is None else dns.on_one_node(all_nodes),
         runs=history.summaries(session.name),
         lock=lock.inspect(session.name),
-        lease=answered["the lease"],
-        unknown=tuple(Unknown(what=what, why=e.message) for what, e in results.items() if isinstance(e, ScalerError)),
+        lease=answers.get(_Source.lease),
+        unknown=tuple(unknown),
     )
+
+
+def _without_errors[T](results: Mapping[str, T | ScalerError]) -> dict[str, T]:
+    return {key: result for key, result in results.items() if not isinstance(result, ScalerError)}
 
 
 def _with_shortage_reasons(session: CloudSession, pools: Sequence[PoolSnapshot]) -> list[PoolSnapshot]:
@@ -173,8 +191,7 @@ def _with_shortage_reasons(session: CloudSession, pools: Sequence[PoolSnapshot])
         resize = Operation(change="set-size", pool=pool_id, target=size, started=session.clock.now())
         return session.cloud.poll(resize).troubles
 
-    results = run_each(unexplained, read_errors, seconds=SECONDS)
-    errors = {pool_id: result for pool_id, result in results.items() if not isinstance(result, ScalerError)}
+    errors = _without_errors(run_each(unexplained, read_errors, seconds=SECONDS))
     return [pool.model_copy(update={"troubles": errors.get(pool.id, pool.troubles)}) for pool in pools]
 
 

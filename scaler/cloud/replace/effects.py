@@ -11,15 +11,16 @@ if TYPE_CHECKING:
 
     from scaler.plan.pool_plan import Growth, PoolPlan, Replacement
 
-# How many sizes of the growing pool are listed.
-_SIZES = 6
+_MAX_LISTED_SIZES = 6
 
 
 def describe(plan: PoolPlan, replacement: Replacement, growth: Growth) -> Iterator[Finding]:
     """Yield the sizes that are requested, and what happens to autoscaling."""
-    if sizes := [str(size) for size in growth.sizes.values()]:
-        listed = ", then ".join(sizes if len(sizes) <= _SIZES else [*sizes[:2], f"step by step {sizes[-1]}"])
-        message = f"nodes are added first: pool {growth.pool.name} gets a size of {listed}"
+    sizes = [str(size) for size in growth.sizes.values()]
+    if len(sizes) > _MAX_LISTED_SIZES:
+        sizes = [*sizes[:2], f"step by step {sizes[-1]}"]
+    if sizes:
+        message = f"nodes are added first: pool {growth.pool.name} gets a size of {', then '.join(sizes)}"
         if plan.has_step("trims-pool"):
             message += ", to get one in the old node's zone; the other new ones are removed"
         yield Finding.impact("pool-surge", message)

@@ -27,16 +27,18 @@ if TYPE_CHECKING:
 # The size of the new machines is not known: a step checks the room when they are there.
 _UNLIMITED = "1Ei"
 _ACK_ID = "node.alibabacloud.com/nodepool-id"
+_MACHINE_TYPE_LABELS = ("node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type")
 _FIX = "let the pods select a label that the new nodes have too, not the pool's name, its machine type or a node"
 
 
-def _own_labels(pool: Pool, old: Node) -> dict[str, Sequence[str]]:
+def _labels_of_new_node(pool: Pool, old: Node) -> dict[str, Sequence[str]]:
     """Return the labels that name ``pool`` or its machine types, with the values that ``old``'s successor may have."""
-    is_same_pool = has_label_of(pool, old)
-    labels = {} if is_same_pool else dict.fromkeys((pool.label, *NAME_LABELS, _ACK_ID), pool.value)
-    types = ("node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type")
-    labels |= dict.fromkeys(types, pool.machine) if pool.machine else {}
-    return {key: values.replace(" ", "").split(",") for key, values in labels.items()}
+    labels: dict[str, Sequence[str]] = {}
+    if not has_label_of(pool, old):
+        labels |= dict.fromkeys((pool.label, *NAME_LABELS, _ACK_ID), (pool.value,))
+    if pool.machine:
+        labels |= dict.fromkeys(_MACHINE_TYPE_LABELS, pool.machine.replace(" ", "").split(","))
+    return labels
 
 
 def check_drain(
@@ -44,10 +46,10 @@ def check_drain(
 ) -> Forecast:
     """Return the forecast with a new node of the ``growing`` pool for each of ``leaving``; raises PreflightError."""
     names = {node.name for node in leaving}
-    stand_ins = [_stand_in(node, _own_labels(growing, node)) for node in leaving]
+    stand_ins = [_stand_in(node, _labels_of_new_node(growing, node)) for node in leaving]
 
-    def predict(*, everywhere: bool) -> Forecast:
-        workload = read_workload(session, state, None if everywhere else names)
+    def predict(*, with_all_pods: bool) -> Forecast:
+        workload = read_workload(session, state, None if with_all_pods else names)
         workload = with_denials(session.kube, workload, surge.candidates(workload, names, drain))
         pods = {**workload.pods, **{node.name: [] for node in stand_ins}}
         workload = replace(workload, nodes=[*stand_ins, *workload.nodes], pods=pods)
@@ -56,17 +58,18 @@ def check_drain(
         lost = EndpointReader(session.kube).lost_with(workload, result.pods)
         return with_lost_endpoints(result, lost, drain)._replace(obstacles=result.obstacles)
 
-    result = predict(everywhere=False) if names else Forecast()
-    result = result if result.fits else predict(everywhere=True)
+    result = predict(with_all_pods=False) if names else Forecast()
+    if not result.fits:
+        result = predict(with_all_pods=True)
     obstacles.refuse([replace(each, fix=_FIX) if each.cause == Cause.room else each for each in result.obstacles])
     return result._replace(pods=tuple(pod.model_copy(update={"room_on": ""}) for pod in result.pods))
 
 
-def _stand_in(old: Node, own: Mapping[str, Sequence[str]]) -> Node:
-    """Return an empty Node like ``old``, with unlimited room; ``own`` has the values that some labels must have."""
+def _stand_in(old: Node, allowed: Mapping[str, Sequence[str]]) -> Node:
+    """Return an empty Node like ``old``, with unlimited room; some labels must have one of their ``allowed`` values."""
     name = f"the replacement of {old.name}"
     labels = old.metadata.labels | {HOSTNAME: name}
-    for key, values in own.items():
+    for key, values in allowed.items():
         if key in labels and labels[key] not in values:
             labels[key] = values[0]
     # Controllers set these for the state of one node.

@@ -25,8 +25,7 @@ def begin(session: CloudSession, name: str) -> Replacement:
     session.must_offer("remove-instances", "terminating given nodes")
     state = read_state(session)
     machines = Machines(session.cloud, session.cloud.pools(), state.nodes)
-    node = state.node(name)
-    machine = machines.of_node(node, None) if node else machines.of_deleted_node(name, None)
+    machine = machines.find(name)
     if machine is None:
         raise InputError(f"cluster {session.name} has no node {name}", hint="list them: scaler kubectl -- get nodes")
     pool = machines.pools[machine.pool]
@@ -53,8 +52,10 @@ def begin(session: CloudSession, name: str) -> Replacement:
 
 def plan(session: CloudSession, request: ReplaceRequest) -> PoolPlan:
     """Return the plan for what is left of the replacement."""
-    replacement, name = request.replacement, request.replacement.node
-    pool, state = session.find(replacement.pool.id), read_state(session)
+    replacement = request.replacement
+    name = replacement.node
+    pool = session.find(replacement.pool.id)
+    state = read_state(session)
     peak = replacement.size + replacement.surge
     if not replacement.size <= pool.target <= peak and request.options.autoscaler != "keep":
         raise ConflictError(

@@ -25,8 +25,8 @@ class OtherZoneError(StepError):
     """Nodes cannot be drained yet; ``swaps`` has for each a later node that can."""
 
     def __init__(self, swaps: Mapping[str, str]) -> None:
-        first, later = ", ".join(swaps.values()), ", ".join(swaps)
-        super().__init__(f"the new nodes are in other zones: the next run drains {first} before {later}")
+        order = f"{', '.join(swaps.values())} before {', '.join(swaps)}"
+        super().__init__(f"the new nodes are in other zones: the next run drains {order}")
         self.swaps = swaps
 
 
@@ -71,17 +71,17 @@ def _position(plan: PoolPlan, name: str) -> int:
 
 def _rest(plan: PoolPlan, swaps: Mapping[str, str], run: str) -> PoolPlan:
     """Return the plan from the round at which ``run`` has stopped, with the nodes of ``swaps`` exchanged."""
-    at = _position(plan, next(iter(swaps)))
+    position = _position(plan, next(iter(swaps)))
     exchanged = {**swaps, **{later: first for first, later in swaps.items()}}
-    nodes = plan.steps[at].hosts
+    nodes = plan.steps[position].hosts
     pools = [host.name for host in plan.hosts if host.what == "pool"]
-    left = {*pools, *nodes, *later_nodes(plan, nodes[0])}
-    remaining = (*recipes.restart_round(plan.steps[:at], nodes, pools), *plan.steps[at:])
+    unfinished = {*pools, *nodes, *later_nodes(plan, nodes[0])}
+    remaining = (*recipes.restart_round(plan.steps[:position], nodes, pools), *plan.steps[position:])
     steps = [_with_exchanged_hosts(spec, exchanged) for spec in remaining]
     if growth := plan.wants.growth:
-        sizes = {exchanged.get(name, name): size for name, size in growth.sizes.items() if name in left}
+        sizes = {exchanged.get(name, name): size for name, size in growth.sizes.items() if name in unfinished}
         plan = plan.wanting(growth=growth.model_copy(update={"sizes": sizes}))
-    hosts = tuple(host for host in plan.hosts if host.name in left)
+    hosts = tuple(host for host in plan.hosts if host.name in unfinished)
     return plan.model_copy(update={"hosts": hosts, "steps": tuple(steps), "resumes": "" if plan.rolls_back else run})
 
 

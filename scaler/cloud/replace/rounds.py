@@ -32,18 +32,20 @@ def rounds(nodes: Sequence[str], growing: Pool, *, full: int, final: int, surge:
         """Return the size that the growing pool needs when ``staying`` old nodes are left."""
         return final - staying * final // max(full, len(nodes), 1)
 
-    found: list[Round] = []
+    planned: list[Round] = []
     size = growing.target
     waiting = list(nodes)
-    while waiting or not found:
+    while waiting or not planned:
         for_next_node = needed_size(max(len(waiting) - 1, 0))
-        if size < for_next_node or size < final <= surge:
-            size = zones.room_for(growing, min(max(size + surge, for_next_node), final), ())
+        grows_at_once = surge >= final and size < final
+        if size < for_next_node or grows_at_once:
+            wanted = max(size + surge, for_next_node)
+            size = zones.room_for(growing, min(wanted, final), ())
         leaving = []
         while waiting and needed_size(len(waiting) - 1) <= size:
             leaving.append(waiting.pop(0))
-        found.append(Round(size, tuple(leaving)))
-    return found
+        planned.append(Round(size, tuple(leaving)))
+    return planned
 
 
 def size_with_replacement(pool: Pool, machines: Sequence[Instance], zone: str) -> int:

@@ -17,7 +17,7 @@ from scaler.model.drain import Drain
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from scaler.cloud.session import CloudSession
     from scaler.engine.run_summary import Run
@@ -32,8 +32,9 @@ def replace_pool(session: CloudSession, ref: str, new: PoolSpec, size: int | Non
     def is_this_replacement(other: Replacement) -> bool:
         return other.new is not None and other.new.name == new.name and ref in {other.pool.id, other.pool.name}
 
-    run, replacement = _unfinished(all_runs, is_this_replacement)
-    if run and replacement and replacement.new and any(pool.name == new.name for pool in session.cloud.pools()):
+    run = _unfinished_run(all_runs, is_this_replacement)
+    replacement = _replacement_of(run)
+    if run and replacement and replacement.new and new.name in {pool.name for pool in session.cloud.pools()}:
         _must_be_as_created(run, replacement.new, new, size)
         surge = options.surge or replacement.surge
     else:
@@ -55,7 +56,8 @@ def _must_be_as_created(run: Run, created: PoolSpec, requested: PoolSpec, size: 
 def replace_node(session: CloudSession, name: str, options: ReplaceOptions) -> PoolPlan:
     """Return the plan that replaces the node ``name`` by a new machine of its pool; change nothing."""
     all_runs = session.all_runs()
-    run, replacement = _unfinished(all_runs, lambda each: each.node == name)
+    run = _unfinished_run(all_runs, lambda each: each.node == name)
+    replacement = _replacement_of(run)
     if run is None or replacement is None or replacement.pool.name in history.changed_later(run, all_runs):
         replacement = one_node.begin(session, name)
         _must_be_free(all_runs, replacement.pool.id, run)
@@ -72,7 +74,8 @@ def plan_rest(session: CloudSession, run: Run, plan: PoolPlan, all_runs: Sequenc
 
 def plan_rollback(session: CloudSession, run: Run, all_runs: Sequence[Run]) -> PoolPlan:
     """Return the plan that moves the pods back, and removes what the replacement of ``run`` has added."""
-    plan, replacement = run.must_be_understood(), _replacement_of(run)
+    plan = run.must_be_understood()
+    replacement = _replacement_of(run)
     if plan.rolls_back:
         raise InputError(f"run {run.name} is a rollback", hint=history.History(all_runs).next_step(run))
     if replacement is None or not plan.kind.rollback_by:
@@ -95,7 +98,8 @@ def _must_be_last(run: Run, replacement: Replacement, all_runs: Sequence[Run]) -
     The replacement of a node is also over if its pool was changed since: the new machines may not be its own.
     """
     later = [each.name for each in all_runs if _takes_over(each, run)]
-    if replacement.node and (changed_by := history.changed_later(run, all_runs).get(replacement.pool.name)):
+    changed_by = history.changed_later(run, all_runs).get(replacement.pool.name)
+    if replacement.node and changed_by:
         later.append(changed_by)
     if later:
         raise InputError(f"run {run.name} was taken over by {later[0]}", hint=f"see scaler runs show {later[0]}")
@@ -115,33 +119,38 @@ def _plan(
     all_runs: Sequence[Run],
     rolls_back: str = "",
 ) -> PoolPlan:
-    earlier = {run.name for run in all_runs if (other := _replacement_of(run)) and other.is_same(replacement)}
+    earlier = {run.name for run in _runs_that_replace(all_runs, replacement.is_same)}
     request = ReplaceRequest(replacement, options, earlier, rolls_back)
     plan = whole_pool.plan(session, request, replacement.new) if replacement.new else one_node.plan(session, request)
     return recipes.with_hooks(plan, session.cluster.settings.hooks)
 
 
-def _replacement_of(run: Run) -> Replacement | None:
-    return run.plan.wants.replacement if isinstance(run.plan, PoolPlan) else None
+def _replacement_of(run: Run | None) -> Replacement | None:
+    return run.plan.wants.replacement if run and isinstance(run.plan, PoolPlan) else None
 
 
-def _unfinished(
-    all_runs: Sequence[Run], matches: Callable[[Replacement], bool]
-) -> tuple[Run, Replacement] | tuple[None, None]:
+def _runs_that_replace(runs: Iterable[Run], matches: Callable[[Replacement], bool]) -> Iterator[Run]:
+    for run in runs:
+        replacement = _replacement_of(run)
+        if replacement and matches(replacement):
+            yield run
+
+
+def _unfinished_run(all_runs: Sequence[Run], matches: Callable[[Replacement], bool]) -> Run | None:
     """Return the last run of a replacement that ``matches``, unless it was finished or rolled back."""
-    for run in reversed(all_runs):
-        if (replacement := _replacement_of(run)) and matches(replacement):
-            if run.status == "done":
-                break
-            if not run.is_rollback:
-                return run, replacement
-    return None, None
+    for run in _runs_that_replace(reversed(all_runs), matches):
+        if run.status == "done":
+            return None
+        if not run.is_rollback:
+            return run
+    return None
 
 
 def _must_be_free(all_runs: Sequence[Run], pool_id: str, own: Run | None) -> None:
     """Refuse a second replacement in a pool: it would restore the limits that the first one has lifted."""
     for run in history.unfinished(all_runs):
-        if run is not own and (other := _replacement_of(run)) and other.pool.id == pool_id:
+        other = _replacement_of(run)
+        if other and other.pool.id == pool_id and run is not own:
             raise GuardError(f"the replacement of {other.display_name} is unfinished", hint=_next_commands(run))
 
 

@@ -113,15 +113,17 @@ def _direction(request: ReplaceRequest, spec: PoolSpec, old: Pool | None, new: P
         return _Direction(source=new, full_size=spec.size, growing=old, final_size=replacement.size)
     if new and new.state == "deleting":
         raise ConflictError(f"pool {new.name} is being deleted", hint="wait until it is gone: scaler pool list")
-    return _Direction(source=old, full_size=replacement.size, growing=new or _planned(old, spec), final_size=spec.size)
+    return _Direction(
+        source=old, full_size=replacement.size, growing=new or _future_pool(old, spec), final_size=spec.size
+    )
 
 
-def _planned(old: Pool | None, spec: PoolSpec) -> Pool:
+def _future_pool(old: Pool | None, spec: PoolSpec) -> Pool:
     """Return the pool ``spec`` before it is created."""
     if old is None:
         raise InputError(f"neither pool {spec.name} nor the pool that it replaces exists")
-    own = {"name": spec.name, "value": spec.name, "machine": spec.machine or old.machine}
-    return old.model_copy(update={**own, "id": "", "target": 0})
+    machine = spec.machine or old.machine
+    return old.model_copy(update={"id": "", "name": spec.name, "value": spec.name, "machine": machine, "target": 0})
 
 
 def _must_be_replaceable(pool: Pool) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import shlex
 from contextlib import suppress
+from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud.providers import AcceptsServers
@@ -30,23 +31,23 @@ _TERMINATE = "remove-node --terminate-instances"
 class Origins(NamedTuple):
     """The IDs of the ``added`` servers among some machines, and the ``doubts`` that forbid to terminate others."""
 
-    added: frozenset[str]
-    doubts: tuple[Finding, ...]
+    added: set[str]
+    doubts: list[Finding]
 
 
 def find_origins(cloud: Cloud, kube: Kube, instances: Sequence[Instance]) -> Origins:
     """Return which of ``instances`` were added as existing servers, by the cloud's data and by scaler's record."""
     if not instances or not isinstance(cloud, AcceptsServers):
-        return Origins(frozenset(), tuple(_attached_to_group(each) for each in instances if each.foreign))
+        return Origins(added=set(), doubts=[_attached_to_group(each) for each in instances if each.foreign])
     recorded: set[str] = set()
     # The cloud knows these servers too.
     with suppress(ForbiddenError):
         recorded = record.read(kube).keys() & {each.id for each in instances}
-    others = [each for each in instances if each.id not in recorded]
+    unrecorded = [each for each in instances if each.id not in recorded]
     try:
-        return Origins(frozenset(recorded | cloud.servers().added_by_hand(others)), ())
+        return Origins(added=recorded | cloud.servers().added_by_hand(unrecorded), doubts=[])
     except ScalerError as e:
-        return Origins(frozenset(recorded), tuple(_unknown_origin(each, e) for each in others))
+        return Origins(added=recorded, doubts=[_unknown_origin(each, e) for each in unrecorded])
 
 
 def _attached_to_group(instance: Instance) -> Finding:
@@ -77,15 +78,15 @@ def with_kept_servers(
     Raises GuardError if the cloud would refuse to terminate one of the others.
     """
     leaving_by_pool = [(pool, _leaving(cloud, plan, pool)) for pool in pools]
-    leaving = [each for _, instances in leaving_by_pool for each in instances]
+    leaving = list(chain.from_iterable(instances for _, instances in leaving_by_pool))
     if keep is not None:
         plan = plan.wanting(keep=keep, kept={each.id: keep or each.prepaid for each in leaving})
     else:
-        added, doubts = find_origins(cloud, kube, leaving)
-        requested = _requested(plan.wants, leaving)
-        plan = plan.with_warnings(*(each for each in doubts if each.subject not in requested))
-        if added:
-            plan = plan.wanting(kept={each.id: each.id in added or each.prepaid for each in leaving})
+        origins = find_origins(cloud, kube, leaving)
+        being_removed = _being_removed(plan.wants, leaving)
+        plan = plan.with_warnings(*(doubt for doubt in origins.doubts if doubt.subject not in being_removed))
+        if origins.added:
+            plan = plan.wanting(kept={each.id: each.id in origins.added or each.prepaid for each in leaving})
     if isinstance(cloud, AcceptsServers):
         for pool, instances in leaving_by_pool:
             _must_be_terminable(cloud, plan, pool, instances)
@@ -101,7 +102,7 @@ def _leaving(cloud: Cloud, plan: PoolPlan, pool: Pool) -> list[Instance]:
     return [each for each in cloud.instances(pool) if is_deleted or each.id in named]
 
 
-def _requested(wants: Wants, instances: Iterable[Instance]) -> set[str]:
+def _being_removed(wants: Wants, instances: Iterable[Instance]) -> set[str]:
     """Return the IDs of the machines whose removal has begun, so that nothing is left to decide."""
     by_earlier_runs = {machine.instance for machine in wants.machines.values() if machine.terminating}
     return by_earlier_runs | {each.id for each in instances if each.state == "leaving"}
@@ -134,21 +135,20 @@ def _must_be_terminable(cloud: AcceptsServers, plan: PoolPlan, pool: Pool, leavi
 def to_keep(cloud: Cloud, kube: Kube, wants: Wants, instances: Sequence[Instance]) -> set[str]:
     """Return the IDs of the ``instances`` that a run keeps; raises StepError if in doubt about one of the others.
 
-    A run may remove machines that its plan could not name.
+    The plan decides for the machines that it names. Any other is kept if it is an added server.
     """
-    decided = {machine.instance for machine in wants.machines.values()} | wants.kept.keys()
-    decided |= _requested(wants, instances)
-    added, doubts = find_origins(cloud, kube, [each for each in instances if each.id not in decided])
-    if doubts:
-        raise as_error(doubts, StepError)
-    return {each.id for each in instances if wants.kept.get(each.id)} | added
+    kept_by_plan = {each.id for each in instances if wants.kept.get(each.id)}
+    named_by_plan = {machine.instance for machine in wants.machines.values()} | wants.kept.keys()
+    decided = named_by_plan | _being_removed(wants, instances)
+    origins = find_origins(cloud, kube, [each for each in instances if each.id not in decided])
+    if origins.doubts:
+        raise as_error(origins.doubts, StepError)
+    return kept_by_plan | origins.added
 
 
 def must_have_none(cloud: Cloud, kube: Kube, pool: Pool, instances: Sequence[Instance]) -> None:
     """Refuse to let the cloud choose among ``instances`` if one of them is, or may be, an added server."""
-    added, doubts = find_origins(cloud, kube, instances)
+    origins = find_origins(cloud, kube, instances)
     message = f"it is an added server, which the cloud could terminate with a smaller size of pool {pool.name}"
-    servers = [
-        Finding.loss("server-not-kept", message, fix="leave out --provider-picks", subject=name) for name in added
-    ]
-    refuse([*sorted(servers, key=str), *doubts])
+    loss = Finding.loss("server-not-kept", message, fix="leave out --provider-picks")
+    refuse([*map(loss.about, sorted(origins.added)), *origins.doubts])

@@ -6,7 +6,7 @@ import shlex
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import pool_rules, recipes
-from scaler.cloud.machines import Machines, nodes_of
+from scaler.cloud.machines import Machines, ready_nodes_of
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.providers import AcceptsServers
 from scaler.cloud.servers import recipe, record
@@ -49,17 +49,18 @@ def add_workers(session: CloudSession, ref: str, servers: Sequence[str], options
         )
     pool = session.find(ref)
     members = session.cloud.instances(pool)
-    for each in members:
-        if each.id in servers and each.state == "leaving":
+    servers_in_pool = [each for each in members if each.id in servers]
+    for each in servers_in_pool:
+        if each.state == "leaving":
             raise ConflictError(f"{each.id} is leaving pool {pool.name}", hint="wait until it has left")
     nodes = kube.nodes(session.kube)
     must_have_own_nodes(session, members, nodes)
     request, warnings = _plan_request(session, pool, servers, {each.id for each in members}, options)
-    pending = _pending(session)
-    ready = nodes_of(members, (node for node in nodes if node.ready))
+    pending = _pending_servers(session)
+    ready = ready_nodes_of(members, nodes)
     present = [name for name in servers if name in ready and name not in pending]
     # A server is also stopped while the cloud reinstalls it.
-    failed = [each.id for each in members if each.id in servers and each.id not in pending and each.state == "failed"]
+    failed = [each.id for each in servers_in_pool if each.id not in pending and each.state == "failed"]
     message = f"it has failed in pool {pool.name}, and is not reinstalled"
     for name in failed:
         fix = f"remove it first: scaler remove-node {name}"
@@ -75,7 +76,7 @@ def add_masters(
     session.must_offer("add-masters", "adding masters")
     states = {each.id: each.state for each in session.cloud.masters()}
     masters = set(states)
-    awaited = _pending(session).intersection(servers)
+    awaited = _pending_servers(session).intersection(servers)
     plan = recipes.add_masters(session.name, sorted(masters - awaited), servers, allow_even=allow_even)
     request, warnings = _plan_request(session, None, servers, masters, options)
     broken = Finding.unmet("server-failed", "it is a master already, and has failed", fix="repair it in the console")
@@ -89,16 +90,17 @@ def replan_workers(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -
     incomplete = [host.name for host in plan.hosts if host.name in resumed.run.incomplete]
     request = plan.wants.servers or ServerRequest()
     unsent = set(request.reinstalls) - record.read(session.kube).keys()
-    resumable = members | unsent | _pending(session)
+    resumable = members | unsent | _pending_servers(session)
     servers = [name for name in incomplete if name in resumable]
     options = AddServerOptions(request.setup, verify=plan.wants.verify is not None)
     rest = add_workers(session, plan.wants.pool, servers, options)
     removed = _removed_since(resumed)
     message = "it is not in the pool, and is not added again"
-    for name in incomplete:
-        if name in removed and name not in servers:
+    left_out = [name for name in incomplete if name not in resumable]
+    for name in left_out:
+        if name in removed:
             rest = rest.with_warnings(Finding.note("server-removed", message, subject=name))
-        elif name not in servers:
+        else:
             fix = "to erase and add it, run the original command again"
             rest = rest.with_warnings(Finding.unmet("server-not-added", message, fix=fix, subject=name))
     return rest
@@ -134,7 +136,7 @@ def _growth_command(pool: Pool, count: int) -> str:
     return shlex.join(words)
 
 
-def _pending(session: CloudSession) -> set[str]:
+def _pending_servers(session: CloudSession) -> set[str]:
     return {name for name, entry in record.read(session.kube).items() if entry.pending}
 
 
@@ -147,7 +149,7 @@ def _plan_request(
 ) -> tuple[ServerRequest, list[Finding]]:
     """Return the request for the ``servers`` that need one, and the plan's warnings; masters have no ``pool``."""
     outside = [name for name in servers if name not in members]
-    awaited = set() if options.resend else _pending(session).intersection(outside)
+    awaited = set() if options.resend else _pending_servers(session).intersection(outside)
     if awaited:
         # A server that has joined another pool is refused below.
         awaited -= _conflicts(session, sorted(awaited), ServerSetup()).keys()
@@ -191,9 +193,8 @@ def _plan_reinstallation(
     warnings = [Finding.impact("system-disk-erased", message), *effects]
     if settings := options.setup.display_name:
         warnings.append(Finding.note("server-settings", f"the servers get {settings}"))
-    warnings += [
-        Finding.unmet("server-refused", f"it is left out: {why}", subject=name) for name, why in refused.items()
-    ]
+    for name, why in refused.items():
+        warnings.append(Finding.unmet("server-refused", f"it is left out: {why}", subject=name))
     reinstalls = tuple(each.id for each in accepted)
     return ServerRequest(reinstalls=reinstalls, setup=options.setup, refused=refused), warnings
 
@@ -201,17 +202,17 @@ def _plan_reinstallation(
 def _conflicts(session: CloudSession, servers: Sequence[str], setup: ServerSetup) -> dict[str, str]:
     """Return the reason for each server that is in the cluster already, or would get the name of a Node."""
     nodes = kube.nodes(session.kube)
-    found: dict[str, str] = {}
+    reasons: dict[str, str] = {}
     machines = Machines(session.cloud, session.cloud.pools(), nodes)
     for pool in machines.pools.values():
-        found |= {each.id: f"it is in pool {pool.name}" for each in machines.in_pool(pool) if each.id in servers}
+        reasons |= {each.id: f"it is in pool {pool.name}" for each in machines.in_pool(pool) if each.id in servers}
     for name in servers:
         for node in nodes:
             if _runs_on(node, name):
-                found[name] = f"it is the machine of node {node.name}"
+                reasons[name] = f"it is the machine of node {node.name}"
             elif node.name == setup.hostnames.get(name):
-                found[name] = f"the cluster has a node {node.name} already"
-    return found
+                reasons[name] = f"the cluster has a node {node.name} already"
+    return reasons
 
 
 def _runs_on(node: Node, server: str) -> bool:
