@@ -23,8 +23,6 @@ if TYPE_CHECKING:
 
 
 class _Session(Protocol):
-    """A ``CloudSession``, whose module imports this one."""
-
     @property
     def name(self) -> str: ...
 

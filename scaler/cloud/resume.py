@@ -100,13 +100,14 @@ def replan_removal(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -
     )
     known = _known_machines(session, plan, resumed)
     rest = remove_nodes.prepare(session, names, options, progress=resumed.progress, known=known)
+    high_targets = list(_high_targets(session, plan.wants, rest.wants, changed_later))
     limits = plan.wants.autoscaling
     if rest.empty and limits:
         # The limits are set last.
         pool = session.cloud.pool(plan.wants.pool)
         if pool and _still_needs(pool, limits):
-            return recipes.autoscale(session.name, pool, limits)
-    return rest.with_warnings(*_high_targets(session, plan.wants, rest.wants, changed_later))
+            rest = recipes.autoscale(session.name, pool, limits)
+    return rest.with_warnings(*high_targets)
 
 
 def _still_needs(pool: Pool, limits: Autoscaling) -> bool:

@@ -622,14 +622,8 @@ def test_a_pool_is_deleted_with_its_machines(ack: Cloud, server: AckServer, web:
     assert ack.poll(gone).state == "done"
 
 
-def test_lists_the_masters_of_a_dedicated_cluster(ack: Cloud, server: AckServer) -> None:
-    with pytest.raises(NotOfferedError, match="managed by"):
-        ack.masters()
-    server.masters += ["m1", "m2", "m3"]
-    assert [each.node for each in ack.masters()] == ["m1", "m2", "m3"]
-    with pytest.raises(NotOfferedError):
-        ack.add_masters(["i-1"])
-    assert not {"add-masters", "remove-masters"} & ack.offers
+def test_masters_are_not_offered(ack: Cloud) -> None:
+    assert "add-masters" not in ack.offers
 
 
 def test_waits_as_long_as_the_throttled_response_says(server: AckServer, web: FakePool) -> None:

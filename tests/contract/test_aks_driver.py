@@ -535,10 +535,6 @@ def test_reports_each_machine_that_was_not_terminated(server: AksServer, aks: Cl
 
 
 def test_masters_are_not_offered(aks: Cloud) -> None:
-    with pytest.raises(NotOfferedError):
-        aks.masters()
-    with pytest.raises(NotOfferedError):
-        aks.add_masters(["x"])
     assert aks.offers == {"autoscaler", "create", "delete", "remove-instances"}
 
 

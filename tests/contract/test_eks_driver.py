@@ -701,9 +701,7 @@ def test_deleting_a_missing_pool_succeeds(aws: EksServer, eks: Cloud) -> None:
 
 
 def test_masters_are_not_offered(eks: Cloud) -> None:
-    for ask in (eks.masters, lambda: eks.add_masters(["i-1"])):
-        with pytest.raises(NotOfferedError, match="AWS manages"):
-            ask()
+    assert "add-masters" not in eks.offers
 
 
 # Permissions

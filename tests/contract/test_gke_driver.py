@@ -19,7 +19,6 @@ from scaler.errors import (
     ConflictError,
     CredentialsError,
     InputError,
-    NotOfferedError,
     QuotaError,
     ThrottledError,
     UnreachableError,
@@ -787,9 +786,6 @@ def test_other_changes_without_an_operation(gke: Cloud, server: GkeServer) -> No
 
 
 def test_masters_are_not_offered(gke: Cloud) -> None:
-    for ask in (gke.masters, lambda: gke.add_masters(["m"])):
-        with pytest.raises(NotOfferedError):
-            ask()
     assert gke.offers == {"autoscaler", "create", "delete", "remove-instances", "keeps-trying"}
 
 

@@ -154,15 +154,6 @@ class Cloud(Protocol):
         raised. With the offer ``add-instances``, all machines may be ``kept``: then they only leave the cluster.
         """
 
-    def masters(self) -> tuple[Instance, ...]:
-        """Return the masters if the customer owns them; raises NotOfferedError otherwise."""
-
-    def add_masters(self, machines: Sequence[str], setup: ServerSetup | None = None) -> Operation:
-        """Add these machines as masters, by their IDs; raises NotOfferedError if the cloud cannot do that.
-
-        This is a relative request, so it is sent once. The Operation's ``target`` is the final number of masters.
-        """
-
     def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
         """Return every permission that this driver needs for ``pools``, which were read just now; only read.
 
@@ -179,6 +170,19 @@ class Cloud(Protocol):
         changing. ``partial`` and ``failed`` come with ``troubles`` and ``cause``. They also apply if the cloud reports
         success, as it does for an operation that is DONE with an error, or for machines that could not be started.
         Errors from before ``operation.started`` do not make this operation fail.
+        """
+
+
+class OwnMasters(Protocol):
+    """What a driver with the offer ``add-masters`` also has."""
+
+    def masters(self) -> tuple[Instance, ...]:
+        """Return the masters if the customer owns them; raises NotOfferedError otherwise."""
+
+    def add_masters(self, machines: Sequence[str], setup: ServerSetup | None = None) -> Operation:
+        """Add these machines as masters, by their IDs; the Operation's ``target`` is the final number of masters.
+
+        This is a relative request, so it is sent once.
         """
 
 

@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 import shlex
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, cast
 
 from scaler.cloud import pool_rules, recipes
 from scaler.cloud.machines import Machines, ready_nodes_of
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.providers import AcceptsServers
 from scaler.cloud.servers import recipe, record
-from scaler.errors import (
-    ConflictError,
-    InputError,
-    NotOfferedError,
-    PreflightError,
-)
+from scaler.errors import ConflictError, InputError, NotOfferedError, PreflightError
 from scaler.gateways import kube
 from scaler.model.findings import Finding
 from scaler.model.servers import ServerRequest, ServerSetup
@@ -24,7 +19,7 @@ from scaler.plan.pool_plan import PoolPlan
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from scaler.cloud.providers import ServerApi
+    from scaler.cloud.providers import OwnMasters, ServerApi
     from scaler.cloud.resume import ResumedRun
     from scaler.cloud.session import CloudSession
     from scaler.model.pools import Pool
@@ -74,7 +69,7 @@ def add_masters(
 ) -> PoolPlan:
     """Return the plan that adds ``servers`` as masters; raises NotOfferedError if the cloud's API cannot do that."""
     session.must_offer("add-masters", "adding masters")
-    states = {each.id: each.state for each in session.cloud.masters()}
+    states = {each.id: each.state for each in cast("OwnMasters", session.cloud).masters()}
     masters = set(states)
     awaited = _pending_servers(session).intersection(servers)
     plan = recipes.add_masters(session.name, sorted(masters - awaited), servers, allow_even=allow_even)
@@ -118,7 +113,7 @@ def _removed_since(resumed: ResumedRun) -> set[str]:
 
 def replan_masters(session: CloudSession, plan: PoolPlan, _resumed: ResumedRun) -> PoolPlan:
     """Plan the wait for the masters, and the request for those that never had one."""
-    requested = {each.id for each in session.cloud.masters()} | record.read(session.kube).keys()
+    requested = {each.id for each in cast("OwnMasters", session.cloud).masters()} | record.read(session.kube).keys()
     options = AddServerOptions((plan.wants.servers or ServerRequest()).setup)
     request, warnings = _plan_request(session, None, [host.name for host in plan.hosts], requested, options)
     changes = {"steps": recipes.await_masters(plan), "without_api": False, "warnings": tuple(warnings)}

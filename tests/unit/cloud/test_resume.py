@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
+from unittest.mock import patch
 
 import pytest
 
 from scaler.cloud import recipes, resume
-from scaler.errors import NotOfferedError
+from scaler.errors import CloudError, NotOfferedError
 from scaler.model.journal_facts import Intent, NodesReported
 from scaler.model.pools import Autoscaling, Pool
 from scaler.plan.pool_plan import NodeMachine, Wants
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from scaler.cloud.session import CloudSession
     from scaler.engine.run_summary import Run
     from scaler.plan.pool_plan import PoolPlan
+    from tests.fakes.managed import Managed
 
 WEB = Pool(id="web", name="web", target=3, actual=3, min=0, max=9, state="ready", label="pool", value="web")
 
@@ -70,6 +72,19 @@ def test_a_size_that_a_killed_run_did_not_lower_is_not_done() -> None:
     assert (finding.kind, finding) == ("unmet", naming("3 nodes, 2 were to remain", "--to 1"))
     assert causes(resume._high_targets(session, first, again, ["web"])) == ["note: pool-resized-since"]
     assert list(resume._high_targets(session, Wants(sizes={"web": 2}), again, ())) == []
+
+
+def test_reports_a_pool_that_has_grown_since_also_if_only_its_limits_are_left_to_set(managed: Managed) -> None:
+    managed.cloud.add("web", 4, autoscaled=True, min=1, max=9)
+    with patch.object(managed.cloud, "set_autoscaling", side_effect=CloudError("refused")):
+        managed.scaler(
+            "scale", "--pool", "web", "--to", "2", "--min", "2", "--max", "5", "--yes", exit_code=CloudError.exit_code
+        )
+    managed.cloud._resize("web", 3)
+    managed.cloud._finish("web")
+    envelope = managed.scaler("runs", "resume", "--yes")
+    assert (managed.cloud.by_name["web"].min, managed.cloud.by_name["web"].max) == (2, 5)
+    assert [each["cause"] for each in envelope.get("findings", ())] == ["pool-resized-since"]
 
 
 @pytest.mark.parametrize(

@@ -33,7 +33,6 @@ if TYPE_CHECKING:
 
     from scaler.cloud.providers import DriverContext, Offer
     from scaler.model.pools import Autoscaling, Change, Instance, Permission, Pool, PoolSpec
-    from scaler.model.servers import ServerSetup
 
 VERSION = "2015-12-15"
 PAGE = 100
@@ -169,17 +168,6 @@ class AckCloud:
         """Return the requests for existing ECS instances."""
         read_cluster = partial(self._client.describe_cluster_detail_with_options, self._cluster, {}, self._runtime)
         return AckServerApi(self._context, self._calls, self._runtime, self._write, read_cluster)
-
-    def masters(self) -> tuple[Instance, ...]:
-        """Return the masters of a dedicated cluster."""
-        found = tuple(responses.instance_of(each) for each in self._nodes("") if each.instance_role == "Master")
-        if not found:
-            raise NotOfferedError(f"the masters of {self._cluster} are managed by Alibaba Cloud")
-        return found
-
-    def add_masters(self, machines: Sequence[str], setup: ServerSetup | None = None) -> Operation:  # noqa: ARG002 - the contract's
-        """Raise NotOfferedError: ACK's API cannot add masters, even if the customer owns them."""
-        raise NotOfferedError(f"ACK's API cannot add {', '.join(machines)} as masters", hint="use ACK's console")
 
     def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
         """Return the RAM actions; only those that read a pool or its machines are tested."""
@@ -350,12 +338,12 @@ class AckCloud:
         return nodes
 
     def _nodes(self, pool_id: str, state: str = "all") -> list[Any]:
-        """Return the nodes of all pages, each once; without a ``pool_id``, those of the whole cluster."""
+        """Return the pool's nodes of all pages, each once."""
         describe = self._client.describe_cluster_nodes_with_options
         nodes: list[Any] = []
         for page in itertools.count(1):
             request = models.DescribeClusterNodesRequest(
-                nodepool_id=pool_id or None, page_number=str(page), page_size=str(PAGE), state=state
+                nodepool_id=pool_id, page_number=str(page), page_size=str(PAGE), state=state
             )
             response = self._calls.read(partial(describe, self._cluster, request, {}, self._runtime)).body
             nodes += response.nodes or []

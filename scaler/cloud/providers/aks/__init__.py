@@ -21,15 +21,7 @@ from scaler.cloud.driver_checks import must_not_be_newer
 from scaler.cloud.poll_data import ResizeStart
 from scaler.cloud.providers.aks import api
 from scaler.cloud.providers.aks.permissions import permissions
-from scaler.errors import (
-    AmbiguousError,
-    CloudError,
-    ConflictError,
-    CredentialsError,
-    InputError,
-    NotOfferedError,
-    ScalerError,
-)
+from scaler.errors import AmbiguousError, CloudError, ConflictError, CredentialsError, InputError, ScalerError
 from scaler.gateways.timeouts import scaled
 from scaler.model.clouds import Aks
 from scaler.model.pools import Operation, PoolError, Progress
@@ -43,7 +35,6 @@ if TYPE_CHECKING:
 
     from scaler.cloud.providers import DriverContext, Offer
     from scaler.model.pools import Autoscaling, Change, Instance, Permission, Pool, PoolSpec
-    from scaler.model.servers import ServerSetup
 
 CONNECT_SECONDS, READ_SECONDS = 10, 60
 _OPERATION = "Azure-AsyncOperation"
@@ -144,15 +135,6 @@ class AksCloud:
             response = None
         return self._operation("remove-instances", pool.id, response, instances=names)
 
-    def masters(self) -> tuple[Instance, ...]:
-        """Raise NotOfferedError: Microsoft runs the masters."""
-        raise self._no_masters()
-
-    def add_masters(self, machines: Sequence[str], setup: ServerSetup | None = None) -> Operation:  # noqa: ARG002 - the contract's
-        """Raise NotOfferedError: Microsoft runs the masters."""
-        del machines
-        raise self._no_masters()
-
     def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
         """Return the actions that scaler needs, which are the same for all pools."""
         del pools
@@ -192,10 +174,10 @@ class AksCloud:
             machine_errors = tuple(by_machine.get(name, error).pool_error(name) for name in remaining)
             return Progress(
                 state="partial" if len(remaining) < len(operation.instances) else "failed",
-                cause=error.cause,
+                cause=api.cause_of(error.pool_errors),
                 troubles=machine_errors or error.pool_errors,
             )
-        return Progress(state="failed", cause=error.cause, troubles=error.pool_errors)
+        return Progress(state="failed", cause=api.cause_of(error.pool_errors), troubles=error.pool_errors)
 
     def _progress_by_pool(self, operation: Operation) -> Progress:
         """Return the progress of an operation that cannot be polled, by the state of the pool.
@@ -308,9 +290,6 @@ class AksCloud:
 
     def _send_get(self, url: str) -> HttpResponse:
         return self._client.send_request(HttpRequest("GET", url))
-
-    def _no_masters(self) -> NotOfferedError:
-        return NotOfferedError(f"masters are not offered by this provider ({self.title}): the cloud manages them")
 
     def _operation(
         self,

@@ -56,15 +56,12 @@ CHAIN = (
 )
 _CHECK_STATUS = "see what was done: scaler status"
 # The first match counts: Compute's code for a quota is OperationNotAllowed too, so the quota is first.
-_KINDS: tuple[tuple[re.Pattern[str], type[CloudError]], ...] = tuple(
-    (re.compile(pattern, re.IGNORECASE), kind)
-    for pattern, kind in (
-        (r"quota|SubnetIsFull|InsufficientSubnetSize|CountLimit|LimitReached|LimitExceeded", QuotaError),
-        (r"AllocationFailed|SkuNotAvailable|Overconstrained|sufficient capacity", CapacityError),
-        (r"EtagMismatch|Precondition|AnotherOperation|OperationPreempted|in progress|Conflict", ConflictError),
-        (r"canceled by a later operation", ConflictError),
-        (r"AuthorizationFailed", CredentialsError),
-    )
+_KINDS: tuple[tuple[str, type[CloudError]], ...] = (
+    (r"quota|SubnetIsFull|InsufficientSubnetSize|CountLimit|LimitReached|LimitExceeded", QuotaError),
+    (r"AllocationFailed|SkuNotAvailable|Overconstrained|sufficient capacity", CapacityError),
+    (r"EtagMismatch|Precondition|AnotherOperation|OperationPreempted|in progress|Conflict", ConflictError),
+    (r"canceled by a later operation", ConflictError),
+    (r"AuthorizationFailed", CredentialsError),
 )
 _NO_SUCH_VERSION = {"NoRegisteredProviderFound", "InvalidResourceType"}
 _REQUEST_HEADERS = ("x-ms-request-id", "x-ms-correlation-request-id")
@@ -86,16 +83,6 @@ class ArmError(NamedTuple):
     target: str = ""
 
     @property
-    def kind(self) -> type[CloudError]:
-        """Return the error class for the code, or for a code in the message."""
-        return _kind(" ".join(error.sentence for error in self.pool_errors))
-
-    @property
-    def cause(self) -> Cause:
-        """Return the cause of an operation that failed with this error."""
-        return retry.cause_of(self.kind)
-
-    @property
     def pool_errors(self) -> tuple[PoolError, ...]:
         """Return the error and its details, each as a PoolError."""
         return (self.pool_error(), *(each.pool_error(each.target) for each in self.details))
@@ -105,13 +92,15 @@ class ArmError(NamedTuple):
         return PoolError(what=what, code=self.code, message=self.message)
 
 
-def _kind(text: str) -> type[CloudError]:
-    return next((kind for pattern, kind in _KINDS if pattern.search(text)), CloudError)
+def _kind_of(pool_errors: Iterable[PoolError]) -> type[CloudError]:
+    """Return the error class for the errors' codes, which may also be within their messages."""
+    text = " ".join(error.sentence for error in pool_errors)
+    return next((kind for pattern, kind in _KINDS if re.search(pattern, text, re.IGNORECASE)), CloudError)
 
 
 def cause_of(pool_errors: Iterable[PoolError]) -> Cause:
     """Return the cause of an operation that failed with these errors."""
-    return retry.cause_of(_kind(" ".join(error.sentence for error in pool_errors)))
+    return retry.cause_of(_kind_of(pool_errors))
 
 
 def read_error(data: Mapping[str, Any]) -> ArmError:
@@ -187,7 +176,7 @@ def _of_response(error: HttpResponseError) -> ScalerError:
         return ThrottledError(message, code=code, request=request)
     if status == _TIMEOUT or status >= _SERVER:
         return CloudError(message, code=code or str(status), request=request, transient=True)
-    kind = arm_error.kind
+    kind = _kind_of(arm_error.pool_errors)
     if status == _STALE or (status == _CONFLICT and kind is CloudError and code == "OperationNotAllowed"):
         kind = ConflictError
     return kind(message, code=code or str(status or ""), request=request)

@@ -7,13 +7,14 @@ missing, terminates given machines, and suspends zone rebalancing. Nothing else 
 from __future__ import annotations
 
 import shlex
-from typing import TYPE_CHECKING, ClassVar, NoReturn
+from datetime import timedelta
+from typing import TYPE_CHECKING, ClassVar
 
 from scaler.cloud.providers.eks import copies, progress, responses
 from scaler.cloud.providers.eks.api import EksApi, request_of
 from scaler.cloud.providers.eks.permissions import permissions
 from scaler.cloud.providers.eks.removal import InstanceRemoval
-from scaler.errors import InputError, NotOfferedError
+from scaler.errors import InputError
 from scaler.gateways.clock import wait_while
 from scaler.model.pools import Operation, Progress
 
@@ -25,10 +26,13 @@ if TYPE_CHECKING:
     from scaler.cloud.providers import DriverContext, Offer
     from scaler.model.findings import Finding
     from scaler.model.pools import Autoscaling, Change, Instance, Permission, Pool, PoolError, PoolSpec
-    from scaler.model.servers import ServerSetup
 
 # The limit for an update that changes no machine.
 _UPDATE_SECONDS = 300
+# A group that fails in one zone tries the others: the resize has failed only after this many polls without a launch.
+_QUIET_POLLS = 3
+# A group that lacks instances tries again every few minutes, so a present problem has failed within this time.
+_RECENT = timedelta(minutes=30)
 
 
 class EksCloud:
@@ -41,7 +45,6 @@ class EksCloud:
         self._clock = context.clock
         interval = context.environment.get("SCALER_POLL_SECONDS") or context.cluster.poll_seconds
         self._poll_seconds = float(interval)
-        self._grace = progress.grace(self._poll_seconds)
         self._api = EksApi(context)
 
     def pools(self) -> tuple[Pool, ...]:
@@ -141,14 +144,6 @@ class EksCloud:
         """Return the IAM actions that scaler needs, with the decisions of IAM's policy simulator."""
         return permissions(self._api, pools)
 
-    def masters(self) -> tuple[Instance, ...]:
-        """Raise NotOfferedError: AWS runs the control plane."""
-        self._not_offered()
-
-    def add_masters(self, machines: Sequence[str], setup: ServerSetup | None = None) -> Operation:  # noqa: ARG002 - the contract's
-        """Raise NotOfferedError: AWS runs the control plane."""
-        self._not_offered()
-
     def poll(self, operation: Operation) -> Progress:
         """Poll the update at EKS if there is one, then check whether the group below is as wanted."""
         update = self._api.update(operation.pool, operation.id) if operation.id else None
@@ -179,14 +174,13 @@ class EksCloud:
         if by_size := progress.of_size(operation, group):
             return by_size
         activities = self._api.activities(nodegroup, progress.start_time(operation))
-        quiet_since = self._clock.now() - self._grace
+        quiet_since = self._clock.now() - timedelta(seconds=_QUIET_POLLS * self._poll_seconds)
         return progress.of_shortage(operation, nodegroup, group, activities, quiet_since=quiet_since)
 
     def _pool(self, nodegroup: responses.Nodegroup, group: responses.ScalingGroup) -> Pool:
         failures: tuple[PoolError, ...] = ()
         if len(group.instances) < group.desired:
-            now = self._clock.now()
-            failures = responses.recent_failures(self._api.activities(nodegroup, now - responses.RECENT), now)
+            failures = responses.failures_of(self._api.activities(nodegroup, self._clock.now() - _RECENT))
         return responses.pool_of(nodegroup, group, failures)
 
     def _group_of(self, nodegroup: responses.Nodegroup) -> responses.ScalingGroup:
@@ -228,9 +222,6 @@ class EksCloud:
         if not remaining:
             return Progress(state="done")
         return Progress(state="running", message=f"not terminated yet: {', '.join(remaining)}")
-
-    def _not_offered(self) -> NoReturn:
-        raise NotOfferedError(f"{self.title}: AWS manages the masters")
 
 
 def _deletion_progress(nodegroup: responses.Nodegroup | None) -> Progress:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from pydantic import Field
@@ -14,13 +13,12 @@ from scaler.model.pools import PoolError, Progress
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
+    from datetime import datetime
     from typing import Any
 
     from scaler.cloud.providers.eks.responses import GroupActivity, Nodegroup, ScalingGroup
     from scaler.model.pools import Cause, Operation
 
-# A group that fails in one zone tries the others: the resize has failed only after this many polls without a launch.
-_POLLS = 3
 # EKS' code for errors that the group's own activities report in full.
 _LAUNCH_FAILURES = "AsgInstanceLaunchFailures"
 
@@ -59,7 +57,7 @@ def _first_cause(pool_errors: Sequence[PoolError]) -> Cause:
 
 def with_failures(running: Progress, activities: Sequence[GroupActivity]) -> Progress:
     """Return ``running`` with the errors of the launches that have failed so far."""
-    failures = responses.distinct(activity.error for activity in activities if activity.failed)
+    failures = responses.failures_of(activities)
     if not failures:
         return running
     return Progress(state="running", message=running.message, cause=_first_cause(failures), troubles=failures)
@@ -133,7 +131,7 @@ def of_shortage(
     It has given up if a launch has failed, and all its activities had ended by ``quiet_since``.
     """
     message = f"{len(group.instances)} of {operation.target or 0} instances"
-    failures = [activity.error for activity in activities if activity.failed]
+    failures = responses.failures_of(activities)
     may_still_try = any(activity.ended is None or activity.ended > quiet_since for activity in activities)
     if not failures or may_still_try:
         return with_failures(Progress(state="running", message=message), activities)
@@ -148,8 +146,3 @@ def of_shortage(
         cause=_first_cause(pool_errors),
         troubles=pool_errors,
     )
-
-
-def grace(poll_seconds: float) -> timedelta:
-    """Return how long a group may take to try its other zones."""
-    return timedelta(seconds=_POLLS * poll_seconds)

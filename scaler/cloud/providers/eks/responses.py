@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import Field
@@ -18,8 +18,6 @@ if TYPE_CHECKING:
 LABEL = "eks.amazonaws.com/nodegroup"
 REBALANCE = "AZRebalance"
 
-# A group that lacks instances tries again every few minutes, so a present problem has failed within this time.
-RECENT = timedelta(minutes=30)
 _STATES: dict[str, State] = {
     "CREATING": "changing",
     "ACTIVE": "ready",
@@ -168,9 +166,9 @@ def read_errors(data: Iterable[Mapping[str, Any]]) -> tuple[PoolError, ...]:
     )
 
 
-def recent_failures(activities: Iterable[GroupActivity], now: datetime) -> tuple[PoolError, ...]:
-    """Return why instances are missing now, each reason once."""
-    return distinct(one.error for one in activities if one.failed and one.started >= now - RECENT)
+def failures_of(activities: Iterable[GroupActivity]) -> tuple[PoolError, ...]:
+    """Return why ``activities`` have failed, each reason once."""
+    return distinct(activity.error for activity in activities if activity.failed)
 
 
 def distinct(pool_errors: Iterable[PoolError]) -> tuple[PoolError, ...]:

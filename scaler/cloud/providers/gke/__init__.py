@@ -34,15 +34,7 @@ from scaler.cloud.providers.gke.pools import (
 )
 from scaler.cloud.providers.gke.rest import TIMEOUT_SECONDS
 from scaler.cloud.retry import code_of
-from scaler.errors import (
-    AmbiguousError,
-    CloudError,
-    ConflictError,
-    InputError,
-    NotOfferedError,
-    ScalerError,
-    UnreachableError,
-)
+from scaler.errors import AmbiguousError, CloudError, ConflictError, InputError, ScalerError, UnreachableError
 from scaler.gateways.timeouts import scaled
 from scaler.model.clouds import Gke
 from scaler.model.pools import Operation, Pool, PoolError, Progress
@@ -53,9 +45,7 @@ if TYPE_CHECKING:
     from scaler.cloud.providers import DriverContext, Offer
     from scaler.cloud.providers.gke.groups import InstanceGroup
     from scaler.model.pools import Autoscaling, Change, Instance, Permission, PoolSpec
-    from scaler.model.servers import ServerSetup
 
-_MASTERS = "Google manages the masters of a GKE cluster"
 _SIZE_CHANGES = {"set-size", "create"}
 
 
@@ -205,14 +195,6 @@ class GkeCloud:
             names = [each.id for each in self._groups.instances(group) if each.id in wanted]
             batches += [(group, batch) for batch in batched(names, DELETED_AT_ONCE, strict=False)]
         return batches
-
-    def masters(self) -> tuple[Instance, ...]:
-        """Raise NotOfferedError: Google runs the masters."""
-        raise NotOfferedError(_MASTERS)
-
-    def add_masters(self, machines: Sequence[str], setup: ServerSetup | None = None) -> Operation:  # noqa: ARG002 - the contract's
-        """Raise NotOfferedError: Google runs the masters."""
-        raise NotOfferedError(f"{_MASTERS}; requested: {', '.join(machines)}")
 
     def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
         """Return the permissions that scaler needs, which are the same for all pools."""
