@@ -247,7 +247,7 @@ def names_of(instances: Sequence[Instance], nodes: Iterable[Node]) -> dict[str, 
 
 
 def _index_nodes(nodes: Iterable[Node], id_labels: Collection[str]) -> dict[str, list[Node]]:
-    """Return ``nodes`` by each key that their machines may have, so that not all node_by_id need to be compared.
+    """Return ``nodes`` by each key that their machines may have, so that not all pairs need to be compared.
 
     The keys are a Node's name, and the last part of its providerID and of its values for ``id_labels``.
     """

@@ -127,7 +127,7 @@ def settings() -> dict[str, Any]:
 
 
 class AckServer(ExistingInstances, CloudServer):
-    """One cluster of ACK; ``token`` is that of a temporary key, ``masters`` are those of a dedicated cluster."""
+    """One cluster of ACK; ``token`` is that of a temporary key."""
 
     kind: ClassVar[str] = "ack"
     sizes: ClassVar[tuple[str, ...]] = ("ModifyClusterNodePool", "ScaleClusterNodePool")
@@ -137,7 +137,6 @@ class AckServer(ExistingInstances, CloudServer):
         self.account = Account()
         self.signatures = Signatures(KEY, SECRET)
         self.tasks: dict[str, Task] = {}
-        self.masters: list[str] = []
         self.seen: dict[str, str] = {}
         """The creation time of each machine, by its ID."""
         self.denied: set[str] = set()
@@ -192,7 +191,7 @@ class AckServer(ExistingInstances, CloudServer):
         """Begin a new record, with nothing going wrong or going on."""
         super().clear_record()
         self.account = Account()
-        for each in (self.tasks, self.masters, self.denied, self.prepaid, self.retained):
+        for each in (self.tasks, self.denied, self.prepaid, self.retained):
             each.clear()
         self.page_is_broken, self.stale_size, self.states = False, None, _STATES
         self.broken, self.fleet.replaces_failed, self.one_at_a_time = {}, True, False
@@ -255,8 +254,6 @@ class AckServer(ExistingInstances, CloudServer):
         if (state := asked.get("state", "all")) not in {"all", *_FILTERS.values()}:
             raise RefusedError(400, "InvalidParameter", f"state {state}")
         nodes = [self._node(p, each) for p in pools for each in p.machines if state in {"all", _FILTERS[each.state]}]
-        if "nodepool_id" not in asked and state in {"all", "running"}:
-            nodes += [self._master(each) for each in self.masters]
         shown = nodes[(number - 1) * size : number * size]
         return {"nodes": shown, "page": {"page_number": number, "page_size": size, "total_count": len(nodes)}}
 
@@ -496,9 +493,6 @@ class AckServer(ExistingInstances, CloudServer):
             "is_aliyun_node": True,
             "source": "ess_attach",
         }
-
-    def _master(self, name: str) -> dict[str, Any]:
-        return {"instance_id": f"i-{name}", "node_name": name, "instance_role": "Master", "state": "running"}
 
     def _result(self, machine: Machine) -> str:
         return {"failed": "failed", "starting": "initial"}.get(machine.state, "success")
