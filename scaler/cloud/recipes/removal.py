@@ -8,6 +8,7 @@ would terminate machines at once, and not necessarily these.
 
 from __future__ import annotations
 
+from itertools import batched
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import pool_rules
@@ -139,12 +140,11 @@ def _drain_and_terminate(removal: MachineRemoval, names: Sequence[str], max_unav
     steps: list[StepSpec] = []
     # Machines without a Node come first: they could join during the drains, and get pods.
     without_node = [name for name in names if name not in removal.identities]
-    for start in range(0, len(without_node), TERMINATED_AT_ONCE):
-        steps += step_for(REMOVE_INSTANCES, without_node[start : start + TERMINATED_AT_ONCE])
+    for batch in batched(without_node, TERMINATED_AT_ONCE, strict=False):
+        steps += step_for(REMOVE_INSTANCES, batch)
     nodes = [name for name in names if name in removal.identities]
     drained: list[str] = []
-    for start in range(0, len(nodes), max_unavailable):
-        batch = nodes[start : start + max_unavailable]
+    for batch in batched(nodes, max_unavailable, strict=False):
         steps += service.take_out(batch, stops=True)
         drained += batch
         # A budget may allow the next eviction only once the pods of a broken node have ended.

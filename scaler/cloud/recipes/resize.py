@@ -53,7 +53,8 @@ def grow(  # noqa: PLR0913 - all but three are keyword-only
     if autoscaler == "keep" and pool.autoscaled and steps and not limits:
         message = f"the autoscaler of pool {pool.name} stays on, and may change the size again"
         warnings.append(Finding.impact("autoscaler-stays-on", message))
-    warnings += nothing_to_disable([pool], autoscaler) if steps else []
+    if steps:
+        warnings += nothing_to_disable([pool], autoscaler)
     return PoolPlan(
         change="scale",
         cluster=cluster,

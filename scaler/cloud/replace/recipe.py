@@ -6,6 +6,7 @@ suspend autoscaling → in each round: add nodes, check that the pods fit, drain
 
 from __future__ import annotations
 
+from itertools import batched
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, rebalancing
@@ -102,8 +103,9 @@ def plan(session: CloudSession, request: ReplaceRequest, work: Work) -> PoolPlan
     identities = {node.name: RecordedIdentity(uid=node.metadata.uid) for node in leaving_nodes}
     pools = [unit_of(work.deleted), work.grows] if work.deleted else [work.grows]
     nodes = [PoolUnit(name=name, what="node", id=machine.instance) for name, machine in work.machines.items()]
+    change = "pool-replace" if replacement.new else "replace-node"
     planned = PoolPlan(
-        change=ROLLBACK if request.rolls_back else "pool-replace" if replacement.new else "replace-node",
+        change=ROLLBACK if request.rolls_back else change,
         cluster=session.name,
         hosts=(*pools, *nodes),
         steps=tuple(_steps(request, work, growth, identities)),
@@ -142,7 +144,7 @@ def _growth(request: ReplaceRequest, work: Work, *, switchable: bool) -> Growth:
     return Growth(
         pool=work.grows,
         sizes=sizes,
-        lifted=_lifted(work, switchable=switchable),
+        lifted=_lifted_limits(work, switchable=switchable),
         uncordon=tuple(name for name in taken_out if name not in work.machines),
     )
 
@@ -150,14 +152,17 @@ def _growth(request: ReplaceRequest, work: Work, *, switchable: bool) -> Growth:
 def _was_taken_out(node: Node, runs: Collection[str]) -> bool:
     """Return whether one of ``runs`` has begun to drain ``node``; one that an operator had cordoned names no run."""
     cordoned_by = node.metadata.annotations.get(LEAVING_ANNOTATION)
-    return cordoned_by in runs if cordoned_by else bool(runs) and is_out_of_service(node)
+    if cordoned_by:
+        return cordoned_by in runs
+    return bool(runs) and is_out_of_service(node)
 
 
 def _steps(request: ReplaceRequest, work: Work, growth: Growth, with_node: Collection[str]) -> Iterator[StepSpec]:
     """Yield all steps; of the leaving machines, only those ``with_node`` are drained."""
     stays = [work.grows.name]
     deleted = [work.deleted.name] if work.deleted else []
-    batches_by_round = [_batches(each.nodes, request.replacement.max_unavailable) for each in work.rounds]
+    at_once = request.replacement.max_unavailable
+    batches_by_round = [list(batched(each.nodes, at_once, strict=False)) for each in work.rounds]
     # The last machines are terminated with their pool, since some pools must not be empty.
     last_batch = batches_by_round[-1][-1] if deleted and work.rounds and work.rounds[-1].nodes else ()
 
@@ -186,10 +191,6 @@ def _steps(request: ReplaceRequest, work: Work, growth: Growth, with_node: Colle
     yield from step_for(DELETE_POOL, [*last_batch, *deleted])
 
 
-def _batches(nodes: Sequence[str], size: int) -> list[Sequence[str]]:
-    return [nodes[at : at + size] for at in range(0, len(nodes), size)]
-
-
 def _restores_limits(replacement: Replacement, work: Work, growth: Growth) -> bool:
     """Return whether the pool that stays would end without the limits from before the replacement."""
     if replacement.limits is None:
@@ -198,11 +199,11 @@ def _restores_limits(replacement: Replacement, work: Work, growth: Growth) -> bo
     return staying is None or staying.name in growth.lifted or not staying.has(replacement.limits)
 
 
-def _lifted(work: Work, *, switchable: bool) -> dict[str, Autoscaling]:
+def _lifted_limits(work: Work, *, switchable: bool) -> dict[str, Autoscaling]:
     """Return the limits that pools need during the run, if they do not have them."""
     if not (work.rounds or work.trims):
         return {}
-    found = {}
+    lifted = {}
     for pool in work.pools:
         grows = pool.id == work.grows.id
         sizes = [each.size for each in work.rounds if grows]
@@ -212,5 +213,5 @@ def _lifted(work: Work, *, switchable: bool) -> dict[str, Autoscaling]:
             max=max(pool.max or 0, pool.target, *sizes, 1),
         )
         if not pool.has(wanted):
-            found[pool.name] = wanted
-    return found
+            lifted[pool.name] = wanted
+    return lifted

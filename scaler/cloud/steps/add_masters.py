@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
-from scaler.cloud.machines import nodes_of
+from scaler.cloud.machines import ready_nodes_of
 from scaler.cloud.servers import record
 from scaler.cloud.steps import base
 from scaler.cloud.steps.add_servers import RESEND
@@ -18,6 +18,7 @@ from scaler.plan.step import NoUndo
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.cloud.providers import OwnMasters
     from scaler.cloud.steps.base import CloudContext
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.plan.step import Failures
@@ -39,27 +40,28 @@ class CloudMastersAdded(NoUndo):
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Request the machines that are not masters yet; a request for a relative number is never repeated."""
+        cloud = cast("OwnMasters", context.cloud)
         total = context.plan.wants.masters or 0
-        existing = {each.id for each in context.cloud.masters()}
+        existing = {each.id for each in cloud.masters()}
         operation = Operation(change="add-masters", target=total, started=context.clock.now())
         request = context.plan.wants.servers or ServerRequest()
         missing = [name for name in request.reinstalls if name not in existing]
         try:
             if missing:
                 base.note_intent(context, f"add-masters {' '.join(missing)}")
-                send = partial(context.cloud.add_masters, missing, request.setup)
+                send = partial(cloud.add_masters, missing, request.setup)
                 operation = record.send_once(context.kube, missing, send)
             progress = base.wait_for_end(context, operation, "masters")
         except (AmbiguousError, StillGoingError) as e:
             e.hint = RESEND
             raise
-        listed = {each.id for each in context.cloud.masters()}
+        listed = {each.id for each in cloud.masters()}
         record.settle(context.kube, (host.name for host in hosts if host.name in listed))
         base.must_succeed(progress, operation, "masters")
 
         def poll() -> None:
-            ready = [node for node in nodes(context.kube) if node.ready]
-            count = len(nodes_of((each for each in context.cloud.masters() if each.state == "running"), ready))
+            running = [each for each in cloud.masters() if each.state == "running"]
+            count = len(ready_nodes_of(running, nodes(context.kube)))
             context.say(f"{count} of {total} masters Ready")
             if count < total:
                 message = f"not all {total} masters are Ready after {context.wait_seconds:g} s"

@@ -59,7 +59,7 @@ class ServersAdded(NoUndo):
             del context.held[name]
         errors |= watch.pending
         if len(errors) == len(names):
-            raise _as_one(errors)
+            raise _combined_error(errors)
         return {name: error.with_hint for name, error in errors.items()}
 
 
@@ -71,12 +71,13 @@ def _request(context: CloudContext) -> dict[str, ScalerError]:
     api = cast("AcceptsServers", context.cloud).servers()
     request = context.plan.wants.servers or ServerRequest()
     errors: dict[str, ScalerError] = {}
-    at_start = record.read(context.kube)
+    entries_at_start = record.read(context.kube)
 
     def send(batch: Sequence[str], pool: Pool) -> Operation:
         # Runs for other pools can start while this one waits.
-        now = record.read(context.kube)
-        if taken := [name for name in batch if now.get(name) != at_start.get(name)]:
+        entries = record.read(context.kube)
+        taken = [name for name in batch if entries.get(name) != entries_at_start.get(name)]
+        if taken:
             raise ConflictError(f"another run has requested {', '.join(taken)} meanwhile")
         base.note_intent(context, f"add-instances {pool.id} {' '.join(batch)}")
         return record.send_once(context.kube, batch, partial(api.add, pool, batch, request.setup))
@@ -118,7 +119,7 @@ def _raise_size(context: CloudContext) -> None:
         sending.resize(context, pool, len(active))
 
 
-def _as_one(errors: Mapping[str, ScalerError]) -> ScalerError:
+def _combined_error(errors: Mapping[str, ScalerError]) -> ScalerError:
     """Return one error with the reasons of all servers, and the exit code of the last one."""
     message = "\n".join(f"{name}: {error.message}" for name, error in errors.items())
     hints = dict.fromkeys(error.hint for error in errors.values() if error.hint)
@@ -154,14 +155,16 @@ class _ServerWatch:
         pool = base.pool_of_plan(context)
         instances = {each.id: each for each in context.cloud.instances(pool) if each.id in self._servers}
         nodes = nodes_of(instances.values(), kube.nodes(context.kube))
-        without_task = Progress(state="running" if pool.state == "changing" else "done")
+        progress_of_pool = Progress(state="running" if pool.state == "changing" else "done")
         self.joined, self.failed, self.pending = {}, {}, {}
         for name in self._servers:
-            instance, node = instances.get(name), nodes.get(name)
-            progress = tasks.get(name, without_task)
+            instance = instances.get(name)
+            node = nodes.get(name)
+            progress = tasks.get(name, progress_of_pool)
+            failure = _failure(name, instance, progress, node.name if node else name)
             if node and node.ready and instances[name].state == "running":
                 self.joined[name] = node.name
-            elif failure := _failure(name, instance, progress, node.name if node else name):
+            elif failure:
                 self.failed[name] = failure
             elif instance or progress.state == "running":
                 why = f"node {node.name}: {node.why_not_ready}" if node else "it has no node"
@@ -171,15 +174,16 @@ class _ServerWatch:
                 message = f"pool {pool.name} does not list it, and the result of its request is unknown"
                 self.pending[name] = AmbiguousError(message, hint=RESEND)
         context.say(f"{len(self.joined)} of {len(self._servers)} Ready")
-        if any(map(self._may_still_join, self.pending)) or any(each.state == "running" for each in tasks.values()):
+        has_running_task = any(task.state == "running" for task in tasks.values())
+        if has_running_task or any(map(self._may_still_join, self.pending)):
             raise StillGoingError("the cloud still adds servers", hint=base.RESUME)
 
     def _poll_tasks(self) -> dict[str, Progress]:
-        """Return the progress of the cloud's task for each server that has one."""
-        by_server = {name: each for name, each in self._operations.items() if each and each.id}
-        by_id = {each.id: each for each in by_server.values()}
-        progress = {task: self._context.cloud.poll(each) for task, each in by_id.items()}
-        return {name: progress[each.id] for name, each in by_server.items()}
+        """Return the progress of the cloud's task for each server that has one; servers may share a task."""
+        task_by_server = {name: task for name, task in self._operations.items() if task and task.id}
+        distinct_tasks = {task.id: task for task in task_by_server.values()}
+        progress = {task_id: self._context.cloud.poll(task) for task_id, task in distinct_tasks.items()}
+        return {name: progress[task.id] for name, task in task_by_server.items()}
 
     def _may_still_join(self, name: str) -> bool:
         if isinstance(self.pending[name], StillGoingError):
@@ -196,7 +200,8 @@ def _failure(name: str, instance: Instance | None, progress: Progress, node: str
     reasons = [each for each in progress.troubles if each.what == name]
     if instance is None and progress.state == "failed":
         reasons = reasons or list(progress.troubles)
-    if not reasons and not (instance and instance.state == "failed"):
+    is_listed_as_failed = instance is not None and instance.state == "failed"
+    if not reasons and not is_listed_as_failed:
         return None
     if instance and instance.reason:
         reasons.insert(0, instance.reason)
@@ -232,7 +237,7 @@ class ServersVerified(NoUndo):
                 hint = f"repeat the tests: scaler runs resume; or remove it: scaler remove-node {node.name}"
                 errors[name] = PartialError(f"node {node.name} failed the smoke tests: {failed[node.name]}", hint=hint)
         if len(errors) == len(names):
-            raise _as_one(errors)
+            raise _combined_error(errors)
         return {name: error.with_hint for name, error in errors.items()}
 
 

@@ -6,14 +6,14 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import TYPE_CHECKING, TypedDict
 
-from scaler.cloud.machines import alive, counted, nodes_of
+from scaler.cloud.machines import alive, counted, nodes_of, not_leaving
 from scaler.cloud.retry import error_of, is_temporary, with_jitter
 from scaler.errors import CloudError, ScalerError, StillGoingError
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import KubeError, nodes_with_label
 from scaler.gateways.timeouts import Exact
 from scaler.model.journal_facts import Intent, OperationStarted
-from scaler.model.pools import Operation, Progress
+from scaler.model.pools import SHORTAGES, Operation, Progress
 from scaler.model.run_state import RunState
 from scaler.steps.context import RunContext
 
@@ -23,10 +23,12 @@ if TYPE_CHECKING:
     from scaler.cloud.providers import Cloud
     from scaler.model.clouds import CloudCluster
     from scaler.model.pools import Instance, Pool, PoolError
+    from scaler.model.state import Node
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.pool_plan import PoolPlan
 
 RESUME = "continue to wait: scaler runs resume"
+CHANGED_MEANWHILE = "it was changed meanwhile; check it, and run the same command again"
 _SHOWN_ERRORS = RunState[set[str]](lambda _: set())
 
 
@@ -113,7 +115,7 @@ def wait[T](context: CloudContext, poll: Callable[[], T], what: str, operation: 
         try:
             return poll()
         except ScalerError as e:
-            if not (is_temporary(e) or (isinstance(e, KubeError) and _is_overloaded(e))):
+            if not (is_temporary(e) or _is_api_server_overloaded(e)):
                 raise
             context.say(f"{e.message}; retrying")
             message = f"{what}: its state cannot be read within {context.wait_seconds:g} s: {e.message}"
@@ -137,14 +139,14 @@ def wait[T](context: CloudContext, poll: Callable[[], T], what: str, operation: 
     return result
 
 
-def _is_overloaded(error: KubeError) -> bool:
-    return error.status == HTTPStatus.TOO_MANY_REQUESTS or error.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+def _is_api_server_overloaded(error: ScalerError) -> bool:
+    status = error.status if isinstance(error, KubeError) else 0
+    return status == HTTPStatus.TOO_MANY_REQUESTS or status >= HTTPStatus.INTERNAL_SERVER_ERROR
 
 
 def wait_for_end(context: CloudContext, operation: Operation, what: str) -> Progress:
     """Write ``operation`` to the journal for a resumed run, and poll it until it ends or ``wait_seconds`` are over."""
     context.note(OperationStarted(operation=operation))
-
     progress = Progress(state="running")
 
     def poll() -> Progress:
@@ -154,15 +156,15 @@ def wait_for_end(context: CloudContext, operation: Operation, what: str) -> Prog
             context.say(progress.message)
         if progress.state == "running":
             show_errors(context, progress.troubles)
-            parts = [f"{what}: the cloud is not done after {context.wait_seconds:g} s", progress.message]
-            message = ": ".join(filter(None, [*parts, reasons(progress.troubles)]))
+            not_done = f"{what}: the cloud is not done after {context.wait_seconds:g} s"
+            message = ": ".join(filter(None, [not_done, progress.message, reasons(progress.troubles)]))
             raise StillGoingError(message, hint=RESUME, **operation_ids(operation))
         return progress
 
     try:
         return wait(context, poll, what, operation)
     except StillGoingError as e:
-        if progress.cause in {"sold-out", "quota"}:
+        if progress.cause in SHORTAGES:
             raise error_of(progress.cause)(e.message, hint=RESUME) from e
         raise
 
@@ -193,11 +195,21 @@ def reasons(pool_errors: Iterable[PoolError]) -> str:
     return "; ".join(dict.fromkeys(error.sentence for error in pool_errors))
 
 
+def pool_nodes(context: CloudContext, pool: Pool) -> list[Node]:
+    """Read and return the Nodes that have the label of ``pool``."""
+    return nodes_with_label(context.kube, pool.label, pool.value)
+
+
+def staying_instances(context: CloudContext, pool: Pool) -> list[Instance]:
+    """Read and return the machines of ``pool`` that are part of its size, and are not leaving."""
+    return not_leaving(counted(context.cloud.instances(pool)))
+
+
 def active_instances(context: CloudContext, pool: Pool) -> list[Instance]:
     """Read and return the machines of ``pool`` that run, start or have a Node, and are part of its size."""
     instances = counted(context.cloud.instances(pool))
     failed = [each for each in instances if each.state == "failed"]
-    joined = nodes_of(failed, nodes_with_label(context.kube, pool.label, pool.value)) if failed else {}
+    joined = nodes_of(failed, pool_nodes(context, pool)) if failed else {}
     return [*alive(instances), *(each for each in failed if each.id in joined)]
 
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import counted, nodes_of
+from scaler.cloud.machines import nodes_of
 from scaler.cloud.replace import reorder
+from scaler.cloud.steps import base
 from scaler.cloud.steps.replacement import growing_pool, parts_of
 from scaler.errors import StepError
 from scaler.gateways import kube
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
     from scaler.plan.step import Failures
 
 # Kubernetes and the clouds set these for each node.
-_OWN_DOMAINS = ("kubernetes.io", "k8s.io", "k8s.aws", "amazonaws.com", "azure.com", "google.com", "gke.io")
+_SYSTEM_DOMAINS = ("kubernetes.io", "k8s.io", "k8s.aws", "amazonaws.com", "azure.com", "google.com", "gke.io")
 # The new nodes whose DaemonSets an earlier round has waited for.
 _SERVING = RunState[set[str]](lambda _: set())
 
@@ -72,7 +73,8 @@ def _check(context: CloudContext, hosts: Sequence[PoolUnit]) -> None:
     new = _usable_new_nodes(context, pool, nodes, first)
     names = {host.name for host in hosts}
     old = [node for node in nodes if node.name in names]
-    if new and (missing := _marks(old) - _marks(new)):
+    missing = _custom_labels_and_taints(old) - _custom_labels_and_taints(new)
+    if new and missing:
         message = f"the new nodes lack {', '.join(sorted(missing))}, which the old ones have"
         fix = f"if they need that, set it in the settings of pool {pool.name}"
         context.warn(Finding.action("node-marks-missing", message, fix=fix))
@@ -86,7 +88,8 @@ def _check(context: CloudContext, hosts: Sequence[PoolUnit]) -> None:
     hint = _hint(context.plan, found, has_other_zones=bool(later) and len(pool.zones) > 1)
     if _taint_keys(new) - _taint_keys(old):
         raise _StillTaintedError(message, hint=hint)
-    if later and (swaps := _swaps(context, nodes, old, later, new)):
+    swaps = _swaps(context, nodes, old, later, new) if later else {}
+    if swaps:
         raise reorder.OtherZoneError(swaps)
     raise StepError(message, hint=hint)
 
@@ -94,11 +97,12 @@ def _check(context: CloudContext, hosts: Sequence[PoolUnit]) -> None:
 def _usable_new_nodes(context: CloudContext, pool: Pool, nodes: Sequence[Node], first: str) -> list[Node]:
     """Return the new nodes that take pods; raises StepError if the round that begins with ``first`` needs more."""
     replacement, growth = parts_of(context.plan)
-    machines = [each for each in counted(context.cloud.instances(pool)) if each.state != "leaving"]
+    machines = base.staying_instances(context, pool)
     new_machines = [each for each in machines if each.id not in replacement.machines]
     old_count = len(machines) - len(new_machines)
     needed = 1 if replacement.node else growth.sizes[first] - old_count
-    usable, reasons = [], ""
+    usable = []
+    reasons = ""
     for node in nodes_of(new_machines, nodes).values():
         if node.ready and not node.spec.unschedulable:
             usable.append(node)
@@ -144,8 +148,9 @@ def _obstacles(
 ) -> Sequence[Finding]:
     """Forecast with the newest nodes first, which are empty; read all pods only if that is not enough."""
     drain = context.plan.drain or Drain()
-    newest = sorted(new, key=lambda node: str(node.metadata.created))
-    sample = [*leaving, *(node.name for node in newest[-2 * len(leaving) :])]
+    oldest_first = sorted(new, key=lambda node: str(node.metadata.created))
+    newest = oldest_first[-2 * len(leaving) :]
+    sample = [*leaving, *(node.name for node in newest)]
     result = forecast(pods.workload(context.kube, nodes, sample, surge=context.drain_surge), leaving, drain)
     if not result.fits:
         result = forecast(pods.workload(context.kube, nodes, surge=context.drain_surge), leaving, drain)
@@ -166,7 +171,8 @@ def _swaps(
         other_zones = zones_with_new_nodes - {zones[node.name]}
         others = [name for name in later if name in zones and name not in leaving and zones[name] in other_zones]
         fitting = (name for name in (node.name, *others) if not forecast(workload, {*leaving, name}, drain).obstacles)
-        if (chosen := next(fitting, None)) is None:
+        chosen = next(fitting, None)
+        if chosen is None:
             return {}
         leaving.add(chosen)
         if chosen != node.name:
@@ -174,12 +180,12 @@ def _swaps(
     return swaps
 
 
-def _marks(nodes: Sequence[Node]) -> set[str]:
+def _custom_labels_and_taints(nodes: Sequence[Node]) -> set[str]:
     """Return the labels and taints that people have put on ``nodes``."""
     keys = {("taint", key) for key in _taint_keys(nodes)}
     for node in nodes:
         keys.update(("label", key) for key in node.metadata.labels)
-    return {f"{kind} {key}" for kind, key in keys if not key.rpartition("/")[0].endswith(_OWN_DOMAINS)}
+    return {f"{kind} {key}" for kind, key in keys if not key.rpartition("/")[0].endswith(_SYSTEM_DOMAINS)}
 
 
 def _taint_keys(nodes: Sequence[Node]) -> set[str]:

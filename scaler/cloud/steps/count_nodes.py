@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import runs_on
+from scaler.cloud.machines import has_machine, not_leaving
 from scaler.model.journal_facts import NodesReported
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.pools import Instance
@@ -17,12 +17,12 @@ if TYPE_CHECKING:
 
 def current_uids(instances: Iterable[Instance], nodes: Iterable[Node]) -> dict[str, str]:
     """Return the UIDs, by name, of the Nodes that run on ``instances``, without machines that are leaving."""
-    return uids([each for each in instances if each.state != "leaving"], nodes)
+    return uids(not_leaving(instances), nodes)
 
 
 def uids(instances: Sequence[Instance], nodes: Iterable[Node]) -> dict[str, str]:
     """Return the UIDs, by name, of the Nodes that run on ``instances``."""
-    return {node.name: node.metadata.uid for node in nodes if any(runs_on(each, node) for each in instances)}
+    return {node.name: node.metadata.uid for node in nodes if has_machine(node, instances)}
 
 
 def report_changes(context: CloudContext, ready: Mapping[str, str], present: Mapping[str, str]) -> None:
@@ -32,12 +32,11 @@ def report_changes(context: CloudContext, ready: Mapping[str, str], present: Map
     _report(context, added, [name for name, uid in earlier.items() if present.get(name) != uid])
 
 
-def report_terminated(context: CloudContext, names: Iterable[str]) -> None:
+def report_terminated(context: CloudContext, names: Collection[str]) -> None:
     """Remove ``names`` from the reported new Nodes: their machines are terminated again."""
-    terminated, measures = set(names), context.measures
-    if "added" in measures:
-        added = {name: uid for name, uid in measures["added"].items() if name not in terminated}
-        _report(context, added, measures["removed"])
+    if "added" in context.measures:
+        added = {name: uid for name, uid in context.measures["added"].items() if name not in names}
+        _report(context, added, context.measures["removed"])
 
 
 def _report(context: CloudContext, added: Mapping[str, str], removed: Sequence[str]) -> None:

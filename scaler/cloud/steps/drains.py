@@ -131,6 +131,7 @@ def _end_open_drains(context: CloudContext) -> None:
 
 
 def _is_removed(drained: DrainedNode, node: Node | None, pools: Sequence[Pool]) -> bool:
+    """Return whether the drained Node was deleted, has a successor of its name, or has lost its pool."""
     if node is None or drained.uid not in {"", node.metadata.uid}:
         return True
     # The cloud's controller deletes the Nodes of a deleted pool some minutes later.

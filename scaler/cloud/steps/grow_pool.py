@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import counted, nodes_of
+from scaler.cloud.machines import nodes_of
 from scaler.cloud.steps import base, sending
 from scaler.cloud.steps.discard import discard
 from scaler.cloud.steps.pools import CREATE_POOL
@@ -13,7 +13,6 @@ from scaler.cloud.steps.replacement import find, growing_pool, parts_of
 from scaler.cloud.steps.resize_pool import RESIZE_POOL
 from scaler.cloud.steps.verify_nodes import VERIFY_NODES
 from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES
-from scaler.gateways import kube
 from scaler.plan import zones
 from scaler.plan.pool_plan import NodesToVerify
 from scaler.plan.step import NoUndo, Tag
@@ -23,7 +22,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.clouds import ManagedCluster
-    from scaler.model.pools import Instance, Pool
+    from scaler.model.pools import Instance
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.plan.step import Failures
 
@@ -32,10 +31,6 @@ def _for_growing_pool(context: CloudContext, **wants: object) -> CloudContext:
     """Return a context in which the steps of ``scale`` and ``pool create`` act on the pool that grows."""
     plan = context.plan.wanting(**wants).model_copy(update={"hosts": (parts_of(context.plan).growth.pool,)})
     return replace(context, plan=plan)
-
-
-def _own_machines(context: CloudContext, pool: Pool) -> list[Instance]:
-    return [each for each in counted(context.cloud.instances(pool)) if each.state != "leaving"]
 
 
 class PoolGrown(NoUndo):
@@ -62,22 +57,22 @@ class PoolGrown(NoUndo):
         pool = find(context, growth.pool)
         if pool is None and replacement.new and not growth.pool.id:
             spec = replacement.new.model_copy(update={"size": size})
-            inner = _for_growing_pool(context, pool=replacement.pool.id, spec=spec, size=size, before=size)
-            CREATE_POOL.apply(inner, [growth.pool])
-            WAIT_FOR_NODES.apply(inner, [growth.pool])
+            pool_context = _for_growing_pool(context, pool=replacement.pool.id, spec=spec, size=size, before=size)
+            CREATE_POOL.apply(pool_context, [growth.pool])
+            WAIT_FOR_NODES.apply(pool_context, [growth.pool])
             return {}
         pool = pool or growing_pool(context)
-        present = _own_machines(context, pool)
+        present = base.staying_instances(context, pool)
         if size > pool.target:
             size = zones.room_for(pool, size, [each.zone for each in present])
         size = max(size, pool.target)
-        new = size - sum(each.id in replacement.machines for each in present)
-        if new > 0:
-            inner = _for_growing_pool(context, pool=pool.id, size=size, before=pool.target)
-            RESIZE_POOL.apply(inner, [growth.pool])
+        new_count = size - sum(each.id in replacement.machines for each in present)
+        if new_count > 0:
+            pool_context = _for_growing_pool(context, pool=pool.id, size=size, before=pool.target)
+            RESIZE_POOL.apply(pool_context, [growth.pool])
             # With ``before`` at the size, too few nodes are an error of the cloud, and no partial success.
-            inner.plan = inner.plan.wanting(size=new, before=new)
-            WAIT_FOR_NODES.apply(inner, [growth.pool])
+            pool_context.plan = pool_context.plan.wanting(size=new_count, before=new_count)
+            WAIT_FOR_NODES.apply(pool_context, [growth.pool])
         return {}
 
 
@@ -102,7 +97,7 @@ class ReplacementsVerified(NoUndo):
         del hosts
         replacement, growth = parts_of(context.plan)
         pool = growing_pool(context)
-        nodes = nodes_of(_own_machines(context, pool), kube.nodes_with_label(context.kube, pool.label, pool.value))
+        nodes = nodes_of(base.staying_instances(context, pool), base.pool_nodes(context, pool))
         old = [node.metadata.uid for instance, node in nodes.items() if instance in replacement.machines]
         verify = NodesToVerify(which="new", before=(*old, *context.measures.get("verified", ())))
         VERIFY_NODES.apply(_for_growing_pool(context, pool=pool.id, verify=verify), [growth.pool])
@@ -135,12 +130,12 @@ class PoolTrimmed(NoUndo):
         del hosts
         replacement, _ = parts_of(context.plan)
         pool = growing_pool(context)
-        present = _own_machines(context, pool)
+        present = base.staying_instances(context, pool)
         leaving = {machine.instance for machine in context.plan.wants.machines.values()}
         size = replacement.size + sum(each.id in leaving for each in present)
         staying_zones = [each.zone for each in present if each.id in replacement.machines and each.id not in leaving]
         wanted_zones = {each.zone for each in present if each.id in leaving}
-        nodes = nodes_of(present, kube.nodes_with_label(context.kube, pool.label, pool.value))
+        nodes = nodes_of(present, base.pool_nodes(context, pool))
 
         def usefulness(each: Instance) -> tuple[bool, bool, int]:
             """Prefer a machine that takes pods, then one in the zone of the old node, then in the emptiest zone."""
@@ -148,8 +143,8 @@ class PoolTrimmed(NoUndo):
             usable = each.state == "running" and node is not None and node.ready and not node.spec.unschedulable
             return usable, each.zone in wanted_zones, -staying_zones.count(each.zone)
 
-        new = sorted((each for each in present if each.id not in replacement.machines), key=usefulness)
-        surplus = new[: max(len(present) - size, 0)]
+        new = [each for each in present if each.id not in replacement.machines]
+        surplus = sorted(new, key=usefulness)[: max(len(present) - size, 0)]
         discard(context, pool, {each.id: nodes.get(each.id) for each in surplus})
 
         pool = growing_pool(context)

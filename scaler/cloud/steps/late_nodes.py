@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from scaler.cloud.machines import nodes_of
@@ -27,14 +28,14 @@ if TYPE_CHECKING:
 def find(context: CloudContext, hosts: Sequence[PoolUnit]) -> dict[str, Node]:
     """Return the Nodes that the plan does not know, by the name that their machine has in the plan."""
     machines = context.plan.wants.machines
-    unjoined = {host.name: machines[host.name] for host in hosts if host.name not in context.plan.identities}
-    names = {machine.instance: name for name, machine in unjoined.items() if not machine.terminating}
-    found: dict[str, Node] = {}
-    for pool_id in {machines[name].pool for name in names.values()}:
+    without_node = [host.name for host in hosts if host.name not in context.plan.identities]
+    name_by_id = {machines[name].instance: name for name in without_node if not machines[name].terminating}
+    node_by_id: dict[str, Node] = {}
+    for pool_id in {machines[name].pool for name in name_by_id.values()}:
         pool = base.must_find(context, pool_id)
-        instances = [each for each in context.cloud.instances(pool) if each.id in names]
-        found |= nodes_of(instances, kube.nodes_with_label(context.kube, pool.label, pool.value))
-    return {names[instance]: node for instance, node in found.items()}
+        instances = [each for each in context.cloud.instances(pool) if each.id in name_by_id]
+        node_by_id |= nodes_of(instances, base.pool_nodes(context, pool))
+    return {name_by_id[instance_id]: node for instance_id, node in node_by_id.items()}
 
 
 def drain(context: CloudContext, nodes: Sequence[Node]) -> None:
@@ -47,9 +48,9 @@ def drain(context: CloudContext, nodes: Sequence[Node]) -> None:
 
 def _with_operated_pods(context: CloudContext, nodes: Sequence[Node]) -> CloudContext:
     """Add the pods that an operator keeps by a budget to the plan: it may delete that budget after the cordon."""
-    found = [pod for node in nodes for pod in pods.on_node(context.kube, node.name)]
-    kinds = operated_kinds(Workload((), {}, budgets=pods.budgets(context.kube)), found)
-    operated = [pod for pod in classify_pods(found, {}, operated=kinds) if pod.fate is Fate.operated]
+    their_pods = list(chain.from_iterable(pods.on_node(context.kube, node.name) for node in nodes))
+    kinds = operated_kinds(Workload((), {}, budgets=pods.budgets(context.kube)), their_pods)
+    operated = [pod for pod in classify_pods(their_pods, {}, operated=kinds) if pod.fate is Fate.operated]
     return replace(context, plan=context.plan.model_copy(update={"pods": (*context.plan.pods, *operated)}))
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import counted, nodes_of, subscriptions_to_cancel
+from scaler.cloud.machines import counted, names_of, nodes_of, not_leaving, subscriptions_to_cancel
 from scaler.cloud.servers import kept
 from scaler.cloud.steps import base, late_nodes, sending
 from scaler.cloud.steps.removal import TERMINATING, delete_nodes, keep_machines, raise_failures
@@ -39,14 +39,15 @@ class PoolCreated(NoUndo):
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        own = f", {plan.wants.spec.differences}," if plan.wants.spec and plan.wants.spec.differences else ""
+        differences = plan.wants.spec.differences if plan.wants.spec else ""
+        own = f", {differences}," if differences else ""
         like = plan.wants.name_of(plan.wants.pool)
         return [f"Create the pool with the settings of pool {like}{own} and {plan.wants.size} nodes."]
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Create the pool, unless one of that name exists; never repeat a request whose outcome is unknown."""
-        wants, name = context.plan.wants, hosts[0].name
-        spec = wants.spec
+        name = hosts[0].name
+        spec = context.plan.wants.spec
         if spec is None:
             raise ScalerError("the plan has no pool to create")
 
@@ -58,7 +59,7 @@ class PoolCreated(NoUndo):
 
         operation = started()
         if operation is None:
-            like = base.must_find(context, wants.pool)
+            like = base.must_find(context, context.plan.wants.pool)
             base.note_intent(context, f"create {name}")
             operation = sending.write_once(
                 context, like, lambda now: context.cloud.create_like(now, spec), started, resend=False
@@ -148,8 +149,7 @@ def _take_out_kept(context: CloudContext, pool: Pool, leaving: Sequence[Instance
     """Remove the machines that must outlive the drained pool; raises StepError if one stays in it."""
     if not leaving:
         return
-    nodes = nodes_of(leaving, kube.nodes(context.kube))
-    names = {each.id: nodes[each.id].name if each.id in nodes else each.id for each in leaving}
+    names = names_of(leaving, kube.nodes(context.kube))
     pool = SET_AUTOSCALING.allow_size(context, pool, max(pool.target - len(counted(leaving)), 0))
     if failures := keep_machines(context, pool, leaving, names):
         reasons = "; ".join(f"{name}: {why}" for name, why in failures.items())
@@ -158,9 +158,8 @@ def _take_out_kept(context: CloudContext, pool: Pool, leaving: Sequence[Instance
 
 def _undrained_nodes(context: CloudContext, pool: Pool, instances: Sequence[Instance]) -> dict[str, Node]:
     """Return the pool's Nodes that joined after planning, by name; a replacement has no new nodes for their pods."""
-    alive = (each for each in instances if each.state != "leaving")
-    found = nodes_of(alive, kube.nodes(context.kube)).values()
-    joined = {node.name: node for node in found if not is_same(context.plan, node)}
+    nodes = nodes_of(not_leaving(instances), kube.nodes(context.kube)).values()
+    joined = {node.name: node for node in nodes if not is_same(context.plan, node)}
     if joined and context.plan.wants.replacement and not context.plan.rolls_back:
         raise ConflictError(f"pool {pool.name} has new nodes, which are not drained: {', '.join(joined)}")
     return joined
@@ -230,7 +229,7 @@ class PoolAutoscalingSet(NoUndo):
         if lowers_size and len(base.active_instances(context, pool)) > wanted.max:
             raise ConflictError(
                 f"pool {pool.name} has {pool.target} nodes now: with max {wanted.max} the cloud would terminate some",
-                hint="it was changed meanwhile; check it, and run the same command again",
+                hint=base.CHANGED_MEANWHILE,
             )
 
         def started() -> Operation | None:
@@ -261,7 +260,8 @@ class PoolLimitsPrepared(NoUndo):
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Set limits with which the cloud terminates no machine."""
         del hosts
-        wants, pool = context.plan.wants, base.pool_of_plan(context)
+        wants = context.plan.wants
+        pool = base.pool_of_plan(context)
         if wants.size is None:
             limits = pool.limits_for(wants.sizes[pool.id])
         else:

@@ -26,26 +26,26 @@ if TYPE_CHECKING:
 TERMINATING = RunState[set[str]](lambda _: set())
 
 
-def remove_machines(context: CloudContext, pool: Pool, machines: Mapping[str, str]) -> Failures:
-    """Remove ``machines`` (Node names by instance ID), and lower the pool's size with them."""
-    existing = [each for each in context.cloud.instances(pool) if each.id in machines]
-    keep = kept.to_keep(context.cloud, context.kube, context.plan.wants, existing)
-    if not keep:
-        return _remove(context, pool, existing, machines)
+def remove_machines(context: CloudContext, pool: Pool, node_names: Mapping[str, str]) -> Failures:
+    """Remove the machines whose IDs are the keys of ``node_names``, and lower the pool's size with them."""
+    existing = [each for each in context.cloud.instances(pool) if each.id in node_names]
+    kept_ids = kept.to_keep(context.cloud, context.kube, context.plan.wants, existing)
+    if not kept_ids:
+        return _remove_batch(context, pool, existing, node_names)
     # A request keeps either all of its machines or none.
-    failures = keep_machines(context, pool, [each for each in existing if each.id in keep], machines)
-    others = [each for each in existing if each.id not in keep]
-    return failures | _remove(context, base.must_find(context, pool.id), others, machines)
+    failures = keep_machines(context, pool, [each for each in existing if each.id in kept_ids], node_names)
+    others = [each for each in existing if each.id not in kept_ids]
+    return failures | _remove_batch(context, base.must_find(context, pool.id), others, node_names)
 
 
 def keep_machines(
-    context: CloudContext, pool: Pool, instances: Sequence[Instance], machines: Mapping[str, str]
+    context: CloudContext, pool: Pool, instances: Sequence[Instance], node_names: Mapping[str, str]
 ) -> Failures:
-    """Take ``instances`` out of the pool, and leave them running; ``machines`` has their Nodes' names."""
+    """Take ``instances`` out of the pool, and leave them running; ``node_names`` is by their IDs."""
     marked = [each.model_copy(update={"kept": True}) for each in instances]
-    failures = _remove(context, pool, marked, machines)
+    failures = _remove_batch(context, pool, marked, node_names)
     for each in instances:
-        if machines[each.id] not in failures:
+        if node_names[each.id] not in failures:
             context.measures.setdefault("kept", []).append(each.id)
             context.warn(_kept(each, is_requested=bool(context.plan.wants.keep)))
     return failures
@@ -59,21 +59,23 @@ def _kept(instance: Instance, *, is_requested: bool) -> Finding:
     return Finding.action("instance-kept", message, fix=fix, subject=instance.id)
 
 
-def _remove(context: CloudContext, pool: Pool, instances: Sequence[Instance], machines: Mapping[str, str]) -> Failures:
+def _remove_batch(
+    context: CloudContext, pool: Pool, instances: Sequence[Instance], node_names: Mapping[str, str]
+) -> Failures:
     """Remove ``instances`` by one request, except those whose drain no longer holds; then lower the pool's size."""
-    failures = keep_drained(context, [machines[each.id] for each in instances])
-    leaving = [each for each in instances if machines[each.id] not in failures]
+    failures = keep_drained(context, [node_names[each.id] for each in instances])
+    leaving = [each for each in instances if node_names[each.id] not in failures]
     # Not every cloud reports which machines are leaving.
     requested = _requested_earlier(context)
     to_terminate = [each for each in leaving if each.state != "leaving" and each.id not in requested]
     has_failed = any(each.state == "failed" for each in to_terminate)
     uncounted = failed_beyond_size(pool, context.cloud.instances(pool)) if has_failed else set()
     if leaving:
-        failures |= _terminate(context, pool, to_terminate, {each.id: machines[each.id] for each in leaving})
+        failures |= _terminate(context, pool, to_terminate, {each.id: node_names[each.id] for each in leaving})
 
-    removed = [each for each in leaving if machines[each.id] not in failures]
+    removed = [each for each in leaving if node_names[each.id] not in failures]
     context.warn(*subscriptions_to_cancel(each for each in removed if not each.kept))
-    terminated = [each for each in counted(to_terminate) if machines[each.id] not in failures]
+    terminated = [each for each in counted(to_terminate) if node_names[each.id] not in failures]
     size = pool.target - sum(each.id not in uncounted for each in terminated)
     _lower_size(context, pool, size)
     return failures
@@ -128,7 +130,7 @@ def _request_removal(
         # Never repeat the request: a machine that is still there may belong to another Node by then.
         now = base.must_find(context, pool.id)
         states = {each.id: each.state for each in context.cloud.instances(now)}
-        remaining = [name for name in ids if states.get(name, "leaving") != "leaving"]
+        remaining = [name for name in ids if name in states and states[name] != "leaving"]
         in_progress = now.state == "changing" or now.target <= pool.target - len(ids)
         if remaining and not in_progress:
             raise AmbiguousError(

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud.machines import counted
 from scaler.cloud.old_machines import OldMachines
+from scaler.cloud.poll_data import OldFailures
 from scaler.cloud.steps import base, sending
 from scaler.cloud.steps.pools import SET_AUTOSCALING
 from scaler.cloud.steps.replacement import WAIT_FOR_POOLS
 from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
 from scaler.errors import CloudError, ConflictError, ScalerError, StillGoingError
-from scaler.gateways.kube import nodes_with_label
 from scaler.model.findings import Finding
 from scaler.model.pools import Autoscaling
 from scaler.model.sizes import SizeRange
@@ -47,7 +47,8 @@ class PoolSized(Step):
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Request the size, unless the cloud works on it; do not overwrite a target that someone else has changed."""
         del hosts
-        wants, name = context.plan.wants, context.plan.hosts[0].name
+        wants = context.plan.wants
+        name = context.plan.hosts[0].name
         size = wants.size or 0
         try:
             operation = self._request(context, base.must_find(context, wants.pool), size)
@@ -102,7 +103,8 @@ class PoolSized(Step):
 
     def _restore_min(self, context: CloudContext) -> None:
         """Lower a min that was raised only to grow the pool: it would block the next smaller size."""
-        wants, name = context.plan.wants, context.plan.hosts[0].name
+        wants = context.plan.wants
+        name = context.plan.hosts[0].name
         if wants.limits is None or wants.limits.min == wants.size:
             return
         try:
@@ -126,8 +128,10 @@ class PoolSized(Step):
         return bool(context.cloud.poll(base.size_operation(context, pool, pool.target)).troubles)
 
     def _request(self, context: CloudContext, pool: Pool, size: int) -> Operation:
+        """Return the operation that resizes ``pool``; send a request only if the cloud does not work on it."""
         wants = context.plan.wants
-        if pool.target == size and not (wants.before == size and self._has_given_up(context, pool)):
+        needs_new_attempt = pool.target == size == wants.before and self._has_given_up(context, pool)
+        if pool.target == size and not needs_new_attempt:
             # A resumed run polls the operation of the earlier one.
             return wants.begun or _ongoing_resize(context, pool)
         if not pool.accepts_size:
@@ -135,20 +139,22 @@ class PoolSized(Step):
         if pool.target != wants.before and wants.autoscaler != "keep":
             raise ConflictError(
                 f"pool {pool.name} had {wants.before} nodes when this was planned, and {pool.target} now",
-                hint="it was changed meanwhile; check it, and run the same command again",
+                hint=base.CHANGED_MEANWHILE,
             )
         base.note_intent(context, f"set-size {pool.id} {size}")
         return sending.request_size(context, pool, size)
 
     def _follow_limits(self, context: CloudContext, pool: Pool, size: int) -> Operation:
         """Wait until the cloud has moved the target to ``size``, which is the nearest one within its limits."""
+        grows = size >= (context.plan.wants.before or 0)
         # The autoscaler may go further by itself.
-        enough = SizeRange(size, None) if size >= (context.plan.wants.before or 0) else SizeRange(None, size)
-        if not enough.allows(SizeRange(pool.min, pool.max).closest_to(pool.target)):
+        enough = SizeRange(size, None) if grows else SizeRange(None, size)
+        size_by_limits = SizeRange(pool.min, pool.max).closest_to(pool.target)
+        if not enough.allows(size_by_limits):
             raise ConflictError(
                 f"an autoscaler resizes pool {pool.name} between {pool.min} and {pool.max}, and it has {pool.target} "
                 "nodes now: the cloud accepts no size for it",
-                hint="it was changed meanwhile; check it, and run the same command again",
+                hint=base.CHANGED_MEANWHILE,
             )
 
         def poll() -> Operation:
@@ -167,10 +173,12 @@ class PoolSized(Step):
 
 def _ongoing_resize(context: CloudContext, pool: Pool) -> Operation:
     """Return an operation for the pool's present target; it names the old machines that the driver need not await."""
-    nodes = nodes_with_label(context.kube, pool.label, pool.value)
+    nodes = base.pool_nodes(context, pool)
     broken = OldMachines.of_plan(context.plan.wants).broken(context.cloud.instances(pool), nodes)
     operation = base.size_operation(context, pool, pool.target)
-    return operation.model_copy(update={"more": {"failed": " ".join(broken)}}) if broken else operation
+    if not broken:
+        return operation
+    return operation.model_copy(update={"more": OldFailures(not_running=tuple(broken)).to_journal()})
 
 
 RESIZE_POOL = PoolSized()
@@ -191,7 +199,8 @@ class PoolRequestsWithdrawn(NoUndo):
         del hosts
         wants = context.plan.wants
         for pool_id in wants.sizes:
-            pool, size = base.must_find(context, pool_id), wants.size_before_removal(pool_id)
+            pool = base.must_find(context, pool_id)
+            size = wants.size_before_removal(pool_id)
             # Otherwise its autoscaler does this, once the min is lower.
             if pool.accepts_size and size < pool.target:
                 sending.resize(context, pool, size)

@@ -37,7 +37,7 @@ def request_size(context: CloudContext, pool: Pool, size: int) -> Operation:
         if now.target != pool.target:
             raise ConflictError(
                 f"pool {pool.name} had {pool.target} nodes when {size} were requested, and {now.target} now",
-                hint="it was changed meanwhile; check it, and run the same command again",
+                hint=base.CHANGED_MEANWHILE,
             )
         return None
 
@@ -67,11 +67,11 @@ def write_once(
     try:
         return send_in_turn(context, pool, send_and_remember)
     except (AmbiguousError, ConflictError) as e:
-        context.say("the response was lost; reading the result" if isinstance(e, AmbiguousError) else e.message)
-        found = started()
-        if found is not None:
-            return found
-        if not resend or not isinstance(e, AmbiguousError):
+        is_response_lost = isinstance(e, AmbiguousError)
+        context.say("the response was lost; reading the result" if is_response_lost else e.message)
+        if operation := started():
+            return operation
+        if not (resend and is_response_lost):
             raise
     return send(last_sent)
 

@@ -70,7 +70,8 @@ class PoolNodesVerified(Step):
         """Drain and terminate exactly the new nodes that failed, and lower the pool's size with them."""
         del host
         smoke_tests.clean_up(context)
-        if _tests_all(context.plan) or not (failed := context[_FAILED_UIDS]):
+        failed = context[_FAILED_UIDS]
+        if _tests_all(context.plan) or not failed:
             return
         machines = {key: node for key, node in _nodes_by_machine(context).items() if node.metadata.uid in failed}
         pool = base.pool_of_plan(context)
@@ -82,9 +83,9 @@ def run_tests(context: CloudContext, pool: str, names: list[str]) -> Failures:
     """Test the Nodes ``names`` of ``pool``; return the reason for each one that fails."""
     all_nodes = kube.nodes(context.kube)
     # Masters, and virtual nodes without a machine, are tainted: a pod is less likely to start there.
-    last = [node.name for node in all_nodes if not node.takes_pods]
+    least_suitable = [node.name for node in all_nodes if not node.takes_pods]
     try:
-        failed = smoke_tests.run_smoke_tests(context, names, all_nodes, last, hosts={})
+        failed = smoke_tests.run_smoke_tests(context, names, all_nodes, least_suitable, hosts={})
     except ScalerError as e:
         raise PartialError(
             f"pool {pool}: its nodes are Ready, but the smoke tests could not run: {e.message}",
@@ -106,7 +107,7 @@ def _nodes_by_machine(context: CloudContext) -> dict[str, Node]:
     """Return the pool's Nodes by the ID of the machine that each runs on."""
     pool = base.pool_of_plan(context)
     running = [each for each in context.cloud.instances(pool) if each.state == "running"]
-    return nodes_of(running, kube.nodes_with_label(context.kube, pool.label, pool.value))
+    return nodes_of(running, base.pool_nodes(context, pool))
 
 
 def _hint(plan: PoolPlan, names: Sequence[str]) -> str:

@@ -5,12 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud import old_machines
-from scaler.cloud.machines import counted, nodes_of, without_stopped
+from scaler.cloud.machines import counted, names_of, nodes_of, ready_nodes_of, without_stopped
 from scaler.cloud.old_machines import OldMachines
 from scaler.cloud.retry import error_of
 from scaler.cloud.steps import base, count_nodes
 from scaler.errors import PartialError, StillGoingError
-from scaler.gateways import kube
 from scaler.model.pools import Instance, Operation, Pool, Progress
 from scaler.model.run_state import RunState
 from scaler.plan.step import NoUndo
@@ -45,39 +44,38 @@ class PoolNodesReady(NoUndo):
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Poll until all nodes are Ready; if the cloud gives up on some machines, report which and why."""
-        name, size = hosts[0].name, context.plan.wants.size or 0
-        what, operation = f"pool {name}", context[SIZE_OPERATION]
+        wants = context.plan.wants
+        size = wants.size or 0
+        size_before = wants.before or 0
+        what = f"pool {hosts[0].name}"
+        operation = context[SIZE_OPERATION]
         poller = _PoolPoller(context, base.wait(context, lambda: base.pool_of_plan(context), what, operation))
 
         def poll() -> None:
             if poller.may_get_more_nodes():
-                raise StillGoingError(
-                    f"{what}: requested {size}, {len(poller.ready)} are Ready after {context.wait_seconds:g} s"
-                    f"{poller.why_missing()}",
-                    hint=base.RESUME,
-                    **base.operation_ids(operation),
-                )
+                message = f"{what}: requested {size}, {len(poller.ready)} are Ready after {context.wait_seconds:g} s"
+                raise StillGoingError(message + poller.why_missing(), hint=base.RESUME, **base.operation_ids(operation))
 
         try:
             base.wait(context, poll, what, operation)
         finally:
             # Count the nodes that have joined by now, also after an error or a timeout.
             poller.report_nodes()
-        if len(poller.ready) > (context.plan.wants.before or 0) and not context.plan.wants.replacement:
+        ready_count = len(poller.ready)
+        if ready_count > size_before and not wants.replacement:
             one_node.note_growth(context)
-        context.warn(*old_machines.to_replace(name, poller.broken))
-        if operation and context.plan.wants.provider_picks and len(poller.ready) > size:
-            base.must_succeed(
-                context[SIZE_PROGRESS], operation, f"{what}: requested {size}, it has {len(poller.ready)}"
-            )
-        if len(poller.ready) + len(poller.broken) >= size:
+        context.warn(*old_machines.to_replace(hosts[0].name, poller.broken))
+        if operation and wants.provider_picks and ready_count > size:
+            base.must_succeed(context[SIZE_PROGRESS], operation, f"{what}: requested {size}, it has {ready_count}")
+        filled_places = ready_count + len(poller.broken)
+        if filled_places >= size:
             return {}
-        message = f"pool {name}: requested {size}, got {len(poller.ready)}{poller.why_missing()}"
+        message = f"{what}: requested {size}, got {ready_count}{poller.why_missing()}"
         error = error_of(context[SIZE_PROGRESS].cause)(message, **base.operation_ids(operation))
-        if len(poller.ready) + len(poller.broken) <= (context.plan.wants.before or 0):
+        if filled_places <= size_before:
             error.hint = poller.removal_hint()
             raise error
-        untested = " and were not tested" if context.plan.wants.verify else ""
+        untested = " and were not tested" if wants.verify else ""
         raise PartialError(error.message, hint=f"the new nodes stay{untested}; wait for the rest: scaler runs resume")
 
 
@@ -97,7 +95,8 @@ class _PoolPoller:
     def may_get_more_nodes(self) -> bool:
         """Read the state once; return whether more nodes may join without another request."""
         self._read()
-        context, wants = self._context, self._context.plan.wants
+        context = self._context
+        wants = context.plan.wants
         wanted = (wants.size or 0) - len(self.broken)
         context.say(f"{len(self.ready)} of {wants.size} Ready")
         shrinks = (wants.size or 0) < (wants.before or 0) or wants.provider_picks
@@ -118,10 +117,10 @@ class _PoolPoller:
         # The machines that a replacement starts with may be broken: it waits for the new ones.
         replaced = context.plan.wants.replacement.machines if context.plan.wants.replacement else ()
         instances = [each for each in counted(context.cloud.instances(self._pool)) if each.id not in replaced]
-        self._nodes = kube.nodes_with_label(context.kube, self._pool.label, self._pool.value)
+        self._nodes = base.pool_nodes(context, self._pool)
         self._instances = tuple(without_stopped(self._pool, instances, self._nodes))
         self._has_state = True
-        ready_nodes = nodes_of(self._instances, (node for node in self._nodes if node.ready))
+        ready_nodes = ready_nodes_of(self._instances, self._nodes)
         self.ready = [each for each in self._instances if old_machines.works(each, ready_nodes.get(each.id))]
         self.broken = self._old.broken(self._instances, self._nodes)
 
@@ -135,14 +134,15 @@ class _PoolPoller:
         """Return the reason for each missing machine, and the codes with which the cloud gave up."""
         settled = {*(each.id for each in self.ready), *self.broken}
         missing = [each for each in self._instances if each.id not in settled and each.state != "leaving"]
-        lines = [self._why_not(each) for each in missing]
+        lines = [self._why_not_ready(each) for each in missing]
         pool_errors = self._context[SIZE_PROGRESS].troubles
         if any(each.reason for each in missing):
             # Some clouds report the reason of a machine only as text, and the code only with the operation.
-            codes = base.reasons(each for each in pool_errors if each.code and each.code not in "".join(lines))
+            shown = "".join(lines)
+            lines.append(base.reasons(each for each in pool_errors if each.code and each.code not in shown))
         else:
-            codes = base.reasons(pool_errors) or base.reasons(self._pool.troubles)
-        return "".join(f"\n{line}" for line in [*lines, *filter(None, [codes])])
+            lines.append(base.reasons(pool_errors) or base.reasons(self._pool.troubles))
+        return "".join(f"\n{line}" for line in lines if line)
 
     def removal_hint(self) -> str:
         """Return how to free the places of failed machines, if the cloud is done and has not replaced them."""
@@ -150,11 +150,10 @@ class _PoolPoller:
         is_done = self._context[SIZE_PROGRESS].state == "done"
         if not (failed and is_done) or self._pool.autoscaled or self._context.plan.wants.replacement:
             return ""
-        nodes = nodes_of(failed, self._nodes)
-        names = " ".join(nodes[each.id].name if each.id in nodes else each.id for each in failed)
+        names = " ".join(names_of(failed, self._nodes).values())
         return f"remove the failed machines before you run the same command again: scaler remove-node {names}"
 
-    def _why_not(self, instance: Instance) -> str:
+    def _why_not_ready(self, instance: Instance) -> str:
         if instance.state != "running":
             why = instance.reason.sentence if instance.reason else ""
             return f"{instance.id}: {instance.state}" + (f": {why}" if why else "")
