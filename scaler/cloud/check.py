@@ -200,7 +200,8 @@ def rights(session: CloudSession) -> list[AccessCheck]:
 def _lacking_pools(checks: Sequence[AccessCheck], pools: Sequence[Pool]) -> Iterator[AccessCheck]:
     """Yield a failed check if no pool can be copied, and if none can be deleted; these only limit the commands."""
     for need, subject in (("create", "a pool that can be copied"), ("delete", "a pool that can be deleted")):
-        if len(_subjects(checks, "warning", [need])) == len(pools):
+        restricted_pools = _subjects(checks, "warning", [need])
+        if len(restricted_pools) == len(pools):
             yield AccessCheck("pool", subject, (need,), Finding.unmet("no-usable-pool", "there is none"))
 
 

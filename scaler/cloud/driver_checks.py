@@ -23,7 +23,8 @@ def must_match_name(name: str, pattern: str, rule: str) -> None:
 
 def must_not_be_newer(version: str, control_plane: str) -> None:
     """Refuse a ``version`` of Kubernetes for nodes that is malformed, or newer than that of the ``control_plane``."""
-    wanted, newest = _numbers(version), _numbers(control_plane)
+    wanted = _numbers(version)
+    newest = _numbers(control_plane)
     if not wanted:
         raise InputError(f"--version {version}: not a version of Kubernetes", hint=f"for example {control_plane}")
     if wanted[: len(newest)] > newest:

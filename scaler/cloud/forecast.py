@@ -55,7 +55,8 @@ def read(session: CloudSession, pool: Pool) -> FuturePool:
 
 def scale(session: CloudSession, before: FuturePool, wanted: str | SizeRange, options: ScaleOptions) -> FuturePool:
     """Return the pool after ``scale``, or raise the error with which its plan would be refused."""
-    pool, machines = before.pool, before.machines
+    pool = before.pool
+    machines = before.machines
     cluster_autoscaler.must_be_switchable(session, pool, options.autoscaler)
     limits = sizes.new_limits(pool, options.limits)
     if limits:

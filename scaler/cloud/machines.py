@@ -32,7 +32,8 @@ class Machines:
 
     def __init__(self, cloud: Cloud, pools: Iterable[Pool], nodes: Sequence[Node]) -> None:
         self.pools = {pool.id: pool for pool in pools}
-        self._cloud, self._nodes = cloud, nodes
+        self._cloud = cloud
+        self._nodes = nodes
         self._node_by_name = {node.name: node for node in nodes}
         self._by_pool_id: dict[str, tuple[Instance, ...]] = {}
 
@@ -49,9 +50,9 @@ class Machines:
         other machine can be the Node's.
         """
         node = self._node_by_name.get(name)
-        return self.of_node(node, known) if node else self.of_deleted_node(name, known)
+        return self._of_node(node, known) if node else self._of_deleted_node(name, known)
 
-    def of_node(self, node: Node, known: NodeMachine | None) -> NodeMachine:
+    def _of_node(self, node: Node, known: NodeMachine | None) -> NodeMachine:
         """Return the machine of ``node``; its ``instance`` is empty if the machine no longer exists."""
         pool = pool_of_node(node, self.pools.values())
         if pool is None:
@@ -68,14 +69,15 @@ class Machines:
             return known
         return NodeMachine.from_instance(pool, instance)
 
-    def of_deleted_node(self, name: str, known: NodeMachine | None) -> NodeMachine | None:
+    def _of_deleted_node(self, name: str, known: NodeMachine | None) -> NodeMachine | None:
         """Return the machine of a deleted Node, by the Node's name or the machine's ID; None if it no longer exists.
 
         Raises GuardError if it may be one of the machines that run without a Node.
         """
         if known:
             pool = self.pools.get(known.pool)
-            return known if pool and any(each.id == known.instance for each in self.in_pool(pool)) else None
+            still_exists = pool and any(each.id == known.instance for each in self.in_pool(pool))
+            return known if still_exists else None
         without_node = []
         for pool in self.pools.values():
             node_by_id = nodes_of(self.in_pool(pool), self._nodes)

@@ -18,13 +18,15 @@ def read(plan: PoolPlan) -> dict[str, DrainedNode]:
     own_hosts = {host.name for host in plan.hosts}
     taken_over: set[str] = set()
     for host, runs in open_runs_by_host(all_runs).items():
-        if host in own_hosts or runs[-1].name in {plan.resumes, plan.rolls_back}:
+        continues_last_run = runs[-1].name in {plan.resumes, plan.rolls_back}
+        if host in own_hosts or continues_last_run:
             taken_over.update(run.name for run in runs)
 
     drains: dict[str, DrainedNode] = {}
     for run in all_runs:
         is_taken_over = run.name in taken_over
         if not drains and not is_taken_over:
+            # It can neither begin nor end one of these drains.
             continue
         for fact in run.facts:
             if isinstance(fact, DrainEnded):

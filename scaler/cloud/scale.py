@@ -163,7 +163,10 @@ def _plan_size_request(
     session: CloudSession, resize: _Resize, options: ScaleOptions, begun: Operation | None
 ) -> PoolPlan:
     """Return the plan that requests the size from the cloud, and waits for the new nodes."""
-    pool, size, instances, nodes = resize.pool, resize.size, resize.instances, resize.nodes
+    pool = resize.pool
+    size = resize.size
+    instances = resize.instances
+    nodes = resize.nodes
     if size != pool.target and not options.provider_picks:
         zones.must_keep(pool, size, _removal_order(alive(instances), nodes))
     old = options.earlier_machines or old_machines.find(session.name, pool, size, instances, nodes)
@@ -222,7 +225,8 @@ def _must_keep_attached(pool: Pool, size: int, machines: int) -> None:
 
 def _plan_removal(session: CloudSession, resize: _Resize, options: ScaleOptions) -> PoolPlan:
     """Return the plan that gives up missing and failed machines, then removes those that are cheapest to drain."""
-    pool, limits = resize.pool, resize.limits
+    pool = resize.pool
+    limits = resize.limits
     present = _by_name(holding_a_place(pool, resize.instances), resize.nodes)
     if len(present) > pool.target:
         raise GuardError(

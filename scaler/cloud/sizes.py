@@ -21,8 +21,8 @@ def size_of(pool: Pool, wanted: str) -> int:
     digits = wanted.lstrip("+-")
     if not digits.isdecimal() or len(wanted) - len(digits) > 1:
         raise InputError(f"--to {wanted}: not a size", hint="10, +3 or -2")
-    number = int(digits)
-    size = {"+": pool.target + number, "-": pool.target - number}.get(wanted[0], number)
+    is_relative = digits != wanted
+    size = pool.target + int(wanted) if is_relative else int(wanted)
     if size < 0:
         raise InputError(f"--to {wanted}: pool {pool.name} has {pool.target} nodes")
     return size
@@ -61,5 +61,5 @@ def new_size(pool: Pool, wanted: str | SizeRange, limits: Autoscaling | None, ma
     size = allowed.closest_to(pool.target)
     pool_rules.must_keep_a_node(pool, size)
     # Some pools grow only to the same number of nodes in each zone.
-    even = zones.room_for(pool, size, [machine.zone for machine in machines])
-    return even if size > pool.target and allowed.allows(even) else size
+    even_size = zones.room_for(pool, size, [machine.zone for machine in machines])
+    return even_size if size > pool.target and allowed.allows(even_size) else size

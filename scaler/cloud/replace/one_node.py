@@ -56,8 +56,8 @@ def plan(session: CloudSession, request: ReplaceRequest) -> PoolPlan:
     name = replacement.node
     pool = session.find(replacement.pool.id)
     state = read_state(session)
-    peak = replacement.size + replacement.surge
-    if not replacement.size <= pool.target <= peak and request.options.autoscaler != "keep":
+    peak_size = replacement.size + replacement.surge
+    if not replacement.size <= pool.target <= peak_size and request.options.autoscaler != "keep":
         raise ConflictError(
             f"pool {pool.name} had {replacement.size} nodes when the replacement began, now it has {pool.target}",
             hint=f"it was changed since; check its limits, and set the size: scaler scale --pool {pool.name} --to SIZE",
@@ -80,7 +80,7 @@ def plan(session: CloudSession, request: ReplaceRequest) -> PoolPlan:
         # The pods may go back to the old node, which is still cordoned.
         work = work._replace(drained=check_drain(session, state, added, request.options.drain, joining=True))
     else:
-        size = pool.target if new or has_grown else peak
+        size = pool.target if new or has_grown else peak_size
         work = work._replace(
             rounds=[Round(size, (name,))],
             machines={name: NodeMachine.from_instance(pool, old)},

@@ -97,7 +97,8 @@ def must_be_countable(pool: Pool) -> None:
 
 def plan(session: CloudSession, request: ReplaceRequest, work: Work) -> PoolPlan:
     """Return the plan for ``work``."""
-    replacement, options = request.replacement, request.options
+    replacement = request.replacement
+    options = request.options
     growth = _growth(request, work, switchable="autoscaler" in session.cloud.offers)
     leaving_nodes = [node for node in work.nodes if node.name in work.machines]
     identities = {node.name: RecordedIdentity(uid=node.metadata.uid) for node in leaving_nodes}

@@ -156,7 +156,9 @@ class _ServerWatch:
         instances = {each.id: each for each in context.cloud.instances(pool) if each.id in self._servers}
         nodes = nodes_of(instances.values(), kube.nodes(context.kube))
         progress_of_pool = Progress(state="running" if pool.state == "changing" else "done")
-        self.joined, self.failed, self.pending = {}, {}, {}
+        self.joined = {}
+        self.failed = {}
+        self.pending = {}
         for name in self._servers:
             instance = instances.get(name)
             node = nodes.get(name)

@@ -65,7 +65,8 @@ class PoolCreated(NoUndo):
                 context, like, lambda now: context.cloud.create_like(now, spec), started, resend=False
             )
         progress = base.wait_for_end(context, operation, f"pool {name}")
-        context[SIZE_OPERATION], context[SIZE_PROGRESS] = operation, progress
+        context[SIZE_OPERATION] = operation
+        context[SIZE_PROGRESS] = progress
         if progress.state == "failed":
             base.must_succeed(progress, operation, f"pool {name}")
         return {}
@@ -98,22 +99,23 @@ class PoolDeleted(Step):
         if pool is None:
             return {}
         instances = context.cloud.instances(pool)
-        keep: set[str] = set()
+        kept_ids: set[str] = set()
         late: dict[str, Node] = {}
         if pool.state != "deleting":
-            keep = kept.to_keep(context.cloud, context.kube, context.plan.wants, instances)
+            kept_ids = kept.to_keep(context.cloud, context.kube, context.plan.wants, instances)
             late = _undrained_nodes(context, pool, instances)
+        names = [*late, *(host.name for host in hosts)]
         try:
             if late:
                 late_nodes.drain(context, list(late.values()))
             if pool.state != "deleting":
-                raise_failures(keep_drained(context, [*late, *(host.name for host in hosts)]))
-            _take_out_kept(context, pool, [each for each in instances if each.id in keep])
-            operation = _request_deletion(context, pool, {*late, *(host.name for host in hosts)})
+                raise_failures(keep_drained(context, names))
+            _take_out_kept(context, pool, [each for each in instances if each.id in kept_ids])
+            operation = _request_deletion(context, pool, set(names))
         except ScalerError:
             late_nodes.put_back_staying(context, late)
             raise
-        context.warn(*subscriptions_to_cancel(each for each in instances if each.id not in keep))
+        context.warn(*subscriptions_to_cancel(each for each in instances if each.id not in kept_ids))
         base.wait_for_success(context, operation, f"pool {pool.name}")
         delete_nodes(context, [host.name for host in hosts if host.what == "node"])
         return {}

@@ -68,16 +68,16 @@ def _remove_batch(
     # Not every cloud reports which machines are leaving.
     requested = _requested_earlier(context)
     to_terminate = [each for each in leaving if each.state != "leaving" and each.id not in requested]
-    has_failed = any(each.state == "failed" for each in to_terminate)
-    uncounted = failed_beyond_size(pool, context.cloud.instances(pool)) if has_failed else set()
+    beyond_size = set()
+    if any(each.state == "failed" for each in to_terminate):
+        beyond_size = failed_beyond_size(pool, context.cloud.instances(pool))
     if leaving:
         failures |= _terminate(context, pool, to_terminate, {each.id: node_names[each.id] for each in leaving})
 
     removed = [each for each in leaving if node_names[each.id] not in failures]
     context.warn(*subscriptions_to_cancel(each for each in removed if not each.kept))
-    terminated = [each for each in counted(to_terminate) if node_names[each.id] not in failures]
-    size = pool.target - sum(each.id not in uncounted for each in terminated)
-    _lower_size(context, pool, size)
+    terminated = {each.id for each in counted(to_terminate) if node_names[each.id] not in failures}
+    _lower_size(context, pool, pool.target - len(terminated - beyond_size))
     return failures
 
 

@@ -56,7 +56,8 @@ class PoolSized(Step):
         except CloudError:
             self._restore_min(context)
             raise
-        context[SIZE_OPERATION], context[SIZE_PROGRESS] = operation, progress
+        context[SIZE_OPERATION] = operation
+        context[SIZE_PROGRESS] = progress
         pool = base.wait(context, lambda: base.must_find(context, wants.pool), f"pool {name}", operation)
         if pool.target != size and wants.autoscaler != "keep" and progress.state == "done":
             raise ConflictError(f"pool {name}: {size} nodes were requested, and then {pool.target} by someone else")

@@ -39,13 +39,14 @@ class PoolRebalancingSuspended(NoUndo):
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        return [f"Suspend zone rebalancing of pool {pool} until the run ends, if it is on." for pool in _pools(plan)]
+        return [f"Suspend zone rebalancing of pool {pool} until the run ends, if it is on." for pool in _pool_ids(plan)]
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Suspend rebalancing where it is on; without the permissions, continue if no data is at risk."""
         del hosts
-        if isinstance(cloud := context.cloud, Rebalancing):
-            for pool in _pools(context.plan):
+        cloud = context.cloud
+        if isinstance(cloud, Rebalancing):
+            for pool in _pool_ids(context.plan):
                 try:
                     for group in cloud.rebalancing_groups(pool):
                         _suspend(context, cloud, group)
@@ -70,7 +71,7 @@ def _continue_unsuspended(context: CloudContext, pool_id: str, denial: Credentia
     context.warn(Finding.action("rebalancing-not-suspended", message, fix=fix))
 
 
-def _pools(plan: PoolPlan) -> list[str]:
+def _pool_ids(plan: PoolPlan) -> list[str]:
     return list(dict.fromkeys(machine.pool for machine in plan.wants.machines.values()))
 
 
@@ -98,16 +99,16 @@ def _resume(context: CloudContext) -> None:
     """Resume zone rebalancing; if that fails, report it and leave it to the next run."""
     if not (context[SUSPENDED_GROUPS] and isinstance(context.cloud, Rebalancing)):
         return
-    left = []
+    still_suspended = []
     for group in context[SUSPENDED_GROUPS]:
         try:
             context.cloud.set_rebalancing(group, on=True)
         except ScalerError as e:
-            left.append(group)
+            still_suspended.append(group)
             message = f"its zone rebalancing stays suspended: {e.message}"
             fix = f"resume it: {context.cloud.resume_command(group)}"
             context.warn(Finding.action("rebalancing-suspended", message, fix=fix, subject=group))
-    _record(context, left)
+    _record(context, still_suspended)
 
 
 # The groups in which rebalancing may be suspended. The session sets the groups that earlier runs left, for any plan.

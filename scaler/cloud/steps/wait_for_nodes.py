@@ -83,7 +83,8 @@ class _PoolPoller:
     """Polls a pool, and keeps its state at the last poll."""
 
     def __init__(self, context: CloudContext, pool: Pool) -> None:
-        self._context, self._pool = context, pool
+        self._context = context
+        self._pool = pool
         self.ready: list[Instance] = []
         # The machines that the pool had before it grew and that do not work: they are not waited for.
         self.broken: dict[str, Node | None] = {}

@@ -417,7 +417,8 @@ def _config(context: DriverContext) -> Config:
     config = Config(region_id=context.cluster.region, credential=Credentials(), user_agent="scaler")
     address = urlsplit(context.endpoint("ack"))
     if address.netloc:
-        config.endpoint, config.protocol = address.netloc, address.scheme
+        config.endpoint = address.netloc
+        config.protocol = address.scheme
     return config
 
 

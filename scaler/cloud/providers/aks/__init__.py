@@ -59,7 +59,8 @@ class AksCloud:
     def __init__(self, context: DriverContext) -> None:
         if not isinstance(context.cluster, Aks):
             raise InputError(f"cluster {context.cluster.cluster_name} is of kind {context.cluster.kind}, not aks")
-        self._context, self._cluster = context, context.cluster
+        self._context = context
+        self._cluster = context.cluster
         self._calls = context.make_calls(api.translate)
         self._group_and_cluster = (context.cluster.resource_group, context.cluster.cluster_id)
         self._client = _client(context, context.cluster)

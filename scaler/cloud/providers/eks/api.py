@@ -40,7 +40,8 @@ class EksApi:
     def __init__(self, context: DriverContext) -> None:
         self._context = context
         self.calls = context.make_calls(translate)
-        self.cluster, self.region = context.cluster.cluster_id, context.cluster.region
+        self.cluster = context.cluster.cluster_id
+        self.region = context.cluster.region
 
     @cached_property
     def eks(self) -> EKSClient:

@@ -118,7 +118,8 @@ def _of_response(error: boto.ClientError) -> CloudError:
     fields: Mapping[str, Any] = error.response.get("Error", {})
     metadata: Mapping[str, Any] = error.response.get("ResponseMetadata", {})
     status = int(metadata.get("HTTPStatusCode", 0))
-    code, request = str(fields.get("Code", "")), str(metadata.get("RequestId", ""))
+    code = str(fields.get("Code", ""))
+    request = str(metadata.get("RequestId", ""))
     kind = _kind(code, status)
     hint = CHAIN if kind is CredentialsError else ""
     # ResourceContention is a conflict with status 500. The request was refused; after any other 5xx its result is

@@ -33,7 +33,8 @@ class InstanceRemoval:
     """
 
     def __init__(self, api: EksApi, nodegroup: str) -> None:
-        self._api, self._nodegroup = api, nodegroup
+        self._api = api
+        self._nodegroup = nodegroup
         self._queue: deque[_Batch] = deque()
         self.terminated: list[str] = []
         self.errors: list[PoolError] = []

@@ -218,7 +218,8 @@ def _issue(data: Mapping[str, Any]) -> PoolError:
 
 
 def _instance(data: Mapping[str, Any]) -> Instance:
-    zone, instance = data["AvailabilityZone"], data["InstanceId"]
+    zone = data["AvailabilityZone"]
+    instance = data["InstanceId"]
     return Instance(
         id=instance,
         # The AWS cloud provider writes this format into the Node.

@@ -60,7 +60,8 @@ class GkeCloud:
     def __init__(self, context: DriverContext) -> None:
         if not isinstance(context.cluster, Gke):
             raise InputError(f"cluster {context.cluster.cluster_name} is of kind {context.cluster.kind}, not gke")
-        self._context, self._cluster = context, context.cluster
+        self._context = context
+        self._cluster = context.cluster
         self._timeout = scaled(TIMEOUT_SECONDS)
         self._calls = context.make_calls(translate)
         self._groups = InstanceGroups(context, self._calls)

@@ -181,7 +181,8 @@ def _is_grpc(error: api.GoogleAPICallError) -> bool:
 
 def _details_of(error: api.GoogleAPICallError) -> _Details:
     """Return the details of an error, from gRPC or from REST."""
-    status, message = "", str(error.message)
+    status = ""
+    message = str(error.message)
     reason = str(error.reason or "")
     if error.grpc_status_code is not None:
         status = str(error.grpc_status_code.name)

@@ -48,7 +48,8 @@ def translate(error: Exception) -> ScalerError | None:
         return AmbiguousError(f"TKE's response is not JSON: {error}")
     if not isinstance(error, TencentCloudSDKException):
         return None
-    code, request = str(error.get_code() or ""), str(error.get_request_id() or "")
+    code = str(error.get_code() or "")
+    request = str(error.get_request_id() or "")
     message = f"TKE: {_text(error.get_message())}"
     if code == "ClientNetworkError":
         if _NEVER_SENT.search(message):

@@ -111,7 +111,8 @@ class TkeServerApi:
         option = {"AddToNodePool": True, "NodePoolId": pool.id, "InheritConfigurationFromNodePool": True}
         params = {"ClusterId": self._cluster, **_reinstallation(servers, setup), "NodePool": option}
         response = self._calls.once(lambda: _AddResponse.model_validate(self._send("AddExistedInstances", params)))
-        failed, reasons = response.failed_instance_ids, response.failed_reasons
+        failed = response.failed_instance_ids
+        reasons = response.failed_reasons
         if len(reasons) != len(failed):
             reasons = ("; ".join(reasons) or "TKE refused it",) * len(failed)
         return Operation(
