@@ -217,7 +217,8 @@ def _check_pools_of_jobs(pools: Sequence[Pool], pools_of_jobs: Mapping[str, str]
 
 
 def _subjects(checks: Iterable[AccessCheck], state: str, needs: Iterable[str]) -> tuple[str, ...]:
-    return tuple(each.subject for each in checks if each.state == state and set(needs) & set(each.needed_for))
+    relevant = [each for each in checks if not set(needs).isdisjoint(each.needed_for)]
+    return tuple(each.subject for each in relevant if each.state == state)
 
 
 def _access_check(

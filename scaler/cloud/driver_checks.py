@@ -27,6 +27,7 @@ def must_not_be_newer(version: str, control_plane: str) -> None:
     newest = _numbers(control_plane)
     if not wanted:
         raise InputError(f"--version {version}: not a version of Kubernetes", hint=f"for example {control_plane}")
+    # Compare only the parts that the control plane's version has: 1.30.2 is not newer than 1.30.
     if wanted[: len(newest)] > newest:
         raise InputError(
             f"--version {version}: the control plane has {control_plane}, and nodes must not be newer",

@@ -127,11 +127,12 @@ def _with_choice_of_cloud(session: CloudSession, resize: _Resize, drain: Drain, 
     risk = Finding.loss("provider-picks", message, fix="leave out --provider-picks")
     names = list(_by_name(_removal_order(resize.instances, resize.nodes), resize.nodes))
     refuse(losses.if_cloud_chooses(session.kube, names, drain, risk))
-    # These nodes stand for those that the cloud chooses. It ignores budgets.
-    without_budgets = replace(drain, ignore_budgets=True)
-    check_drain(session, remove_nodes.read_state(session), names[: max(resize.surplus, 0)], without_budgets)
+    # Check that pods fit if as many nodes leave as the cloud will choose. It ignores budgets.
+    example_choice = names[: max(resize.surplus, 0)]
+    check_drain(session, remove_nodes.read_state(session), example_choice, replace(drain, ignore_budgets=True))
+    plan = plan.with_warnings(Finding.impact("provider-picks", message))
     # A resumed run needs the same options.
-    return plan.with_warnings(Finding.impact("provider-picks", message)).model_copy(update={"drain": drain})
+    return plan.model_copy(update={"drain": drain})
 
 
 def _read(session: CloudSession, ref: str, wanted: str | SizeRange, options: ScaleOptions) -> _Resize:
@@ -210,12 +211,14 @@ def _has_its_nodes(resize: _Resize, limits: SizeRange, broken: Collection[str]) 
         at_least = resize.wanted.within(limits).least or 0
         return ready + len(broken) >= at_least
     not_failed = sum(each.state != "failed" for each in awaited)
-    return resize.pool.state != "changing" and ready == not_failed == resize.size - len(broken)
+    expected = resize.size - len(broken)
+    return resize.pool.state != "changing" and ready == expected and not_failed == expected
 
 
 def _must_keep_attached(pool: Pool, size: int, machines: int) -> None:
     """Refuse to lower a target that looks as if it included the attached machines: the cloud would terminate others."""
-    if pool.attached and size < pool.target == machines + pool.attached:
+    counts_attached = pool.attached and pool.target == machines + pool.attached
+    if counts_attached and size < pool.target:
         raise GuardError(
             f"pool {pool.name} has a target of {pool.target} instances, and has {machines} and {pool.attached} "
             "attached: if the cloud counts those too, a smaller size terminates nodes without a drain",

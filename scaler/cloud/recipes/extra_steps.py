@@ -37,10 +37,10 @@ def with_hooks(plan: PoolPlan, hooks: Sequence[Hook]) -> PoolPlan:
 
     def hook_step(step: Step, action: HookAction, beside: StepSpec) -> list[StepSpec]:
         nodes = tuple(name for name in beside.hosts if name in drained)
-        names = tuple(hook.name for hook in hooks if action in hook.at)
-        # The first step also records the nodes for the later hooks.
-        is_needed = hooks if action == "before-drain" else names
-        return [StepSpec(step=step.name, hosts=nodes, hooks=names)] if nodes and is_needed else []
+        hook_names = tuple(hook.name for hook in hooks if action in hook.at)
+        records_nodes_for_later_hooks = action == "before-drain" and bool(hooks)
+        is_needed = hook_names or records_nodes_for_later_hooks
+        return [StepSpec(step=step.name, hosts=nodes, hooks=hook_names)] if nodes and is_needed else []
 
     steps: list[StepSpec] = []
     for spec in plan.steps:

@@ -78,10 +78,14 @@ def grow(  # noqa: PLR0913 - all but three are keyword-only
 
 
 def _must_follow_max(pool: Pool, size: int, limits: Autoscaling | None) -> None:
-    """Refuse to shrink a pool that only its limits can resize, unless ``limits`` make the cloud remove nodes."""
-    if limits and (not limits.on or pool.enforces_max or pool.actual <= size):
+    """Refuse to shrink a pool that only its limits can resize, unless the new ``limits`` achieve that.
+
+    They do if they turn its autoscaler off, if the cloud enforces their max, or if no machine has to leave.
+    """
+    has_surplus = pool.actual > size
+    if limits and (not limits.on or pool.enforces_max or not has_surplus):
         return
-    drain = "leave out --provider-picks, so that scaler drains and removes nodes; or " if pool.actual > size else ""
+    drain = "leave out --provider-picks, so that scaler drains and removes nodes; or " if has_surplus else ""
     raise NotOfferedError(
         f"the cloud accepts no smaller size for pool {pool.name} while its autoscaler is on",
         hint=f"{drain}use --to {size} --autoscaler disable",

@@ -51,7 +51,7 @@ def check_drain(
     def predict(*, with_all_pods: bool) -> Forecast:
         workload = read_workload(session, state, None if with_all_pods else names)
         workload = with_denials(session.kube, workload, surge.candidates(workload, names, drain))
-        pods = {**workload.pods, **{node.name: [] for node in stand_ins}}
+        pods = dict(workload.pods) | {node.name: [] for node in stand_ins}
         workload = replace(workload, nodes=[*stand_ins, *workload.nodes], pods=pods)
         result = forecast(workload, names, drain)
         # A DaemonSet also runs on the new nodes, so its pods are no obstacle.
@@ -61,8 +61,10 @@ def check_drain(
     result = predict(with_all_pods=False) if names else Forecast()
     if not result.fits:
         result = predict(with_all_pods=True)
+    # The stand-ins have unlimited room, so a pod that finds none selects other nodes.
     obstacles.refuse([replace(each, fix=_FIX) if each.cause == Cause.room else each for each in result.obstacles])
-    return result._replace(pods=tuple(pod.model_copy(update={"room_on": ""}) for pod in result.pods))
+    pods_without_stand_ins = tuple(pod.model_copy(update={"room_on": ""}) for pod in result.pods)
+    return result._replace(pods=pods_without_stand_ins)
 
 
 def _stand_in(old: Node, allowed: Mapping[str, Sequence[str]]) -> Node:

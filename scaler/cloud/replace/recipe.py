@@ -165,7 +165,8 @@ def _steps(request: ReplaceRequest, work: Work, growth: Growth, with_node: Colle
     at_once = request.replacement.max_unavailable
     batches_by_round = [list(batched(each.nodes, at_once, strict=False)) for each in work.rounds]
     # The last machines are terminated with their pool, since some pools must not be empty.
-    last_batch = batches_by_round[-1][-1] if deleted and work.rounds and work.rounds[-1].nodes else ()
+    last_round = batches_by_round[-1] if batches_by_round else []
+    last_batch = last_round[-1] if deleted and last_round else ()
 
     yield from step_for(WAIT_FOR_POOLS, (pool.name for pool in work.pools if pool.state == "changing"))
     yield from step_for(LIFT_LIMITS, stays, when=work.grows.name in growth.lifted)

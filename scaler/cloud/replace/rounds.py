@@ -55,5 +55,6 @@ def size_with_replacement(pool: Pool, machines: Sequence[Instance], zone: str) -
         return zones.room_for(pool, pool.target + 1, [*counts.elements(), zone])
     if zone not in pool.zones:
         return pool.target + 1
-    missing = sum(max(counts[zone] + 1 - counts[each], 0) for each in pool.zones)
+    wanted_in_each_zone = counts[zone] + 1
+    missing = sum(max(wanted_in_each_zone - counts[each], 0) for each in pool.zones)
     return pool.target + min(missing, len(pool.zones))

@@ -119,14 +119,15 @@ def _not_surely_kept(cloud: AcceptsServers, pool: Pool, instances: Sequence[Inst
 def _must_be_terminable(cloud: AcceptsServers, plan: PoolPlan, pool: Pool, leaving: Sequence[Instance]) -> None:
     """Refuse before the drain what the cloud would refuse after it."""
     wants = plan.wants
-    names = {machine.instance: name for name, machine in wants.machines.items() if not machine.terminating}
-    to_terminate = [each for each in leaving if each.id in names and not wants.kept.get(each.id)]
+    node_names = {machine.instance: name for name, machine in wants.machines.items() if not machine.terminating}
+    to_terminate = [each for each in leaving if each.id in node_names and not wants.kept.get(each.id)]
     try:
         refused = cloud.servers().must_be_kept(pool, to_terminate)
     except CloudError, UnreachableError:
         # Nothing is lost without this: the cloud itself refuses the removal.
         return
-    if nodes := sorted(names[instance] for instance in refused & names.keys()):
+    nodes = sorted(name for instance_id, name in node_names.items() if instance_id in refused)
+    if nodes:
         raise GuardError(
             f"{', '.join(nodes)}: the cloud refuses to terminate a prepaid instance of pool {pool.name}",
             hint=f"remove the node, and keep its instance: scaler remove-node {shlex.join(nodes)} --keep-instances",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import shlex
 from typing import TYPE_CHECKING, NamedTuple, cast
 
@@ -124,7 +125,7 @@ def _growth_command(pool: Pool, count: int) -> str:
     """Return the command that gives ``pool`` ``count`` new machines, or the next number that it can have."""
     size = pool.target + count
     if pool.per_zone and pool.zones:
-        size += -size % len(pool.zones)
+        size = math.ceil(size / len(pool.zones)) * len(pool.zones)
     words = ["scaler", "scale", "--pool", pool.name, "--min" if pool.autoscaled else "--to", str(size)]
     if pool.max is not None and size > pool.max:
         words += ["--max", str(size)]
