@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import Field
@@ -18,8 +18,6 @@ if TYPE_CHECKING:
 LABEL = "eks.amazonaws.com/nodegroup"
 REBALANCE = "AZRebalance"
 
-# A group that lacks instances tries again every few minutes, so a present problem has failed within this time.
-RECENT = timedelta(minutes=30)
 _STATES: dict[str, State] = {
     "CREATING": "changing",
     "ACTIVE": "ready",
@@ -100,16 +98,24 @@ def read_nodegroup(data: Mapping[str, Any]) -> Nodegroup:
     )
 
 
-def read_groups(data: Sequence[Mapping[str, Any]]) -> ScalingGroup:
+def read_groups(groups: Sequence[Mapping[str, Any]]) -> ScalingGroup:
     """Read the groups that DescribeAutoScalingGroups returned for one nodegroup."""
+    zones: set[str] = set()
+    instances = []
+    members = {}
+    for group in groups:
+        zones.update(group["AvailabilityZones"])
+        for instance in group.get("Instances", []):
+            instances.append(_instance(instance))
+            members[instance["InstanceId"]] = group["AutoScalingGroupName"]
     return ScalingGroup(
-        desired=sum(one["DesiredCapacity"] for one in data),
-        zones=tuple(sorted({zone for one in data for zone in one["AvailabilityZones"]})),
-        instances=tuple(_instance(instance) for one in data for instance in one.get("Instances", [])),
-        members={each["InstanceId"]: one["AutoScalingGroupName"] for one in data for each in one.get("Instances", [])},
-        arns=tuple(one["AutoScalingGroupARN"] for one in data if "AutoScalingGroupARN" in one),
-        rebalancing=tuple(one["AutoScalingGroupName"] for one in data if _rebalances(one)),
-        suspensions=tuple(_suspension(one) for one in data if "Launch" in _suspended(one)),
+        desired=sum(group["DesiredCapacity"] for group in groups),
+        zones=tuple(sorted(zones)),
+        instances=tuple(instances),
+        members=members,
+        arns=tuple(group["AutoScalingGroupARN"] for group in groups if "AutoScalingGroupARN" in group),
+        rebalancing=tuple(group["AutoScalingGroupName"] for group in groups if _rebalances(group)),
+        suspensions=tuple(_suspension(group) for group in groups if "Launch" in _suspended(group)),
     )
 
 
@@ -129,7 +135,8 @@ def _rebalances(group: Mapping[str, Any]) -> bool:
 def terminated(data: Mapping[str, Any], instances: Sequence[str]) -> list[str]:
     """Return those of ``instances`` for which the response to their termination has an activity that did not fail."""
     activities = [each for each in data.get("Activities", []) if each["StatusCode"] not in {"Failed", "Cancelled"}]
-    words = {word for each in activities for word in each.get("Description", "").split()}
+    # Only the description of an activity names its instance.
+    words = " ".join(each.get("Description", "") for each in activities).split()
     return [each for each in instances if each in words]
 
 
@@ -159,9 +166,9 @@ def read_errors(data: Iterable[Mapping[str, Any]]) -> tuple[PoolError, ...]:
     )
 
 
-def recent_failures(activities: Iterable[GroupActivity], now: datetime) -> tuple[PoolError, ...]:
-    """Return why instances are missing now, each reason once."""
-    return distinct(one.error for one in activities if one.failed and one.started >= now - RECENT)
+def failures_of(activities: Iterable[GroupActivity]) -> tuple[PoolError, ...]:
+    """Return why ``activities`` have failed, each reason once."""
+    return distinct(activity.error for activity in activities if activity.failed)
 
 
 def distinct(pool_errors: Iterable[PoolError]) -> tuple[PoolError, ...]:
@@ -211,7 +218,8 @@ def _issue(data: Mapping[str, Any]) -> PoolError:
 
 
 def _instance(data: Mapping[str, Any]) -> Instance:
-    zone, instance = data["AvailabilityZone"], data["InstanceId"]
+    zone = data["AvailabilityZone"]
+    instance = data["InstanceId"]
     return Instance(
         id=instance,
         # The AWS cloud provider writes this format into the Node.
