@@ -8,29 +8,31 @@ from __future__ import annotations
 
 import shlex
 from datetime import timedelta
-from typing import TYPE_CHECKING, ClassVar, NoReturn
+from typing import TYPE_CHECKING, ClassVar
 
 from scaler.cloud.providers.eks import copies, progress, responses
 from scaler.cloud.providers.eks.api import EksApi, request_of
 from scaler.cloud.providers.eks.permissions import permissions
 from scaler.cloud.providers.eks.removal import InstanceRemoval
-from scaler.errors import InputError, NotOfferedError
+from scaler.errors import InputError
 from scaler.gateways.clock import wait_while
 from scaler.model.pools import Operation, Progress
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
-    from datetime import datetime
 
     from mypy_boto3_eks.type_defs import NodegroupScalingConfigTypeDef
 
     from scaler.cloud.providers import DriverContext, Offer
     from scaler.model.findings import Finding
     from scaler.model.pools import Autoscaling, Change, Instance, Permission, Pool, PoolError, PoolSpec
-    from scaler.model.servers import ServerSetup
 
 # The limit for an update that changes no machine.
 _UPDATE_SECONDS = 300
+# A group that fails in one zone tries the others: the resize has failed only after this many polls without a launch.
+_QUIET_POLLS = 3
+# A group that lacks instances tries again every few minutes, so a present problem has failed within this time.
+_RECENT = timedelta(minutes=30)
 
 
 class EksCloud:
@@ -43,13 +45,12 @@ class EksCloud:
         self._clock = context.clock
         interval = context.environment.get("SCALER_POLL_SECONDS") or context.cluster.poll_seconds
         self._poll_seconds = float(interval)
-        self._grace = progress.grace(self._poll_seconds)
         self._api = EksApi(context)
 
     def pools(self) -> tuple[Pool, ...]:
         """Return all nodegroups, without those that are deleted while they are read."""
-        found = [each for name in self._api.names() if (each := self._api.nodegroup(name))]
-        return tuple(self._pool(each, group) for each, group in zip(found, self._api.groups(found), strict=True))
+        nodegroups = self._api.nodegroups(self._api.names())
+        return tuple(map(self._pool, nodegroups, self._api.groups(nodegroups), strict=True))
 
     def pool(self, pool_id: str) -> Pool | None:
         """Return one nodegroup; None where there is none."""
@@ -101,7 +102,7 @@ class EksCloud:
             target=spec.size,
             started=started,
             request=request_of(response),
-            more={"since": response["nodegroup"]["createdAt"].isoformat(), "had": "0"},
+            more=progress.EksPollData(machines_before=0, since=response["nodegroup"]["createdAt"]).to_journal(),
         )
 
     def delete(self, pool: Pool) -> Operation:
@@ -112,7 +113,8 @@ class EksCloud:
 
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
         """Terminate these machines, and lower the group's size with them."""
-        started, removal = self._clock.now(), InstanceRemoval(self._api, pool.id)
+        started = self._clock.now()
+        removal = InstanceRemoval(self._api, pool.id)
         removal.terminate([each.id for each in instances])
         return Operation(
             change="remove-instances",
@@ -142,20 +144,14 @@ class EksCloud:
         """Return the IAM actions that scaler needs, with the decisions of IAM's policy simulator."""
         return permissions(self._api, pools)
 
-    def masters(self) -> tuple[Instance, ...]:
-        """Raise NotOfferedError: AWS runs the control plane."""
-        self._not_offered()
-
-    def add_masters(self, machines: Sequence[str], setup: ServerSetup | None = None) -> Operation:  # noqa: ARG002 - the contract's
-        """Raise NotOfferedError: AWS runs the control plane."""
-        self._not_offered()
-
     def poll(self, operation: Operation) -> Progress:
         """Poll the update at EKS if there is one, then check whether the group below is as wanted."""
-        if operation.id and (update := self._api.update(operation.pool, operation.id)):
-            pending = progress.of_update(update)
-            if pending or operation.change == "set-autoscaling":
-                return pending or Progress(state="done", message="EKS: the update is successful")
+        update = self._api.update(operation.pool, operation.id) if operation.id else None
+        if update:
+            if unfinished := progress.of_update(update):
+                return unfinished
+            if operation.change == "set-autoscaling":
+                return Progress(state="done", message="EKS: the update is successful")
         nodegroup = self._api.nodegroup(operation.pool)
         if operation.change == "delete":
             return _deletion_progress(nodegroup)
@@ -163,21 +159,28 @@ class EksCloud:
             return self._removal_progress(operation, nodegroup)
         if nodegroup is None:
             return progress.failed_progress((), f"there is no nodegroup {operation.pool}")
-        if pending := progress.of_status(nodegroup):
-            if nodegroup.status == "CREATING":
-                pending = progress.with_failures(pending, self._api.activities(nodegroup, progress.since(operation)))
-            return pending
-        return (
-            _limits_progress(operation, nodegroup)
-            if operation.change == "set-autoscaling"
-            else self._size_progress(operation, nodegroup)
-        )
+        return self._nodegroup_progress(operation, nodegroup)
+
+    def _nodegroup_progress(self, operation: Operation, nodegroup: responses.Nodegroup) -> Progress:
+        """Return the progress of a creation, a resize or new limits."""
+        by_status = progress.of_status(nodegroup)
+        if by_status and nodegroup.status == "CREATING":
+            return progress.with_failures(by_status, self._api.activities(nodegroup, progress.start_time(operation)))
+        if by_status:
+            return by_status
+        if operation.change == "set-autoscaling":
+            return progress.of_limits(operation, nodegroup)
+        group = progress.awaited(operation, self._group_of(nodegroup))
+        if by_size := progress.of_size(operation, group):
+            return by_size
+        activities = self._api.activities(nodegroup, progress.start_time(operation))
+        quiet_since = self._clock.now() - timedelta(seconds=_QUIET_POLLS * self._poll_seconds)
+        return progress.of_shortage(operation, nodegroup, group, activities, quiet_since=quiet_since)
 
     def _pool(self, nodegroup: responses.Nodegroup, group: responses.ScalingGroup) -> Pool:
         failures: tuple[PoolError, ...] = ()
         if len(group.instances) < group.desired:
-            now = self._clock.now()
-            failures = responses.recent_failures(self._api.activities(nodegroup, now - responses.RECENT), now)
+            failures = responses.failures_of(self._api.activities(nodegroup, self._clock.now() - _RECENT))
         return responses.pool_of(nodegroup, group, failures)
 
     def _group_of(self, nodegroup: responses.Nodegroup) -> responses.ScalingGroup:
@@ -195,8 +198,14 @@ class EksCloud:
     ) -> Operation:
         started = self._clock.now()
         response = self._api.scale(pool.id, scaling)
-        since: datetime | None = response["update"].get("createdAt")
-        bounds = {name: str(value) for name, value in scaling.items() if name != "desiredSize"}
+        poll_data = progress.EksPollData(
+            machines_before=pool.actual,
+            target_before=pool.target,
+            error_codes_before=tuple(sorted({error.code for error in pool.troubles if error.code})),
+            since=response["update"].get("createdAt"),
+            min=scaling.get("minSize"),
+            max=scaling.get("maxSize"),
+        )
         return Operation(
             change=change,
             id=response["update"]["id"],
@@ -204,27 +213,15 @@ class EksCloud:
             target=target,
             started=started,
             request=request_of(response),
-            more=progress.poll_state(pool, since) | bounds,
+            more=poll_data.to_journal(),
         )
-
-    def _size_progress(self, operation: Operation, nodegroup: responses.Nodegroup) -> Progress:
-        group = progress.awaited(operation, self._group_of(nodegroup))
-        if pending := progress.of_size(operation, group):
-            return pending
-        activities = self._api.activities(nodegroup, progress.since(operation))
-        ends = [activity.ended for activity in activities if activity.ended]
-        waited = self._clock.now() - max(ends) if ends else timedelta()
-        return progress.of_shortage(operation, nodegroup, group, activities, waited - self._grace)
 
     def _removal_progress(self, operation: Operation, nodegroup: responses.Nodegroup | None) -> Progress:
-        existing = {instance.id for instance in self._group_of(nodegroup).instances} if nodegroup else set()
-        left = sorted(existing & set(operation.instances))
-        return Progress(
-            state="running" if left else "done", message=f"not terminated yet: {', '.join(left)}" if left else ""
-        )
-
-    def _not_offered(self) -> NoReturn:
-        raise NotOfferedError(f"{self.title}: AWS manages the masters")
+        instances = self._group_of(nodegroup).instances if nodegroup else ()
+        remaining = sorted({each.id for each in instances if each.id in operation.instances})
+        if not remaining:
+            return Progress(state="done")
+        return Progress(state="running", message=f"not terminated yet: {', '.join(remaining)}")
 
 
 def _deletion_progress(nodegroup: responses.Nodegroup | None) -> Progress:
@@ -233,12 +230,6 @@ def _deletion_progress(nodegroup: responses.Nodegroup | None) -> Progress:
     if nodegroup.status == "DELETE_FAILED":
         return progress.failed_progress(nodegroup.issues, "EKS: DELETE_FAILED")
     return Progress(state="running", message=f"EKS: {nodegroup.status}")
-
-
-def _limits_progress(operation: Operation, nodegroup: responses.Nodegroup) -> Progress:
-    wanted = operation.more.get("minSize", str(nodegroup.min)), operation.more.get("maxSize", str(nodegroup.max))
-    done = wanted == (str(nodegroup.min), str(nodegroup.max))
-    return Progress(state="done" if done else "running", message=f"min {nodegroup.min}, max {nodegroup.max}")
 
 
 DRIVER = EksCloud
