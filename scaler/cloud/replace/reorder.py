@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud import recipes
 from scaler.errors import StepError
-from scaler.plan.plan import StepSpec
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.step import Tag
+lazy from scaler.plan.plan import StepSpec
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -87,4 +87,4 @@ def _rest(plan: PoolPlan, swaps: Mapping[str, str], run: str) -> PoolPlan:
 
 
 def _with_exchanged_hosts(spec: StepSpec, exchanged: Mapping[str, str]) -> StepSpec:
-    return StepSpec(step=spec.step, hosts=tuple(exchanged.get(name, name) for name in spec.hosts))
+    return spec.model_copy(update={"hosts": tuple(exchanged.get(name, name) for name in spec.hosts)})

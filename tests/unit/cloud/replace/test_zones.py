@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.cloud.replace import reorder
 from scaler.engine import history
+from scaler.plan.plan import StepSpec
 from tests.messages import naming
 from tests.unit.cloud.replace.pools import AUTOSCALED, REPLACE, unfinished
 
@@ -79,3 +81,8 @@ def test_a_larger_surge_leads_out_if_no_old_node_is_in_the_new_zone(managed: Man
         node["status"]["allocatable"]["pods"] = "1"
     assert managed.scaler(*REPLACE, "--max-surge", "1", exit_code=9)["error"]["hint"] == naming("--max-surge 3")
     managed.scaler(*REPLACE, "--max-surge", "3")
+
+
+def test_a_step_keeps_its_hooks_when_nodes_change_places() -> None:
+    spec = StepSpec(step="pool_hooks_before_drain", hosts=("a1",), hooks=("silence",))
+    assert reorder._with_exchanged_hosts(spec, {"a1": "b1"}) == spec.model_copy(update={"hosts": ("b1",)})
