@@ -1,22 +1,130 @@
-"""Keep the files that a change replaces until their new versions are verified.
+"""Keep what a change replaces in a host's files, until the new versions are verified.
 
-Each change has its own directories beside the receipt, so a reset of the host deletes them. A directory has the copies,
-and a file ``record``. A file that the record lists without a copy did not exist.
+Each unfinished change has a directory ``RECEIPT.kept/NAME``, which a reset of the host deletes. Its file ``record``
+has the ``units`` that may still need a restart, and an entry for each of the ``files``. A change may add other keys.
+
+A file that is replaced as a whole has a copy in the directory, unless it did not exist. Its entry has its previous
+entries in the record of ``written`` files and in the ``receipt``, and the ``digests`` of the kept version and of each
+version that scaler has written since.
 """
 
 import contextlib
 import glob
+import json
 import os
-from typing import Callable
+import uuid
+from typing import Callable, Iterable
 
 from scaler.host import disk
-from scaler.host.change import written
+from scaler.host.change import files, written
 from scaler.host.change.files import remove, remove_directory
-from scaler.host.common import Json
-from scaler.host.read.records import copy_of, written_entries
+from scaler.host.common import Json, digest
+from scaler.host.read.kept_files import RECORD, directories_named, directory_of, load_record
+from scaler.host.read.records import copy_of, listed_files, load, receipt_of, written_entries
 
 # Copies a file, given its source and its target.
 Copier = Callable[[str, str], None]
+
+
+class KeptFiles:
+    """The record ``name`` in the directory ``records``, about a ``group`` of services or about the whole host.
+
+    Only ``store`` writes the record: call it before any of its files changes.
+    """
+
+    def __init__(self, name: str, records: str, group: str = "") -> None:
+        self.name = name
+        self.records = records
+        self.receipt = receipt_of(group, records) if group else ""
+        self.directory = directory_of(name, records, group)
+        self.record: Json = {"version": 1, "group": group, "files": {}, "units": [], **load_record(name, records)}
+
+    def store(self) -> None:
+        self._create_directory()
+        files.write_record(os.path.join(self.directory, RECORD), self.record)
+
+    def _create_directory(self) -> None:
+        disk.make_directories(self.records)
+        for path in (os.path.dirname(self.directory), self.directory):
+            disk.make_directories(path, 0o700)
+
+    def forget(self) -> None:
+        """Delete the record with its copies."""
+        for directory in directories_named(self.name, self.records):
+            # The record first: without its copy, a file would be deleted by a restore.
+            files.remove(os.path.join(directory, RECORD))
+            files.remove_directory(directory)
+            with contextlib.suppress(OSError):
+                os.rmdir(os.path.dirname(directory))
+                os.rmdir(self.records)
+
+    def add_restarts(self, units: Iterable[str]) -> None:
+        """Note that ``units`` need a restart; they come before those of earlier runs."""
+        self.record["units"] = list(dict.fromkeys([*units, *self.record["units"]]))
+
+    def keep(self, path: str, copy: Copier = files.copy) -> None:
+        """Make the present state of ``path`` the one that a restore leads back to."""
+        self._create_directory()
+        written.store_all(self.records)
+        if os.path.isfile(path):
+            copy(os.path.realpath(path), copy_of(path, self.directory))
+        else:
+            files.remove(copy_of(path, self.directory))
+        entry = {"written": written_entries(self.records).get(path, {"sha256": ""}), "digests": [digest(path)]}
+        installed = load(self.receipt).get("files", {})
+        if path in installed:
+            entry["receipt"] = installed[path]
+        self.record["files"][path] = entry
+
+    def expect(self, path: str, new_digest: str) -> None:
+        """Note that scaler is about to write the version ``new_digest`` of the kept file ``path``."""
+        self.record["files"][path]["digests"].append(new_digest)
+
+    def is_changed_by_others(self, path: str) -> bool:
+        return os.path.isfile(path) and digest(path) not in self.record["files"][path]["digests"]
+
+    def save(self, path: str) -> str:
+        """Copy a file to where it stays until the host is reset, since it may have secrets; return the copy."""
+        copy = os.path.join(os.path.dirname(self.directory), "%s.%s" % (os.path.basename(path), uuid.uuid4().hex[:8]))
+        files.copy(os.path.realpath(path), copy)
+        return copy
+
+    def restore(self, path: str, copy: Copier = files.copy) -> None:
+        """Put the kept version of ``path`` back, with scaler's entries for it; delete the file if it is new."""
+        kept = copy_of(path, self.directory)
+        if not os.path.exists(kept):
+            files.remove(path)
+        elif _version_of(path) != _version_of(kept):
+            copy(kept, os.path.realpath(path))
+        self.set_entries(path, self.record["files"][path])
+
+    def set_entries(self, path: str, kept: Json) -> None:
+        """Give ``path`` its ``kept`` entries in the receipt and in the record of written files; without any, none."""
+        receipt = load(self.receipt)
+        if "receipt" in kept:
+            receipt["files"][path] = kept["receipt"]
+        else:
+            receipt.get("files", {}).pop(path, None)
+        self.store_receipt(receipt)
+        entries = written_entries(self.records)
+        if path in listed_files(self.records):
+            entries[path] = kept.get("written", {"sha256": digest(path)})
+        else:
+            entries.pop(path, None)
+        written.store(entries, self.records)
+
+    def store_receipt(self, receipt: Json) -> None:
+        if self.receipt:
+            # Its keys keep their order.
+            files.write(self.receipt, json.dumps(receipt, indent=1).encode())
+
+
+def _version_of(path: str) -> object:
+    """Return the content, mode and owner of a file as one value to compare; None if it is missing."""
+    if not os.path.isfile(path):
+        return None
+    status = os.stat(path)
+    return digest(path), status.st_mode, status.st_uid, status.st_gid
 
 
 def create_directory(directory: str) -> None:
