@@ -114,6 +114,7 @@ from scaler_units import PreviousFiles, run_loaders, run_units, start_again, sto
 
 from scaler.host import disk, zstd
 from scaler.host.change.files import remove
+from scaler.host.change.kept_files import forget_host_with
 from scaler.host.change.loaders import override_warnings
 from scaler.host.change.node import joining
 from scaler.host.digests import KNOWN, digest_of
@@ -376,6 +377,7 @@ class Bundle(Staging):
         """Remove the receipt, and all else that is recorded about the bundle and its files ``names``."""
         if self.module.params["kernel"]:
             joining.forget(str(self.receipt.parent))
+        forget_host_with(str(self.receipt))
         remove(self.receipt)
         written.forget(names)
         with contextlib.suppress(OSError):

@@ -107,6 +107,10 @@ def disabled_backends(cluster: Cluster) -> list[str]:
     return [row["srv_name"] for row in rows if row["srv_admin_state"] != "0"]
 
 
+def hosts_with_record(cluster: Cluster, record: str) -> list[str]:
+    return [name for name in NODES if cluster.hosts[name].exec(["find", "/var/lib/scaler", "-name", record]).out]
+
+
 def resume(cluster: Cluster, run: str) -> Any:
     """Resume ``run``, check that all hosts are in service afterwards, and return the result's data."""
     code, envelope = cluster.change("runs", "resume", run)
@@ -159,7 +163,7 @@ def test_a_renewal_is_resumed_with_one_master_renewed_and_one_out_of_service(
     assert unfinished(cluster) == []
     assert renewed.items() <= site.certificates().items()
     assert cluster.hosts["m1"].exec(["pidof", "kube-apiserver"]).out == api_server
-    assert [name for name in NODES if "renewal" in cluster.hosts[name].exec(["ls", "/var/lib/scaler"]).out] == []
+    assert hosts_with_record(cluster, "renewal") == []
 
 
 def test_an_upgrade_is_resumed_with_one_master_upgraded_and_one_out_of_service(
@@ -195,7 +199,7 @@ def test_a_move_to_a_vip_is_resumed_while_hosts_use_both_endpoints(cluster: Clus
     assert f"{vip}:6443" in cluster.variables.read_text()
     clients = cluster.hosts["n1"].exec(["ss", "-Htnp", "dst", f"{vip}:6443"]).out
     assert ("kubelet" in clients, "kube-proxy" in clients) == (True, True)
-    assert [name for name in NODES if "endpoint" in cluster.hosts[name].exec(["ls", "/var/lib/scaler"]).out] == []
+    assert hosts_with_record(cluster, "endpoint") == []
 
 
 def test_the_worker_of_the_release_leaves_and_joins_again_afterwards(cluster: Cluster) -> None:

@@ -1,26 +1,32 @@
 """Keep what a change replaces in a host's files, until the new versions are verified.
 
-Each unfinished change has a directory ``RECEIPT.kept/NAME``, which a reset of the host deletes. Its file ``record``
-has the ``units`` that may still need a restart, and an entry for each of the ``files``. A change may add other keys.
+Each unfinished change has a directory ``RECEIPT.kept/NAME`` or ``host.kept/NAME``, which a reset of the host deletes.
+Its file ``record`` has the ``units`` that may still need a restart, and an entry for each of the ``files``. A change
+may add other keys.
 
 A file that is replaced as a whole has a copy in the directory, unless it did not exist. Its entry has its previous
 entries in the record of ``written`` files and in the ``receipt``, and the ``digests`` of the kept version and of each
 version that scaler has written since.
+
+Of a file that is edited, only the replaced passages are kept, in ``edits``: so the record has no key or token, and a
+rollback leaves the rest of the file as it is by then. Its entry has the ``digests`` before and after the last edit.
 """
 
 import contextlib
 import glob
+import hashlib
 import json
 import os
 import uuid
-from typing import Callable, Iterable
+from typing import Callable, Iterable, Iterator, List, Optional
 
 from scaler.host import disk
 from scaler.host.change import files, written
 from scaler.host.change.files import remove, remove_directory
-from scaler.host.common import Json, digest
-from scaler.host.read.kept_files import RECORD, directories_named, directory_of, load_record
-from scaler.host.read.records import copy_of, listed_files, load, receipt_of, written_entries
+from scaler.host.common import Json, digest, small_file
+from scaler.host.read.kept_files import RECORD, WHOLE_HOST, directories_named, directory_of, load_record
+from scaler.host.read.records import copy_of, listed_files, load, receipt_of, receipts, written_entries
+from scaler.migrations.on_hosts import separate_records
 
 # Copies a file, given its source and its target.
 Copier = Callable[[str, str], None]
@@ -42,6 +48,7 @@ class KeptFiles:
     def store(self) -> None:
         self._create_directory()
         files.write_record(os.path.join(self.directory, RECORD), self.record)
+        _delete_separate_records(self.records, self.name)
 
     def _create_directory(self) -> None:
         disk.make_directories(self.records)
@@ -50,17 +57,29 @@ class KeptFiles:
 
     def forget(self) -> None:
         """Delete the record with its copies."""
+        _delete_separate_records(self.records, self.name)
         for directory in directories_named(self.name, self.records):
             # The record first: without its copy, a file would be deleted by a restore.
             files.remove(os.path.join(directory, RECORD))
             files.remove_directory(directory)
             with contextlib.suppress(OSError):
                 os.rmdir(os.path.dirname(directory))
-                os.rmdir(self.records)
+        with contextlib.suppress(OSError):
+            os.rmdir(self.records)
 
     def add_restarts(self, units: Iterable[str]) -> None:
         """Note that ``units`` need a restart; they come before those of earlier runs."""
         self.record["units"] = list(dict.fromkeys([*units, *self.record["units"]]))
+
+    def forget_restarts(self) -> None:
+        self.record["units"] = []
+        self._store_or_forget()
+
+    def _store_or_forget(self) -> None:
+        if self.record.get("edits") or self.record["units"]:
+            self.store()
+        else:
+            self.forget()
 
     def keep(self, path: str, copy: Copier = files.copy) -> None:
         """Make the present state of ``path`` the one that a restore leads back to."""
@@ -96,7 +115,12 @@ class KeptFiles:
             files.remove(path)
         elif _version_of(path) != _version_of(kept):
             copy(kept, os.path.realpath(path))
-        self.set_entries(path, self.record["files"][path])
+        entry = self.record["files"][path]
+        self.set_entries(path, entry)
+        kept_digest = entry["digests"][0]
+        # Another change may have edited the copy.
+        if kept_digest and entry["written"].get("sha256") == kept_digest:
+            written.record_contents([path], self.records)
 
     def set_entries(self, path: str, kept: Json) -> None:
         """Give ``path`` its ``kept`` entries in the receipt and in the record of written files; without any, none."""
@@ -117,6 +141,84 @@ class KeptFiles:
         if self.receipt:
             # Its keys keep their order.
             files.write(self.receipt, json.dumps(receipt, indent=1).encode())
+
+    def add_edit(self, edit: Json) -> None:
+        """Note that a ``run`` replaces the passage ``old`` of the file at the real ``path`` by ``new``."""
+        self.record.setdefault("edits", []).append(edit)
+
+    def edits_of(self, runs: Optional[List[str]]) -> List[Json]:
+        """Return the edits of ``runs``, or of all runs, the oldest first."""
+        return [edit for edit in self.record.get("edits", ()) if runs is None or edit["run"] in runs]
+
+    def forget_edits(self, edits: List[Json]) -> None:
+        """Delete ``edits``, and the record if it then has no edits and no restarts."""
+        self._record_edited_files()
+        self.record["edits"] = [edit for edit in self.edits_of(None) if edit not in edits]
+        self._store_or_forget()
+
+    def edit(self, paths: Iterable[str], change: Callable[[str, str], str]) -> None:
+        """Pass each of the real ``paths`` with its text through ``change``; store the record, and then the files."""
+        written.store_all(self.records)
+        # A run may have been killed after it wrote a file.
+        self._record_edited_files()
+        contents = {}
+        for path in sorted(set(paths)):
+            # Otherwise the rollback of another change would undo the edit.
+            for target in (*_copies_of(path, self.records), path):
+                old = small_file(target)
+                new = change(path, old.decode("latin-1")).encode("latin-1")
+                if new != old:
+                    contents[target] = new
+            if path in contents:
+                self.record["files"][path] = {"digests": [digest(path), hashlib.sha256(contents[path]).hexdigest()]}
+        self.store()
+        for target, content in contents.items():
+            files.write(target, content)
+        self._record_edited_files()
+
+    def _record_edited_files(self) -> None:
+        """Record each edited file as scaler's own if it was so before; otherwise it would count as edited by hand."""
+        for name, entry in written_entries(self.records).items():
+            digests = self.record["files"].get(os.path.realpath(name), {}).get("digests", [])
+            if entry.get("sha256") in digests and digest(name) in digests:
+                _update_claims(digests, digest(name), self.records)
+                written.record_contents([name], self.records)
+
+
+def forget_host(records: str) -> None:
+    """Delete the records that belong to no receipt, when the host leaves its cluster."""
+    _delete_separate_records(records)
+    files.remove_directory(os.path.join(records, WHOLE_HOST))
+
+
+def forget_host_with(receipt: str) -> None:
+    """Delete the records that belong to no receipt, if ``receipt`` is the last one of a node or an etcd member."""
+    records = os.path.dirname(receipt)
+    bundles = [os.path.join(records, bundle + ".json") for bundle in ("worker", "master", "etcd")]
+    if list(filter(os.path.exists, bundles)) == [receipt]:
+        forget_host(records)
+
+
+def _delete_separate_records(records: str, name: str = "") -> None:
+    for path in separate_records.paths(records, name):
+        files.remove(path)
+
+
+def _copies_of(path: str, records: str) -> Iterator[str]:
+    """Yield the copies that unfinished changes keep of the file at the real ``path``."""
+    for directory in directories_named("*", records):
+        for name in load(os.path.join(directory, RECORD)).get("files", ()):
+            if os.path.realpath(name) == path and os.path.exists(copy_of(name, directory)):
+                yield copy_of(name, directory)
+
+
+def _update_claims(previous: List[str], current: str, records: str) -> None:
+    """Give each receipt whose CA has one of the ``previous`` digests the ``current`` one: it is still this cluster."""
+    for path in receipts(records):
+        receipt = load(path)
+        if receipt.get("claim", {}).get("ca") in set(previous) - {current}:
+            receipt["claim"]["ca"] = current
+            files.write_record(path, receipt)
 
 
 def _version_of(path: str) -> object:

@@ -26,12 +26,12 @@ from scaler.host.common import (
     sockets,
 )
 from scaler.host.read.components import CERT_DIR, unit_files, unit_that_starts
-from scaler.host.read.records import load
+from scaler.host.read.kept_files import load_record
 from scaler.host.unit_files import expand_variables, parse_unit
 
 SERVICES = (*COMPONENTS, "pod-routes", "flanneld")
 SERVERS = ("etcd", "kube-apiserver", "kubelet")
-# The file that records an unfinished renewal. It has no suffix, because each *.json in its directory is a receipt.
+# The name of the record of an unfinished renewal.
 RENEWAL = "renewal"
 BLOCK = re.compile(r"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----")
 EMBEDDED = re.compile(
@@ -232,9 +232,9 @@ def read_files(paths: Dict[str, List[str]], others: List[str], records: str) -> 
 
     The search starts at the ``paths`` of each service, and at the files that match the glob patterns ``others``.
     """
-    record = load(os.path.join(records, RENEWAL))
+    record = load_record(RENEWAL, records)
     files = find_files(dict(paths, **{"": [path for each in others for path in sorted(glob.glob(each))]}))
-    renewed = [fingerprint(change[side]) for change in record.get("changes", ()) for side in ("old", "new")]
+    renewed = [fingerprint(edit[side]) for edit in record.get("edits", ()) for side in ("old", "new")]
     return {"time": time.time(), "files": files, "unfinished": bool(record), "renewed": renewed}
 
 

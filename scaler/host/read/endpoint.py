@@ -1,16 +1,16 @@
 """Read the servers in the kubeconfigs of a host's components, and the state of an unfinished move."""
 
-import os
 import re
 from typing import Dict, List
 
 from scaler.host.common import RECORDS, Json
 from scaler.host.read.api_clients import CLUSTERS, COMMENT, SECONDS, SERVER, Kubeconfigs
 from scaler.host.read.certificates import NETWORK, cni_files, follow_files, read_services
-from scaler.host.read.records import load
+from scaler.host.read.kept_files import load_record
 from scaler.host.timeouts import scaled
 
-RECORD = "endpoint"
+# The name of the record of an unfinished move.
+MOVE = "endpoint"
 # The kubeconfigs of an API server name webhooks.
 NO_CLIENTS = ("etcd", "kube-apiserver")
 
@@ -44,8 +44,8 @@ def read_files(paths: Dict[str, List[str]], records: str) -> Json:
                 files.setdefault(real, {"servers": servers, "used_by": []})["used_by"] += [service] if service else []
     for lookup in resolver.lookups:
         lookup.join(scaled(SECONDS))
-    record = load(os.path.join(records, RECORD))
-    state = {"unfinished": bool(record), "pending": record.get("pending", [])}
+    record = load_record(MOVE, records)
+    state = {"unfinished": bool(record), "pending": record.get("units", [])}
     return dict(state, files=files, resolved=dict(resolver.addresses))
 
 

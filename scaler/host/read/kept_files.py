@@ -6,15 +6,16 @@ from typing import List
 
 from scaler.host.common import Json
 from scaler.host.read.records import load, receipt_of
+from scaler.migrations.on_hosts import separate_records
 
 RECORD = "record"
-# A record of the whole host lies beside the receipt of the bundle that is removed last.
-_SERVICES_BY_LIFETIME = ("kubelet", "etcd")
+# The directory of the records that belong to no receipt. The hosts of an adopted cluster have none.
+WHOLE_HOST = "host.kept"
 
 
-def directories_named(name: str, records: str) -> List[str]:
-    """Return the existing directories of previous files that are called ``name``, beside any receipt."""
-    return sorted(glob.glob(os.path.join(glob.escape(records), "*.kept", name)))
+def directories_named(pattern: str, records: str) -> List[str]:
+    """Return the existing directories of previous files whose name matches ``pattern``."""
+    return sorted(glob.glob(os.path.join(glob.escape(records), "*.kept", pattern)))
 
 
 def directory_of(name: str, records: str, group: str = "") -> str:
@@ -22,13 +23,12 @@ def directory_of(name: str, records: str, group: str = "") -> str:
     for directory in directories_named(name, records):
         if os.path.exists(os.path.join(directory, RECORD)):
             return directory
-    receipts = [receipt_of(each, records) for each in ([group] if group else _SERVICES_BY_LIFETIME)]
-    # The hosts of an adopted cluster have no receipt.
-    receipt = next(filter(None, receipts), "host.json")
-    bundle, _ = os.path.splitext(os.path.basename(receipt))
-    return os.path.join(records, bundle + ".kept", name)
+    receipt = receipt_of(group, records) if group else ""
+    if receipt:
+        return os.path.join(os.path.splitext(receipt)[0] + ".kept", name)
+    return os.path.join(records, WHOLE_HOST, name)
 
 
 def load_record(name: str, records: str) -> Json:
     """Return the record ``name``; empty if the host has none."""
-    return load(os.path.join(directory_of(name, records), RECORD))
+    return load(os.path.join(directory_of(name, records), RECORD)) or separate_records.read(name, records)

@@ -48,7 +48,7 @@ def move(directory: Path, text: str, *, service: str = "kubelet", master: bool =
     moved = path.read_bytes().decode()
     assert read_files({}, records)["pending"] == [service] * (moved != text)
     script.revert(["run"], "server", records)
-    script.clear("pending", records)
+    script.clear_pending(records)
     assert (path.read_bytes().decode(), (directory / "records").exists()) == (text, False)
     return moved
 

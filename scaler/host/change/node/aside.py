@@ -13,7 +13,7 @@ import time
 from typing import Iterator, List
 
 from scaler.host import disk
-from scaler.host.change import files
+from scaler.host.change import files, kept_files
 from scaler.host.change import units as services
 from scaler.host.common import RECORDS, Json, read_text
 from scaler.host.programs import exit_on, run_checked, systemctl
@@ -26,6 +26,7 @@ RUNTIME = "containerd.service"
 
 def record_removal(cluster_uid: str, machine_id: str) -> None:
     """Record that scaler has removed this machine from a cluster, and left another installer's files."""
+    kept_files.forget_host(RECORDS)
     files.write_record(REMOVAL, {"version": 1, "cluster_uid": cluster_uid, "machine_id": machine_id, "at": time.time()})
 
 

@@ -7,14 +7,13 @@ import os
 import re
 from typing import Dict, List
 
-from scaler.host.change import files, units
+from scaler.host.change import units
 from scaler.host.change.api_start import start_relay, stop_relay
-from scaler.host.change.renewal import change_files
-from scaler.host.common import RECORDS, Json
+from scaler.host.change.kept_files import KeptFiles
+from scaler.host.common import RECORDS
 from scaler.host.programs import exit_on, systemctl
 from scaler.host.read.certificates import follow_files, read_services
 from scaler.host.read.components import unit_files
-from scaler.host.read.records import load
 
 RECORD = "detour"
 _CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -26,11 +25,13 @@ def begin(own_server: str, other_server: str, loopback: str, records: str = RECO
 
     For pods, which have their settings elsewhere, the address ``loopback`` is forwarded to ``other_server``.
     """
-    _restore_files(records)
+    kept = KeptFiles(RECORD, records)
+    _restore_files(kept)
     if loopback:
         start_relay(loopback, other_server)
     setting = re.compile(r"(%s)(https://%s)\b" % (_SETTING, own_server), re.IGNORECASE)
-    record: Json = {"version": 1, "own": {}, "server": "https://" + other_server, "originals": {}, "units": {}}
+    record = kept.record
+    record.update(server="https://" + other_server, originals={}, services={})
     services, paths, _ = read_services(None)
     for name in sorted(set(paths).difference(_CONTROL_PLANE)):
         unit = services[name]["unit"]
@@ -39,22 +40,20 @@ def begin(own_server: str, other_server: str, loopback: str, records: str = RECO
         )
         if originals:
             record["originals"].update(originals)
-            record["units"][name] = unit
-    if record["units"]:
-        path = os.path.join(records, RECORD)
-        change_files(
-            record, path, sorted(record["originals"]), lambda _, text: setting.sub(r"\1" + record["server"], text)
-        )
-        _restart(record["units"])
+            record["services"][name] = unit
+    if record["services"]:
+        kept.edit(record["originals"], lambda _, text: setting.sub(r"\1" + record["server"], text))
+        _restart(record["services"])
 
 
 def end(records: str = RECORDS) -> None:
     """Restore the files, and restart the services."""
     stop_relay()
-    record = _restore_files(records)
-    if record:
-        _restart(record["units"])
-        files.remove(os.path.join(records, RECORD))
+    kept = KeptFiles(RECORD, records)
+    if "server" in kept.record:
+        _restore_files(kept)
+        _restart(kept.record["services"])
+    kept.forget()
 
 
 def _find_originals(setting: "re.Pattern[str]", paths: List[str]) -> Dict[str, str]:
@@ -72,15 +71,11 @@ def _find_originals(setting: "re.Pattern[str]", paths: List[str]) -> Dict[str, s
     return {**dict.fromkeys(missing, min(originals.values())), **originals}
 
 
-def _restore_files(records: str) -> Json:
-    """Restore the files of the record, and return it; empty if there is none."""
-    path = os.path.join(records, RECORD)
-    record = load(path)
-    if record:
-        setting = re.compile(r"(%s)%s\b" % (_SETTING, re.escape(record["server"])))
-        originals = record["originals"]
-        change_files(record, path, sorted(originals), lambda name, text: setting.sub(r"\1" + originals[name], text))
-    return record
+def _restore_files(kept: KeptFiles) -> None:
+    if "server" in kept.record:
+        setting = re.compile(r"(%s)%s\b" % (_SETTING, re.escape(kept.record["server"])))
+        originals = kept.record["originals"]
+        kept.edit(originals, lambda path, text: setting.sub(r"\1" + originals[path], text))
 
 
 def _restart(unit_by_name: Dict[str, str]) -> None:

@@ -43,12 +43,12 @@ def revert(context: StepContext, host: Host, kind: EditKind) -> None:
 
 def clear_pending(context: StepContext, host: Host) -> None:
     """Record that the services of ``host`` use their present files."""
-    _call(context, host, "endpoint.clear", key="pending")
+    _call(context, host, "endpoint.clear_pending")
 
 
 def delete_record(context: StepContext, host: Host) -> None:
     """Delete the record of the edits."""
-    _call(context, host, "endpoint.clear", key="changes")
+    _call(context, host, "endpoint.forget")
 
 
 def _call(context: StepContext, host: Host, function: str, **request: object) -> None:

@@ -52,6 +52,14 @@ def test_files_are_kept_for_root_alone_and_return_as_they_were(host: IdleHost) -
     assert not aside.exists()
 
 
+def test_a_removal_deletes_the_record_of_an_unfinished_renewal(host: IdleHost) -> None:
+    host.change("renewal.replace", run="r1", paths=[], renewed={})
+    records = host.root / "var/lib/scaler"
+    assert [path.name for path in records.iterdir()] == ["host.kept"]
+    host.change("node.aside.record_removal", cluster_uid="uid", machine_id="id")
+    assert [path.name for path in records.iterdir()] == ["removed"]
+
+
 @pytest.mark.parametrize("then", ["move", "restore"])
 def test_a_move_that_was_cut_off_is_completed_or_undone(host: IdleHost, then: str) -> None:
     before = host.tree()

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from scaler.host.change import units
+from scaler.host.change import files, units
 from scaler.host.change.node import detour
 from scaler.install.reference.master import host_pattern
 from tests.fakes.context import host
@@ -91,3 +91,18 @@ def test_the_kubeconfig_that_a_kubelet_writes_meanwhile_gets_the_own_server(node
     bootstrap.unlink()
     detour.end(node.records)
     assert (written.read_text(), bootstrap.exists()) == (kubeconfig("https://10.0.0.2:6443"), False)
+
+
+def test_a_detour_with_a_separate_record_is_ended(node, tmp_path):
+    path = node.add("kubelet", "kubeconfig", kubeconfig(f"https://{OTHER}"))
+    record = {
+        "version": 1,
+        "own": {},
+        "server": f"https://{OTHER}",
+        "originals": {str(path): "https://m2:6443"},
+        "units": {"kubelet": "kubelet.service"},
+    }
+    files.write_record(f"{node.records}/detour", record)
+    detour.end(node.records)
+    assert (path.read_text(), node.restarted) == (kubeconfig("https://m2:6443"), ["kubelet.service"])
+    assert list(tmp_path.iterdir()) == [path]
