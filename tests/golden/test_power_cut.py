@@ -14,7 +14,8 @@ from scaler.gateways.ansible import payload
 from scaler.gateways.local import files as local_files
 from scaler.gateways.local.places import CACHE_VARIABLE
 from scaler.host import programs
-from scaler.host.change import configuration, files, units
+from scaler.host.change import configuration, files, renewal, units
+from scaler.host.change.kept_files import KeptFiles
 from scaler.host.change.node import kubelet
 from scaler.host.change.upgrade import previous
 from scaler.host.read.probe import has_data
@@ -80,6 +81,7 @@ CHANGES: dict[str, Callable[[Path], object]] = {
     "removal": lambda root: files.remove(root / "old"),
     "saved copy": lambda root: configuration.save(f"{root}/old", f"{root}/a/b/copy"),
     "kept file": lambda root: previous.keep({"etcd": [f"{root}/old"]}, {"etcd": "3"}, f"{root}/records"),
+    "edit": lambda root: KeptFiles("renewal", f"{root}/records").edit([f"{root}/old"], lambda *_: "new"),
     "local file": lambda root: local_files.write_atomically(root / "a/b/file", b"x"),
     "kubeconfig": lambda root: local_files.create_private(root / "a/file", b"x"),
     "inventory": fill_new_directory,
@@ -153,6 +155,13 @@ def test_a_rollback_after_a_cut_leaves_nothing(
     bundle(state="absent")
     assert list(root.iterdir()) == [root / "old"]
     assert (root / "old").read_text() == "old"
+
+
+def test_a_reset_deletes_the_record_of_an_unfinished_renewal(root: Path, bundle: Any) -> None:
+    bundle()
+    renewal.replace("run", [], {}, f"{root}/records")
+    bundle(state="absent")
+    assert list(root.iterdir()) == [root / "old"]
 
 
 def test_a_file_that_was_placed_just_before_a_cut_is_no_manual_edit(module: ModuleType, bundle: Any) -> None:
