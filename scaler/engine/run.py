@@ -7,7 +7,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from scaler import steps
 from scaler.engine.earlier_runs import EarlierRuns, merge_steps
 from scaler.engine.events import ANNOUNCED, CHANGED, Event
 from scaler.engine.interrupts import EndOfRun, Interrupts
@@ -16,10 +15,10 @@ from scaler.engine.undo import commit_reason, has_undo, undo
 from scaler.errors import AbortedError, ScalerError
 from scaler.model import roster
 from scaler.model.findings import Finding, later_of
+from scaler.plan import known_steps
 from scaler.plan.plan import StepSpec
+from scaler.plan.step import DrainStep, Tag
 from scaler.steps.context import UntestedError
-from scaler.steps.drain import drained
-from scaler.steps.drain.waiting_nodes import taint_silent_nodes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -27,7 +26,8 @@ if TYPE_CHECKING:
     from scaler.engine.events import Kind, Observer
     from scaler.model.inventory import Subject
     from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import Failures, RunContext
+    from scaler.plan.step import Failures
+    from scaler.steps.context import RunContext
 
 # The same limit as for hosts in preflight; an NTP client that slews the clock stays far below it.
 JUMP_SECONDS = 2.0
@@ -93,6 +93,8 @@ class Engine:
         # The exception behind a host's failure, if the step raised one.
         self._errors_by_host: dict[str, ScalerError] = {}
         self._begun_steps: list[StepSpec] = []
+        # The step by which this run has drained nodes.
+        self._drain: DrainStep | None = None
         self._earlier_runs = earlier_runs or EarlierRuns()
         self._why_irreversible_by_host = self._earlier_runs.reasons_not_to_undo()
         # The hosts that passed an irreversible step in this run.
@@ -240,11 +242,11 @@ class Engine:
 
     def _keep_drained(self, plan: AnyPlan, spec: StepSpec) -> bool:
         """Drain the nodes of a step again while they change; return whether the run continues."""
-        while spec.has("needs-drain") and (changes := drained.changes(self._context, self._active_hosts(spec))):
+        drain = self._drain if spec.matches(Tag.NEEDS_DRAIN) else None
+        while drain and (changes := drain.changed_nodes(self._context, self._active_hosts(spec))):
             for name, why in changes.items():
                 self._send("notice", message=f"{name} is drained again: {why}")
-            drain = next(each for each in self._begun_steps if each.has("drains"))
-            if not self._run_step(plan, StepSpec(step=drain.step, hosts=tuple(changes))):
+            if not self._run_step(plan, StepSpec(step=drain.name, hosts=tuple(changes))):
                 return False
         return True
 
@@ -290,7 +292,7 @@ class Engine:
         result_message = self._context.step_result
         # The journal records the roster (the cluster's members) whenever it changes.
         data = self._take_roster_update()
-        other_hosts = changed_hosts if spec.has("acts-elsewhere") else changed_hosts.difference(spec.hosts)
+        other_hosts = changed_hosts if spec.matches(Tag.ACTS_ELSEWHERE) else changed_hosts.difference(spec.hosts)
         if other_hosts:
             data[CHANGED] = sorted(other_hosts)
         self._send("step-done", spec.step, succeeded, message=result_message, data=data)
@@ -302,7 +304,7 @@ class Engine:
             self._failed_hosts[name] = reason
             self._send("host-failed", step, [name], reason)
         # ``commits`` is the reason why a step cannot be undone; it is empty for other steps.
-        if why_irreversible := steps.find(step).commits:
+        if why_irreversible := known_steps.find(step).commits:
             self._why_irreversible_by_host |= dict.fromkeys(succeeded, why_irreversible)
             self._newly_irreversible_hosts.update(succeeded)
 
@@ -371,10 +373,11 @@ class Engine:
 
     def _apply(self, spec: StepSpec, hosts: Sequence[Subject]) -> Failures:
         """Apply the step, and return its failures; an error that it raises is the failure of all ``hosts``."""
+        step = known_steps.find(spec.step)
+        if isinstance(step, DrainStep):
+            self._drain = step
         try:
-            if spec.has("drains", "restarts-dns"):
-                taint_silent_nodes(self._context)
-            return steps.find(spec.step).apply(self._context, hosts)
+            return step.apply(self._context, hosts)
         except ScalerError as e:
             self._errors_by_host |= {host.name: e for host in hosts}
             # ``with_hint`` is the error's message followed by its hint.

@@ -26,10 +26,9 @@ from scaler.gateways.clock import wait_while
 from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
-from scaler.plan import health, quorum
-from scaler.plan.catalog.changes import REMOVE_COMMANDS
+from scaler.plan import quorum
+from scaler.plan.changes import REMOVE_COMMANDS
 from scaler.plan.recipes import remove_master
-from scaler.plan.recipes.load_balancers import with_balancers
 from scaler.plan.recipes.remove_master import Removal
 from scaler.steps.control_plane import membership
 from scaler.steps.etcd import health as etcd_health
@@ -79,7 +78,7 @@ def inspect(
     hosts = choose(cluster, names, group)
     must_be_possible(session.without(hosts) if dead else session, REMOVE_COMMANDS[group], dead=dead)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
-    with_new_balancers = with_balancers(cluster, session.planning.earlier_rounds.joining("loadbalancers"))
+    with_new_balancers = cluster.with_balancers(session.planning.earlier_rounds.joining("loadbalancers"))
     remove_master.refuse_the_last(with_new_balancers, group, [host.name for host in hosts], joining=bool(joining))
     moves = endpoint.prepare(session, hosts, joining, dead=dead) if group == "masters" else ()
     remaining = session.without(hosts) if dead else session
@@ -224,7 +223,7 @@ def _wait_for_etcd(
             raise
         # A member that is cut off from the others reports no quorum either: query each member on its own host.
         etcd = status_etcd.inspect(session)
-        if not health.lost_quorum(etcd):
+        if not status_etcd.lost_quorum(etcd):
             raise
         unknown = ", ".join(member.name for member in etcd.voting_members if member.state is MemberState.UNKNOWN)
         first = f"make sure that etcd does not run on {unknown}, which scaler cannot query; " if unknown else ""

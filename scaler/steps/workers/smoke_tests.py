@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
 from scaler.model.findings import Finding
+from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import host_list, shown
 from scaler.model.verification import Result
 from scaler.model.verify_pods import RUN_LABEL
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.plan.step import Step, Tag
 from scaler.steps.context import UntestedError
 from scaler.steps.service import start_daemons
 from scaler.steps.units import failing_units
@@ -20,7 +21,7 @@ from scaler.verify import checks, cluster_faults, dns, network_faults, old_peer
 from scaler.verify.checks import ClusterFeatures, dual_stack
 from scaler.verify.checks.addresses import REACHES_ADDRESSES
 from scaler.verify.checks.services import DNS_ANSWERS
-from scaler.verify.namespace import ScratchNamespace, blocks_joins
+from scaler.verify.namespace import ScratchNamespace, blocks_joins, describe_namespace
 from scaler.verify.peers import candidates, choose_peers, unusable_peers
 from scaler.verify.verification import Verification, reasons
 
@@ -31,16 +32,11 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host, Settings
     from scaler.model.state import Node
     from scaler.model.verification import NodeResult
-    from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
+    from scaler.plan.step import Failures
     from scaler.steps.base import StepContext
-    from scaler.steps.context import Failures, RunContext
+    from scaler.steps.context import RunContext
     from scaler.verify.peers import Peers
-
-
-def describe_namespace(site: VerifyPods) -> str:
-    """Describe the namespace of the test pods."""
-    return f"in namespace {site.namespace}" if site.namespace else "in a temporary namespace"
 
 
 def describe_smoke_tests(settings: Settings | ManagedCluster, *, joins: bool = True) -> list[str]:
@@ -397,11 +393,14 @@ def _keep_untested_cordoned(context: StepContext, names: Sequence[str]) -> Failu
     return failures
 
 
-class RunSmokeTests:
+class RunSmokeTests(Step):
     """Ensure that each node has run a pod that passed every check that can run, and stays Ready."""
 
+    name = "join_verified"
     title = "Run smoke tests"
-    commits = ""
+    phase = "Join the node"
+    words = "smoke test"
+    tags = (Tag.SMOKE_TESTS,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
