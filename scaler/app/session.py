@@ -324,8 +324,8 @@ class Session(Runner):
 
     def begin_run(self, plan: AnyPlan, context: RunContext) -> None:
         """Record the inventory before a host gets it, since the run may be killed."""
-        if applied_record.is_round_of_apply(plan) and not plan.empty:
-            context.warn(*applied_record.add_run(self, context.run))
+        if not plan.empty:
+            context.warn(*applied_record.add_run(self, plan, context.run))
 
     def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
         """Run ``plan``, record its joins, and forget the cached dates of the certificates that it renews."""

@@ -13,9 +13,9 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler.app import session as sessions
+from scaler.app.applied import working_copy
 from scaler.cli.main import app
 from scaler.cli.output.progress import ProgressPrinter
-from scaler.engine.shared import origin
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
 
@@ -83,7 +83,7 @@ class Controllers:
         if not pull:
             self.inventory.write_bytes(self._checkouts.get(name, self._cloned))
         self._monkeypatch.setenv("SCALER_STATE_DIR", str(self.state.parent))
-        self._monkeypatch.setattr(origin, "socket", SimpleNamespace(gethostname=lambda: name))
+        self._monkeypatch.setattr(working_copy, "socket", SimpleNamespace(gethostname=lambda: name))
 
     def scaler(self, *argv: str, exit_code: int | None = 0) -> dict[str, Any]:
         """Run a command, and return its envelope."""

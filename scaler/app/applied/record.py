@@ -3,38 +3,28 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from itertools import pairwise
+from datetime import timedelta
 from typing import TYPE_CHECKING, TypeGuard
 
-from scaler.app.applied.settings_history import SettingsHistory
-from scaler.app.applied.values import by_host
 from scaler.app.applied.working_copy import WorkingCopy
 from scaler.engine import lock
-from scaler.engine.journal import run_names
 from scaler.engine.shared import last_changes
-from scaler.engine.shared.origin import read_machine_digest
 from scaler.errors import ScalerError
 from scaler.gateways.kube import ForbiddenError, InvalidError, applied
-from scaler.gateways.kube.applied import AppliedInventory, AppliedRecord, HostValues
-from scaler.migrations.origins import add_machine
+from scaler.gateways.kube.applied import AppliedInventory, AppliedRecord
 from scaler.model.findings import Finding
 from scaler.plan.plan import Plan
-from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Mapping
 
     from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
-    from scaler.gateways.kube.journals import JournalSummary, StoredJournal
-    from scaler.model.inventory import Host
+    from scaler.gateways.kube.journals import StoredJournal
     from scaler.plan.plan import AnyPlan
 
-# The older inventories are evidence for copies that have not been used since.
+# With more copies that do not descend from each other, the record has a gap.
 _MAX_INVENTORIES = 20
-_MAX_WITHOUT_RUN = 5
-# Each host with its own variables has a set of values in each inventory.
-_MAX_VALUE_SETS = 2000
 
 
 def read(session: Runner) -> AppliedRecord:
@@ -42,25 +32,15 @@ def read(session: Runner) -> AppliedRecord:
     journals = session.shared_journals
     if journals and journals.error and not journals.stored:
         raise journals.error
-    record = last_changes.merge(applied.read(session.kube), _journals_of(session))
-    return record.model_copy(update={"runs": _migrate(session, record.runs)})
+    return last_changes.merge(applied.read(session.kube), journals_of(session))
 
 
-def read_runs(session: Runner) -> dict[str, JournalSummary]:
-    """Return the runs with the last change of each host and of the endpoint, as far as they can be read."""
+def read_available(session: Runner) -> AppliedRecord:
+    """Return the record, or what the journals have of it if it cannot be read."""
     if session.shared_journals:
         with suppress(ScalerError):
-            return read(session).runs
-    return _migrate(session, last_changes.merge(AppliedRecord(), _journals_of(session)).runs)
-
-
-def read_journals(session: Runner) -> dict[str, JournalSummary]:
-    """Return the summaries of all journals that the cluster has, by run."""
-    return _migrate(session, {run: journal.summary for run, journal in _journals_of(session).items()})
-
-
-def _migrate(session: Runner, summaries: Mapping[str, JournalSummary]) -> dict[str, JournalSummary]:
-    return add_machine(summaries, run_names(session.name), read_machine_digest(session.cluster))
+            return read(session)
+    return last_changes.merge(AppliedRecord(), journals_of(session))
 
 
 def read_last_run(session: Runner) -> str:
@@ -71,13 +51,9 @@ def read_last_run(session: Runner) -> str:
         return ""
 
 
-def unrecorded_run(record: AppliedRecord) -> str:
-    """Return the last run that has applied settings, if it could not add its inventory to the record."""
-    for run, summary in reversed(record.runs.items()):
-        is_replaced = record.applied_after is not None and summary.order <= record.applied_after
-        if summary.applied_settings and not is_replaced and run != record.last_run:
-            return run
-    return ""
+def journals_of(session: Runner) -> Mapping[str, StoredJournal]:
+    """Return the journals that the cluster has, by run."""
+    return session.shared_journals.stored if session.shared_journals else {}
 
 
 def is_round_of_apply(plan: AnyPlan) -> TypeGuard[Plan]:
@@ -85,11 +61,24 @@ def is_round_of_apply(plan: AnyPlan) -> TypeGuard[Plan]:
     return isinstance(plan, Plan) and plan.applies_inventory and not (plan.dead or plan.rolls_back or plan.without_api)
 
 
-def add_run(session: Runner, run: str) -> list[Finding]:
-    """Record that ``run`` applies the inventory. Return a warning if the cluster forbids that; raise other errors."""
+def _moves_hosts(plan: AnyPlan) -> bool:
+    """Return whether ``plan`` installs or removes hosts of a running cluster, and writes that into the inventory."""
+    if not isinstance(plan, Plan) or plan.creates_cluster or plan.without_api:
+        return False
+    return plan.has_step("adds-to-inventory") or plan.has_step("removes-from-inventory")
+
+
+def add_run(session: Runner, plan: AnyPlan, run: str) -> list[Finding]:
+    """Record the inventory that ``run`` gives to hosts. Return a warning if the cluster forbids that to apply."""
     copy = WorkingCopy(session.cluster)
+    if not is_round_of_apply(plan):
+        if _moves_hosts(plan):
+            # Without the record, the journal's change of hosts needs a person.
+            with suppress(ScalerError):
+                applied.update(session.kube, lambda record: _with_other_run(record, session, copy, run))
+        return []
     try:
-        applied.update(session.kube, lambda record: _with_inventory(record, session, copy, run))
+        applied.update(session.kube, lambda record: _with_apply(record, session, copy, run))
     except (ForbiddenError, InvalidError) as e:
         unrecorded = Finding.action(
             "applied-not-recorded",
@@ -101,112 +90,106 @@ def add_run(session: Runner, run: str) -> list[Finding]:
 
 
 def add_outcome(session: Runner, plan: Plan, outcome: Outcome) -> None:
-    """Record the settings of the hosts that another command than apply has installed."""
-    installed = set(outcome.succeeded).difference(plan.present)
-    hosts = [host for host in plan.joining if host.name in installed]
+    """Record the inventory as the run has left it."""
     if plan.creates_cluster and not outcome.failed:
         add_matching(session, AppliedRecord())
-    elif hosts and plan.adds_to and not (plan.applies_inventory or plan.without_api):
-        _add_join(session, outcome.run, plan.adds_to, hosts)
+    if not (is_round_of_apply(plan) or _moves_hosts(plan)):
+        return
+    copy = WorkingCopy(session.cluster)
+
+    def edit(record: AppliedRecord) -> AppliedRecord:
+        if record.last_run != outcome.run or not record.inventories:
+            return record
+        *others, before = record.inventories
+        after = before if before.digest == copy.digest else _describe(session, copy, outcome.run)
+        return record.model_copy(update={"inventories": (*others, after), "has_last_run_ended": True})
+
+    with suppress(ScalerError):
+        applied.update(session.kube, edit)
 
 
 def add_matching(session: Runner, reviewed: AppliedRecord | None) -> None:
-    """Record that the cluster matches the inventory, as evidence for later edits of this copy or its commit.
+    """Record that the cluster matches the inventory, which then counts as applied.
 
-    No Lease is held, so other values replace only those of the ``reviewed`` record.
+    No Lease is held, so it replaces only the inventories of the ``reviewed`` record, or itself.
     """
     copy = WorkingCopy(session.cluster)
 
     def edit(record: AppliedRecord) -> AppliedRecord:
-        if (reviewed and record.last_run == reviewed.last_run) or _has_values_of(record, copy):
-            return _with_inventory(record, session, copy, run="")
+        is_recorded = [inventory.digest for inventory in record.inventories] == [copy.digest]
+        if is_recorded or (reviewed and record.last_run == reviewed.last_run):
+            return _with_apply(record, session, copy, run="")
         return record
 
     with suppress(ScalerError):
         applied.update(session.kube, edit)
 
 
-def _add_join(session: Runner, run: str, group: str, hosts: Sequence[Host]) -> None:
-    """Record the values that ``hosts`` got when they joined ``group``, unless an applied inventory had them."""
-    names = {host.name for host in hosts}
-    others = hosts_except(session.cluster.standby, names)
-    members = (*hosts_except(getattr(session.cluster, group), names), *hosts)
-    copy = WorkingCopy(session.cluster.model_copy(update={group: members, "standby": tuple(others)}))
-
-    def edit(record: AppliedRecord) -> AppliedRecord:
-        new_values = _new_values(record, copy, names) if record.inventories else ()
-        if not new_values:
-            return record
-        join = _describe(AppliedRecord(), session, copy, run).model_copy(update={"hosts": new_values})
-        return record.model_copy(update={"joins": (*record.joins, join)[-_MAX_INVENTORIES:]})
-
-    with suppress(ScalerError):
-        applied.update(session.kube, edit)
-
-
-def _new_values(record: AppliedRecord, copy: WorkingCopy, names: set[str]) -> tuple[HostValues, ...]:
-    """Return those values of the hosts ``names`` that no recorded inventory has."""
-    known: set[tuple[str, str]] = set()
-    for inventory in record.inventories:
-        known.update(*(alike.values.items() for alike in inventory.hosts))
-    found = []
-    for alike in copy.values.hosts:
-        hosts = tuple(name for name in alike.hosts if name in names)
-        values = dict(alike.values.items() - known)
-        if hosts and values:
-            found.append(HostValues(group=alike.group, hosts=hosts, values=values))
-    return tuple(found)
-
-
-def _journals_of(session: Runner) -> Mapping[str, StoredJournal]:
-    return session.shared_journals.stored if session.shared_journals else {}
-
-
-def _has_values_of(record: AppliedRecord, copy: WorkingCopy) -> bool:
-    return bool(record.inventories) and by_host(record.inventories[-1].hosts) == by_host(copy.values.hosts)
-
-
-def _with_inventory(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: str) -> AppliedRecord:
-    record = last_changes.merge(record, _journals_of(session))
-    if unrecorded_run(record):
-        record = record.with_gap()
-    inventories = list(record.inventories)
-    is_repeated = _has_values_of(record, copy) and inventories[-1].origin == copy.origin
-    if not is_repeated:
-        inventories.append(_describe(record, session, copy, run))
-    update = {
-        "inventories": _most_useful(inventories),
-        "joins": (),
-        "applied_after": record.merged_until,
-        "last_run": run or record.last_run,
-        "has_gap": False,
-    }
+def _with_apply(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: str) -> AppliedRecord:
+    """Return the record in which ``copy`` replaces all inventories."""
+    record = _with_run(record, session, run)
+    update: dict[str, object] = {"inventories": (_successor(record, session, copy, run),), "has_gap": False}
+    if copy.lacks(record):
+        update["overruled_at"] = session.clock.now()
     return record.model_copy(update=update)
 
 
-def _describe(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: str) -> AppliedInventory:
+def _with_other_run(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: str) -> AppliedRecord:
+    """Return the record with ``copy`` beside the inventories that it lacks, since other hosts keep those."""
+    record = _with_run(record, session, run)
+    lacking = copy.lacks(record)
+    kept = [each for each in record.inventories if each in lacking or _must_stay(record, each, copy)]
+    if len(kept) >= _MAX_INVENTORIES:
+        return record.with_gap()
+    own = _successor(record, session, copy, run)
+    return record.model_copy(update={"inventories": (*kept, own)})
+
+
+def _must_stay(record: AppliedRecord, inventory: AppliedInventory, copy: WorkingCopy) -> bool:
+    """Return whether an apply would learn less from ``copy`` than from the ``inventory`` that it descends from."""
+    lacks_commit = bool(inventory.commit) and copy.is_in_git and not copy.find_commit(inventory)
+    return lacks_commit or bool(copy.find_other_values(inventory) or copy.find_overruled_edit(record, inventory))
+
+
+def _with_run(record: AppliedRecord, session: Runner, run: str) -> AppliedRecord:
+    """Return the record that has all earlier runs, with ``run`` as the last one."""
+    stored = journals_of(session)
+    record = last_changes.merge(record, stored)
+    if record.find_unrecorded_apply():
+        record = record.with_gap()
+    orders = [journal.summary.order for name, journal in stored.items() if name != run]
+    update: dict[str, object] = {"applied_after": max(orders, default=record.applied_after)}
+    if run:
+        update |= {"last_run": run, "has_last_run_ended": False}
+    return record.model_copy(update=update)
+
+
+def _successor(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: str) -> AppliedInventory:
+    """Return the description of ``copy``; the same files from an older commit do not replace the recorded commit."""
+    own = _describe(session, copy, run)
+    for recorded in record.inventories:
+        if recorded.digest != own.digest:
+            continue
+        if not run:
+            own = own.model_copy(update={"run": recorded.run, "operator": recorded.operator})
+        if not (own.commit and copy.find_commit(recorded)):
+            history = {"commit": recorded.commit, "written": recorded.written, "untracked": recorded.untracked}
+            return own.model_copy(update=history)
+    return own
+
+
+def _describe(session: Runner, copy: WorkingCopy, run: str) -> AppliedInventory:
     now = session.clock.now()
     process = lock.this_process("apply", now)
-    has_history = bool(record.inventories and copy.origin.commit)
+    commit = copy.last_commit
     return AppliedInventory(
         run=run,
         operator=f"{process.user}@{process.host}",
-        at=now,
-        origin=copy.origin,
-        hosts=copy.values.hosts,
-        definitions=copy.definitions,
-        uncommitted=copy.uncommitted,
-        unordered=SettingsHistory(copy, record.inventories).unordered() if has_history else frozenset(),
+        digest=copy.digest,
+        directory=copy.directory,
+        commit=commit.id if commit else "",
+        # The times of commits have whole seconds, and --commit follows at once.
+        written=commit.authored if commit else now.replace(microsecond=0) - timedelta(seconds=1),
+        untracked=copy.untracked_digest,
+        environment=copy.environment,
     )
-
-
-def _most_useful(inventories: list[AppliedInventory]) -> tuple[AppliedInventory, ...]:
-    """Return the inventories to keep; a job that finds nothing to do must not push out those with changes."""
-    repetitions = []
-    for previous, inventory in pairwise(inventories):
-        if not inventory.run and by_host(inventory.hosts) == by_host(previous.hosts):
-            repetitions.append(inventory)
-    dropped = repetitions[:-_MAX_WITHOUT_RUN]
-    kept = [inventory for inventory in inventories if inventory not in dropped]
-    count = min(_MAX_INVENTORIES, 1 + _MAX_VALUE_SETS // len(kept[-1].hosts))
-    return tuple(kept[-count:])

@@ -1,23 +1,34 @@
-"""This copy of the inventory: where it comes from, and how it defines each setting on the disk and in commits."""
+"""This copy of the inventory: what its files contain on the disk, and what they contained in its commits."""
 
 from __future__ import annotations
 
+import hashlib
+import json
+import os
+import socket
+from collections import defaultdict
+from contextlib import suppress
 from functools import cache, cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.app.applied.values import InventoryValues, digest, read_text
-from scaler.engine.shared.origin import read_origin
-from scaler.gateways.inventory import connections, definitions, power, variables
-from scaler.gateways.inventory.definitions import GROUPS, UNREADABLE
-from scaler.gateways.inventory.sources import SourceKind, files_of, kind_of
+from scaler.gateways.inventory import definitions, node_inputs
 from scaler.gateways.local.git import FileHistory
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from pathlib import Path
+    from collections.abc import Iterable, Iterator, Mapping
 
-    from scaler.gateways.kube.journals import InventoryOrigin
+    from scaler.gateways.kube.applied import AppliedInventory, AppliedRecord
+    from scaler.gateways.local.git import GitCommit
     from scaler.model.inventory import Cluster
+
+# These say how scaler works, and may differ between machines. Passwords of registries are compared by themselves.
+_LOCAL_SETTINGS = frozenset(
+    {
+        *("pki_dir", "admin_kubeconfig", "known_hosts", "binaries", "binaries_manifest", "worker_model", "api_tunnel"),
+        *("installer_inventory", "timeout_factor", "lease_seconds", "reconnect_seconds", "peer_transfer", "hooks"),
+    }
+)
 
 
 class WorkingCopy:
@@ -26,128 +37,166 @@ class WorkingCopy:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster.listed or cluster
         self.git = FileHistory(cluster.hosts_file)
-        self.definitions_at = cache(self._read_commit)
         self._read_text = cache(read_text)
+        self._digest_at = cache(self._read_digest_at)
+
+    def lacks(self, record: AppliedRecord) -> list[AppliedInventory]:
+        """Return the applied inventories from which this copy does not descend. This is the rule of the manual."""
+        return [applied for applied in record.inventories if not self._descends_from(applied)]
+
+    def _descends_from(self, applied: AppliedInventory) -> bool:
+        if applied.digest == self.digest:
+            return True
+        if self.is_in_git:
+            return bool(self.find_commit(applied))
+        return applied.directory == self.directory
+
+    def find_commit(self, applied: AppliedInventory) -> str:
+        """Return the commit in this copy's history that has the ``applied`` inventory; empty if there is none."""
+        if applied.untracked == self.untracked_digest and self.git.contains(applied.commit):
+            return applied.commit
+        for commit in self.git.changes(self._paths):
+            # An older commit with the same files comes before the changes that were applied in between.
+            is_later = commit.authored >= applied.written and commit.committed > applied.written
+            if is_later and self._digest_at(commit.id) == applied.digest:
+                return commit.id
+        return ""
+
+    def find_overruled_edit(self, record: AppliedRecord, applied: AppliedInventory) -> str:
+        """Return a commit that changes the ``applied`` inventory, and is older than a person's decision; or ""."""
+        if record.overruled_at is None or applied.digest == self.digest:
+            return ""
+        base = self.find_commit(applied)
+        edits = self.git.changes(self._paths, after=base) if base else []
+        return next((edit.id for edit in edits if edit.authored <= record.overruled_at), "")
+
+    def find_other_values(self, applied: AppliedInventory) -> list[str]:
+        """Return the names of the values from the environment that differ from the ``applied`` ones."""
+        shared = applied.environment.keys() & self.environment.keys()
+        return sorted(name for name in shared if applied.environment[name] != self.environment[name])
 
     @cached_property
-    def origin(self) -> InventoryOrigin:
-        """Where this copy comes from."""
-        return read_origin(self.cluster)
+    def digest(self) -> str:
+        """The digest of all files; it is the same on every machine, with or without git."""
+        return self._digest_files(self._files, {})
 
     @cached_property
-    def values(self) -> InventoryValues:
-        """The settings of its hosts."""
-        return InventoryValues(self.cluster)
+    def untracked_digest(self) -> str:
+        """The digest of the files that git does not track; empty if there are none."""
+        files = [(label, path) for label, path in self._files if path in self.untracked]
+        return self._digest_files(files, {}) if files else ""
 
     @cached_property
-    def is_dynamic(self) -> bool:
-        """Whether a program or a plugin lists the hosts for each command."""
-        return any(
-            kind_of(file) in {SourceKind.PROGRAM, SourceKind.PLUGIN} for file in files_of(self.cluster.hosts_file)
-        )
+    def directory(self) -> str:
+        """A digest of this machine and this directory, with its inode: containers can share a name and a path."""
+        machine = [socket.gethostname()]
+        with suppress(OSError):
+            machine.append(str(self.cluster.directory.stat().st_ino))
+            machine.append(Path("/etc/machine-id").read_bytes().hex())
+        return _hash(" ".join(machine))[:16] + _hash(str(self.cluster.hosts_file.resolve()))[:16]
+
+    @cached_property
+    def environment(self) -> dict[str, str]:
+        """The digests of the values that no file has, by name: passwords of registries, and results of lookups."""
+        cluster = self.cluster
+        texts = {label: self._read_text(path) for label, path in definitions.paths_of(cluster).items()}
+        looked_up = definitions.find_lookups(texts) - _LOCAL_SETTINGS
+        settings = cluster.written_settings.model_dump(mode="json", include=looked_up)
+        values = defaultdict(set)
+        for host in cluster.hosts().values():
+            variables = settings | host.variables | host.model_dump(mode="json", include=looked_up)
+            for name in looked_up & variables.keys():
+                values[name].add(json.dumps(variables[name], sort_keys=True))
+            for access in cluster.registries_of(host).values():
+                if access.password_variable:
+                    values[f"${access.password_variable}"].add(os.environ.get(access.password_variable, ""))
+        return {name: self._digest_texts(found) for name, found in values.items()}
 
     @cached_property
     def is_in_git(self) -> bool:
-        """Whether git may have written files of the inventory."""
-        return self.git.may_be_tracked() or len(self._untracked_files) < len(self._existing_files)
-
-    def is_at(self, origin: InventoryOrigin) -> bool:
-        """Return whether ``origin`` is this directory on this machine, and no older files were restored since."""
-        own = self.origin
-        is_same_machine = origin.machine_digest == own.machine_digest
-        return is_same_machine and origin.path_digest == own.path_digest and origin.modified_ns <= own.modified_ns
-
-    def has_only_commits_since(self, origin: InventoryOrigin) -> bool:
-        """Return whether there was no clone, checkout, pull, reset or stash here since ``origin``."""
-        return bool(origin.reflog_digest) and origin.reflog_digest == self.origin.reflog_digest
-
-    def commits_since(self, origin: InventoryOrigin) -> list[str]:
-        """Return the commits of this copy that may have the files of ``origin``: its own commit, and later ones."""
-        if origin.committed_at is None:
-            return []
-        earlier = (origin.commit, *origin.recent_ancestors)
-        paths = {*self._roots.values(), *self._existing_files}
-        later = self.git.commits_after(origin.committed_at, earlier, paths)
-        return [origin.commit, *later] if self.git.contains(origin.commit) else later
+        """Whether git tracks a file of the inventory, or cannot read the repository around it."""
+        return self.git.may_be_tracked() or len(self.untracked) < len({path for _, path in self._files})
 
     @cached_property
-    def definitions(self) -> dict[str, str]:
-        """The digest of each setting's text on the disk."""
-        return self._digests(self._files, {})
+    def untracked(self) -> set[Path]:
+        """The files that git does not track."""
+        return {path for _, path in self._files} - self.git.tracked_files()
 
     @cached_property
-    def looked_up(self) -> frozenset[str]:
-        """The settings with a lookup, whose values may differ between a shell and a timer."""
-        found = definitions.read({label: self._read_text(path) for label, path in self._files.items()})
-        return frozenset(name for name, text in found.items() if definitions.has_lookup(text))
+    def uncommitted(self) -> list[Path]:
+        """The tracked files that differ from the last commit."""
+        return sorted({path for _, path in self._changed_since("HEAD")})
 
     @cached_property
-    def untracked(self) -> frozenset[str]:
-        """The settings in files that git does not track."""
-        return differing(self.definitions, self._digests(self._files, dict.fromkeys(self._untracked_files, "")))
-
-    @cached_property
-    def uncommitted(self) -> frozenset[str]:
-        """The settings whose text is not that of the last commit."""
-        return self.untracked | differing(self.definitions, self.definitions_at("HEAD") or {})
+    def last_commit(self) -> GitCommit | None:
+        """The last commit that has changed the inventory; None if the files differ from it."""
+        return None if self.uncommitted or not self.is_in_git else self.git.last_change(self._paths)
 
     @cached_property
     def _roots(self) -> dict[Path, Path]:
         return {label: path.resolve() for label, path in definitions.roots_of(self.cluster).items()}
 
     @cached_property
-    def _files(self) -> dict[Path, Path]:
-        return {label: path.resolve() for label, path in definitions.paths_of(self.cluster).items()}
+    def _files(self) -> set[tuple[Path, Path]]:
+        """Each file that is not empty, with a label that is the same in every copy."""
+        labelled = {*definitions.paths_of(self.cluster).items(), *_named_files(self.cluster)}
+        return {(label, path.resolve()) for label, path in labelled if self._read_text(path)}
 
     @cached_property
-    def _named_files(self) -> dict[str, set[Path]]:
-        """The files whose content is part of a setting, by its name."""
-        named = self.values.files | {"images": {self.cluster.settings.binaries_manifest}}
-        return {name: {path.resolve() for path in paths} for name, paths in named.items()}
+    def _paths(self) -> set[Path]:
+        """The files and directories whose history is that of the inventory."""
+        return {*self._roots.values(), *(path for _, path in self._files)}
 
-    @cached_property
-    def _existing_files(self) -> set[Path]:
-        paths = set(self._files.values()).union(*self._named_files.values())
-        return {path for path in paths if self._read_text(path)}
+    def _changed_since(self, commit: str) -> set[tuple[Path, Path]]:
+        """Return the files that differ between ``commit`` and the disk, also deleted ones."""
+        changed = self.git.files_changed_since(commit) or set()
+        files = {(label, path) for label, path in self._files if path in changed}
+        for label, root in self._roots.items():
+            below = {(label / path.relative_to(root), path) for path in changed if path.is_relative_to(root)}
+            files.update(file for file in below if definitions.may_have_variables(file[0]))
+        return files
 
-    @cached_property
-    def _untracked_files(self) -> set[Path]:
-        return self._existing_files - self.git.tracked_files()
+    def _read_digest_at(self, commit: str) -> str:
+        """Return the digest of the inventory in ``commit``, with untracked files as they are now."""
+        if self.git.files_changed_since(commit) is None:
+            return ""
+        changed = self._changed_since(commit)
+        texts = {path: self.git.text_at(commit, path) for _, path in changed}
+        return self._digest_files(self._files | changed, texts)
 
-    def _read_commit(self, commit: str) -> dict[str, str] | None:
-        """Return the definitions in ``commit``, with untracked files as they are now; None if the clone lacks it."""
-        changed = self.git.files_changed_since(commit)
-        if changed is None:
-            return None
-        files = {}
-        for path in changed:
-            for label, root in self._roots.items():
-                if path.is_relative_to(root) and definitions.may_have_variables(label / path.relative_to(root)):
-                    files[label / path.relative_to(root)] = path
-        files |= self._files
-        relevant = changed & {*files.values(), *self._existing_files}
-        return self._digests(files, {path: self.git.text_at(commit, path) for path in relevant})
+    def _digest_files(self, files: Iterable[tuple[Path, Path]], other_texts: Mapping[Path, str]) -> str:
+        """Return the digest of ``files``; ``other_texts`` replace those on the disk."""
+        contents = []
+        for label, path in files:
+            if text := other_texts.get(path, self._read_text(path)):
+                contents.append(f"{label}\n{text}")
+        return self._digest_texts(contents)
 
-    def _digests(self, files: Mapping[Path, Path], other_texts: Mapping[Path, str]) -> dict[str, str]:
-        """Return the definitions in ``files``; ``other_texts`` replace those on the disk."""
-
-        def text_of(path: Path) -> str:
-            return other_texts[path] if path in other_texts else self._read_text(path)
-
-        found = definitions.read({label: text_of(path) for label, path in files.items()})
-        texts = {name: text for name, text in found.items() if name in _setting_names()}
-        for name, paths in self._named_files.items():
-            if content := "".join(sorted(map(text_of, paths))):
-                texts[name] = texts.get(name, "") + content
-        return {name: digest(self.cluster.name, text) for name, text in texts.items()}
+    def _digest_texts(self, texts: Iterable[str]) -> str:
+        """Return a salted digest that is slow to compute, because ``texts`` may have a password."""
+        joined = json.dumps(sorted(texts)).encode()
+        return hashlib.scrypt(joined, salt=self.cluster.name.encode(), n=512, r=8, p=1, dklen=12).hex()
 
 
-def differing(first: Mapping[str, str], second: Mapping[str, str]) -> frozenset[str]:
-    """Return the names whose digests differ, or that only one side has."""
-    return frozenset(name for name, _ in first.items() ^ second.items())
+def _named_files(cluster: Cluster) -> Iterator[tuple[Path, Path]]:
+    """Yield the files that variables name, each after its path on the hosts."""
+    settings = cluster.settings
+    groups = [settings.kube_apiserver_files, settings.etcd_files]
+    groups += [node_inputs.files_of(cluster, host) for host in cluster.hosts().values()]
+    groups += [node_inputs.files_of(cluster, host, master=True) for host in cluster.masters]
+    for files in groups:
+        yield from ((Path(target), source) for target, source in files.items())
+    if settings.images:
+        yield Path("images"), settings.binaries_manifest
 
 
-@cache
-def _setting_names() -> frozenset[str]:
-    """Return the variables that can become files or labels; logins differ between machines."""
-    return variables.all_names().difference(connections.NAMES, power.NAMES) | {GROUPS, UNREADABLE}
+def read_text(path: Path) -> str:
+    """Return a file as it would be read from git's output; empty if it cannot be read."""
+    try:
+        return path.read_text(encoding="utf-8", errors="replace") if path.is_file() else ""
+    except OSError:
+        return ""
+
+
+def _hash(text: str) -> str:
+    return hashlib.sha256(text.encode(errors="surrogateescape")).hexdigest()

@@ -94,7 +94,7 @@ class BalancerFinder:
         for run in self._runs:
             if run.plan and run.kind.effect == "membership" and name in run.finished:
                 removals += [run.plan.is_leaving(name)]
-        for summary in record.read_runs(self._session).values():
+        for summary in record.read_available(self._session).runs.values():
             removals += [not change.joins for change in summary.inventory if name in change.hosts]
         return removals[-1]
 

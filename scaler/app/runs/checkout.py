@@ -6,8 +6,7 @@ import shlex
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.applied.host_history import HostHistory, PastInventory
-from scaler.app.applied.record import read_runs
+from scaler.app.applied.record import read_available
 from scaler.app.applied.working_copy import WorkingCopy
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.gateways import kube
@@ -22,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
     from scaler.app.session import Session
+    from scaler.gateways.kube.applied import AppliedRecord
     from scaler.gateways.kube.journals import InventoryChange, JournalSummary
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import AnyPlan
@@ -51,45 +51,41 @@ def must_be_current(session: Session, plan: AnyPlan) -> None:
     Such a change is a new API endpoint, or added or removed hosts. A ``plan`` that repeats the change is allowed.
     """
     new_endpoint = plan.new_endpoint if isinstance(plan, Plan) else ""
-    runs = read_runs(session)
-    if error := _outdated_endpoint_error(session, runs, planned=new_endpoint):
+    applied = read_available(session)
+    if error := _outdated_endpoint_error(session, applied.runs, planned=new_endpoint):
         raise error
-    unseen, edited = _split_missing_changes(session, WorkingCopy(session.cluster), runs)
+    unseen, edited = _split_missing_changes(session, WorkingCopy(session.cluster), applied)
     missing_host_changes = unseen | edited
     if not missing_host_changes or _repairs_inventory(plan, set(missing_host_changes)):
         return
     # The first check excused an outdated endpoint that the plan corrects. Without ``planned``, it reports that case.
-    plan_corrects_endpoint = bool(new_endpoint) and _outdated_endpoint_error(session, runs) is not None
+    plan_corrects_endpoint = bool(new_endpoint) and _outdated_endpoint_error(session, applied.runs) is not None
     if plan_corrects_endpoint:
         # A later command can correct the hosts.
         return
     raise _hosts_error(session.cluster, unseen) if unseen else _edits_error(session.cluster, edited)
 
 
-def describe_unseen_changes(session: Session, copy: WorkingCopy, runs: Runs) -> list[str]:
+def describe_unseen_changes(session: Session, copy: WorkingCopy, applied: AppliedRecord) -> list[str]:
     """Return a line for each change of hosts that ``copy`` lacks, and may never have had.
 
     Raises OutdatedInventoryError if it lacks a new API endpoint.
     """
-    if error := _outdated_endpoint_error(session, runs):
+    if error := _outdated_endpoint_error(session, applied.runs):
         raise error
-    unseen, _ = _split_missing_changes(session, copy, runs)
+    unseen, _ = _split_missing_changes(session, copy, applied)
     return _describe_changes(copy.cluster, unseen)
 
 
 def _split_missing_changes(
-    session: Session, copy: WorkingCopy, runs: Runs
+    session: Session, copy: WorkingCopy, applied: AppliedRecord
 ) -> tuple[dict[str, RecordedChange], dict[str, RecordedChange]]:
     """Return the missing changes that ``copy`` may never have had, and those that an edit has reversed."""
-    history = HostHistory(copy, runs)
-    unseen = {}
-    edited = {}
-    for name, record in missing_changes(session, runs).items():
-        summary = runs[record.run]
-        if history.had(PastInventory(summary.order, summary.origin), record.change, name):
-            edited[name] = record
-        else:
-            unseen[name] = record
+    missing = missing_changes(session, applied.runs)
+    if not missing or not applied.inventories or copy.lacks(applied):
+        return missing, {}
+    unseen = {name: record for name, record in missing.items() if not applied.covers(record.run)}
+    edited = {name: record for name, record in missing.items() if applied.covers(record.run)}
     return unseen, edited
 
 
@@ -126,9 +122,9 @@ def explaining_refusals(session: Session, *, applies_edits: bool = False) -> Ite
 
 def _find_outdated(session: Session, *, applies_edits: bool) -> OutdatedInventoryError | None:
     """Return the error for an outdated endpoint, or else for outdated hosts; None if the inventory is current."""
-    runs = read_runs(session)
-    unseen, edited = _split_missing_changes(session, WorkingCopy(session.cluster), runs)
-    if error := _outdated_endpoint_error(session, runs):
+    applied = read_available(session)
+    unseen, edited = _split_missing_changes(session, WorkingCopy(session.cluster), applied)
+    if error := _outdated_endpoint_error(session, applied.runs):
         return error
     if unseen:
         return _hosts_error(session.cluster, unseen)

@@ -8,7 +8,7 @@ from pkgutil import resolve_name
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import node_variables
-from scaler.app.applied.values import read_text
+from scaler.app.applied.working_copy import read_text
 from scaler.app.runs import plain_secrets
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.inventory import fenced

@@ -17,12 +17,10 @@ from scaler.engine.shared import index, last_changes
 from scaler.engine.shared.content import Filter
 from scaler.engine.shared.download import KEPT_JOURNAL_COUNT
 from scaler.engine.shared.index import IndexEntry
-from scaler.engine.shared.origin import read_origin
 from scaler.errors import ScalerError
 from scaler.gateways.clock import retry
-from scaler.gateways.inventory.definitions import last_modified_ns
 from scaler.gateways.kube import ForbiddenError, InvalidError, applied, journals
-from scaler.gateways.kube.journals import InventoryChange, InventoryOrigin, JournalSummary, StoredJournal
+from scaler.gateways.kube.journals import InventoryChange, JournalSummary, StoredJournal
 from scaler.gateways.timeouts import scaled
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import Intent
@@ -60,7 +58,6 @@ class _RedactedJournal:
         # ``events`` are the originals; ``content`` has one redacted line of JSON for each of them.
         self.events: list[Event] = []
         self.content = bytearray()
-        self.origin: InventoryOrigin | None = None
         self._added_hosts: list[str] = []
         self._removed_hosts: list[str] = []
         self._done_steps: set[str] = set()
@@ -96,7 +93,6 @@ class _RedactedJournal:
             ended=self.events[-1].kind == "run-ended",
             inventory=tuple(self._inventory_changes()),
             endpoint=self._finished_endpoint_move(),
-            origin=self.origin,
             applied_settings=self._has_applied_settings(),
         )
         return journals.Upload(self.events[0].run, self.content, summary, needed=needed, grows=grows)
@@ -161,11 +157,6 @@ class Uploader:
         self._clock = context.clock
         self._cluster_journals = dict(initial_download.stored) if initial_download else {}
         self._redacted_journal = _RedactedJournal()
-        self._hosts_digest = ""
-        # A managed cluster has no inventory of hosts.
-        if isinstance(context, StepContext):
-            self._redacted_journal.origin = read_origin(context.cluster)
-            self._hosts_digest = context.cluster.hosts_digest
         self._last_upload: StoredJournal | None = None
         # The time by which all machines sort this run among the others; ``_start`` sets the final value.
         self._sort_time = context.clock.now()
@@ -245,7 +236,6 @@ class Uploader:
         if not self._cluster_exists or was_refused_earlier:
             return False
         self._redacted_journal.update(self._journal.recorded)
-        self._update_origin()
         has_ended = self._journal.recorded[-1].kind == "run-ended"
         try:
             upload = self._redacted_journal.to_upload(self._sort_time, needed=needed, grows=not has_ended)
@@ -259,15 +249,6 @@ class Uploader:
             self._cluster_journals[stored.run] = stored
         self._last_attempt_at = self._clock.monotonic()
         return self._upload_error is None
-
-    def _update_origin(self) -> None:
-        """Record that the inventory differs from its commit, once the run has written the hosts file."""
-        origin = self._redacted_journal.origin
-        context = self._context
-        if origin and isinstance(context, StepContext) and context.cluster.hosts_digest != self._hosts_digest:
-            self._hosts_digest = context.cluster.hosts_digest
-            written = {"is_as_committed": False, "modified_ns": last_modified_ns(context.cluster)}
-            self._redacted_journal.origin = origin.model_copy(update=written)
 
     def _start(self, start_event: Event) -> None:
         """Choose the run's sort time, upload its journal and missing earlier ones, and add it to the local index."""
@@ -324,9 +305,6 @@ class Uploader:
             return
         redacted_journal = _RedactedJournal()
         redacted_journal.update(run.events)
-        if stored and stored.summary.origin:
-            # The run may have written the hosts file after its last upload.
-            redacted_journal.origin = stored.summary.origin.model_copy(update={"is_as_committed": False})
         upload = redacted_journal.to_upload(run.sort_time, needed=True, grows=False)
         # No part is reused: this process may know other secrets, and so redact the events differently.
         previous = stored.without_parts() if stored else None

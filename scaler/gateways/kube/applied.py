@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 from pydantic import ConfigDict, Field
 
 from scaler.gateways.kube import AlreadyExistsError, InvalidError, ObjectChangedError, journals
-from scaler.gateways.kube.journals import NAMESPACE, InventoryOrigin, JournalSummary, Moment
+from scaler.gateways.kube.journals import NAMESPACE, JournalSummary, Moment
 from scaler.gateways.kube.resources import SECRETS
+from scaler.migrations.applied_record import from_version_1
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
@@ -19,53 +20,65 @@ if TYPE_CHECKING:
 NAME = "scaler-applied"
 # The label has the version of the format.
 LABEL = "scaler.dev/applied"
-_FORMAT = "v1"
+_FORMAT = "v2"
 _KEY = "applied.json.gz"
 _MAX_BYTES = 32 << 20
 
 
-class HostValues(Value):
-    """The digests of the settings that the ``hosts`` of one ``group`` share, by name."""
-
-    group: str
-    hosts: tuple[str, ...]
-    values: dict[str, str]
-
-
 class AppliedInventory(Value):
-    """An inventory that ``run`` has applied; without a run, the cluster matched it already."""
+    """An inventory that ``run`` has given to hosts; without a run, the cluster matched it already."""
 
     model_config = ConfigDict(extra="ignore")
 
     run: str = ""
     operator: str
-    at: Moment
-    origin: InventoryOrigin
-    hosts: tuple[HostValues, ...]
-    # The digest of each setting's text in the inventory's files, to find it in git.
-    definitions: dict[str, str] = Field(default={})
-    # The settings whose text was not that of the origin's commit.
-    uncommitted: frozenset[str] = frozenset()
-    # The settings of which this inventory may have missed an earlier change.
-    unordered: frozenset[str] = frozenset()
+    # Of all its files.
+    digest: str
+    # A digest of the machine and the path.
+    directory: str
+    # The commit that has these files; empty if they had uncommitted changes.
+    commit: str = Field(default="", pattern=r"^([0-9a-f]{40,64})?$")
+    # When that commit was authored, or else when the files were applied.
+    written: Moment
+    # The digest of the files that git does not track.
+    untracked: str = ""
+    # The digests of the values that no file has, by name.
+    environment: dict[str, str] = Field(default={})
 
 
 class AppliedRecord(Value):
-    """The last ``inventories``, and the ``runs`` with the last change of each host; both oldest first."""
+    """The ``inventories`` that hosts have, and the ``runs`` with the last change of each host; both oldest first.
+
+    There are several inventories only if a run has added or removed hosts with a copy that lacked an earlier one.
+    """
 
     model_config = ConfigDict(extra="ignore")
 
     inventories: tuple[AppliedInventory, ...] = ()
-    # Later hosts that joined with new values; each has only those values.
-    joins: tuple[AppliedInventory, ...] = ()
     runs: dict[str, JournalSummary] = Field(default={})
     # The order of the newest journal that was merged into ``runs``.
     merged_until: Moment | None = None
-    # The last inventory replaces the settings of all runs up to this order, and those of ``last_run``.
+    # The inventories come after all runs up to this order.
     applied_after: Moment | None = None
     last_run: str = ""
+    # The last inventory is the one that ``last_run`` has left, not the one with which it began.
+    has_last_run_ended: bool = False
+    # When a person last confirmed an inventory that lacked the one before it.
+    overruled_at: Moment | None = None
     # Unknown inventories may have been applied.
     has_gap: bool = False
+
+    def covers(self, run: str) -> bool:
+        """Return whether the inventories come after what ``run``, one of the ``runs``, has written."""
+        is_earlier = self.applied_after is not None and self.runs[run].order <= self.applied_after
+        return is_earlier or (run == self.last_run and self.has_last_run_ended)
+
+    def find_unrecorded_apply(self) -> str:
+        """Return the last run that has applied settings, if it could not add its inventory to the record."""
+        for run, summary in reversed(self.runs.items()):
+            if summary.applied_settings and run != self.last_run and not self.covers(run):
+                return run
+        return ""
 
     def with_gap(self) -> AppliedRecord:
         """Return the record of a cluster whose settings may have changed unnoticed."""
@@ -105,9 +118,11 @@ def _parse(secret: JsonObject | None) -> AppliedRecord:
     if secret is None:
         return AppliedRecord()
     labels = secret["metadata"].get("labels") or {}
-    if labels.get(LABEL, _FORMAT) != _FORMAT:
+    version = labels.get(LABEL, _FORMAT)
+    if version not in {"v1", _FORMAT}:
         raise InvalidError(f"Secret {NAMESPACE}/{NAME} was written by a newer version of scaler")
     try:
-        return AppliedRecord.model_validate_json(journals.unpack([secret], _KEY, _MAX_BYTES))
+        content = journals.unpack([secret], _KEY, _MAX_BYTES)
+        return AppliedRecord.model_validate_json(from_version_1(content) if version == "v1" else content)
     except ValueError:
         return AppliedRecord(has_gap=True)

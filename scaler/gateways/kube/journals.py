@@ -73,25 +73,6 @@ class InventoryChange(Value):
     hosts: tuple[NodeName, ...]
 
 
-class InventoryOrigin(Value):
-    """The copy of the inventory that a run used: a digest of its path, and the commit that was checked out."""
-
-    model_config = ConfigDict(extra="ignore")
-
-    path_digest: str
-    commit: str = Field(default="", pattern=r"^([0-9a-f]{40,64})?$")
-    committed_at: Moment | None = None
-    # The repository had no uncommitted changes, and the run has not written the hosts file.
-    is_as_committed: bool = False
-    # The commit's ancestors whose times do not show that they are older.
-    recent_ancestors: tuple[Annotated[str, Field(pattern=r"^[0-9a-f]{40,64}$")], ...] = ()
-    machine_digest: str = ""
-    # When a file of the inventory was last written.
-    modified_ns: int = 0
-    # Changes with each clone, checkout, pull, reset and stash.
-    reflog_digest: str = ""
-
-
 class JournalSummary(Value):
     """What is known of a journal without reading it; ``order`` is its start, or later if its clock was behind."""
 
@@ -102,7 +83,6 @@ class JournalSummary(Value):
     ended: bool = False
     inventory: tuple[InventoryChange, ...] = ()
     endpoint: EndpointChange | None = None
-    origin: InventoryOrigin | None = None
     applied_settings: bool = False
     parts: int = Field(default=0, ge=0)
 

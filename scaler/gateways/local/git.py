@@ -18,8 +18,6 @@ if TYPE_CHECKING:
 # Hooks and a signing key may take their time.
 _SECONDS = 120
 _READ_SECONDS = 10
-# The most commits to search for one version of a file.
-_MAX_COMMITS = 50
 _UNFINISHED = ("MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "rebase-merge", "rebase-apply")
 
 
@@ -101,10 +99,6 @@ class FileHistory:
         self._has_repository = is_in_work_tree(file)
         self._read = cache(self._run)
 
-    def head(self) -> GitCommit | None:
-        """Return the commit that is checked out."""
-        return next(iter(self._log("-1")), None)
-
     def contains(self, commit: str) -> bool:
         """Return whether ``commit`` is checked out, or is an ancestor of the one that is."""
         if not commit:
@@ -119,37 +113,18 @@ class FileHistory:
         """Return whether the clone lacks older commits."""
         return self._read("rev-parse", "--is-shallow-repository") == "true\n"
 
-    def is_clean(self) -> bool:
-        """Return whether all tracked files of the repository are committed."""
-        return self._read("status", "--porcelain", "--untracked-files=no") == ""
-
     def may_be_tracked(self) -> bool:
         """Return whether git tracks the file, or cannot read the repository around it."""
         return self._has_repository and self._read("ls-files", "--", self._name) != ""
 
-    def differs_from(self, commit: str) -> bool:
-        """Return whether the file on the disk differs from its version in ``commit``."""
-        return bool(self._read("diff", "--numstat", commit, "--", self._name))
+    def last_change(self, paths: Collection[Path]) -> GitCommit | None:
+        """Return the last commit that has changed one of ``paths``."""
+        return next(iter(self._log("-1", "HEAD", "--", *self._inside(paths))), None)
 
-    def moves_of_head(self) -> str | None:
-        """Return the reflog's clones, checkouts, pulls, resets and stashes; None without a reflog."""
-        reflog = self._read("reflog", "--no-show-signature", "--date=unix", "--format=%gs %gd %H")
-        if not reflog:
-            return None
-        return "\n".join(line for line in reflog.splitlines() if not line.startswith("commit"))
-
-    def ancestors_since(self, time: datetime) -> tuple[str, ...]:
-        """Return the ancestors of the checked out commit that were committed at ``time`` or later."""
-        recent = self._log("--skip=1", f"--max-count={_MAX_COMMITS}")
-        return tuple(commit.id for commit in recent if commit.committed >= time)
-
-    def commits_after(self, time: datetime, earlier: Iterable[str], paths: Collection[Path]) -> list[str]:
-        """Return the first commits since ``time`` that change ``paths``, and are no ancestors of ``earlier``."""
-        root = self._root()
-        inside = sorted(str(path) for path in paths if path.is_relative_to(root) and path.parent not in paths)
-        options = ("--full-history", "--reverse", "--ignore-missing", f"--max-age={int(time.timestamp())}")
-        commits = self._log(*options, "HEAD", "--not", *earlier, "--", *inside)
-        return [commit.id for commit in commits[:_MAX_COMMITS]]
+    def changes(self, paths: Collection[Path], *, after: str = "") -> list[GitCommit]:
+        """Return the commits that have changed ``paths``, oldest first; none that the commit ``after`` contains."""
+        revisions = ("HEAD", "--not", after) if after else ("HEAD",)
+        return self._log("--full-history", "--reverse", "--ignore-missing", *revisions, "--", *self._inside(paths))
 
     def tracked_files(self) -> set[Path]:
         """Return all files that the repository tracks."""
@@ -165,21 +140,16 @@ class FileHistory:
         """Return the repository's files that differ between ``commit`` and the disk; None if it lacks the commit."""
         return self._list_files("diff", "--name-only", "--no-renames", "-z", commit, "--")
 
-    def last_change_before(self, time: datetime) -> GitCommit | None:
-        """Return the commit whose version of the file the branch had at ``time``."""
-        until = f"--min-age={int(time.timestamp())}"
-        return next(iter(self._log("-1", "--first-parent", until, "--", self._name)), None)
-
-    def changes_since(self, time: datetime) -> list[GitCommit]:
-        """Return the commits that have changed the file since ``time``, oldest first, also on merged branches."""
-        since = f"--max-age={int(time.timestamp())}"
-        return self._log("--full-history", "--reverse", since, "--", self._name)
-
     def text_at(self, revision: str, other_file: Path | None = None) -> str:
         """Return the file, or another one of the repository, as it is in ``revision``; empty if it is not there."""
         root = self._root()
         path = (other_file or self._directory / self._name).relative_to(root)
         return self._read("-C", str(root), "cat-file", "--filters", f"{revision}:{path}") or ""
+
+    def _inside(self, paths: Collection[Path]) -> list[str]:
+        """Return those of ``paths`` that are in the repository, without those whose directory is among them."""
+        root = self._root()
+        return sorted(str(path) for path in paths if path.is_relative_to(root) and path.parent not in paths)
 
     def _root(self) -> Path:
         way_up = self._read("rev-parse", "--show-cdup") or ""

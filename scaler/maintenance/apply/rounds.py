@@ -48,8 +48,6 @@ class Applier:
     show: Callable[[CombinedPlan, Sequence[Cluster]], None]
     # The run with whose inventory this one was compared.
     _reviewed_run: str = ""
-    # The cluster has this inventory already, and the record says so.
-    _is_matching: bool = False
 
     def apply(self) -> CombinedResult:
         """Plan, confirm and run all rounds; an error is raised only if no run has ended before it."""
@@ -75,19 +73,19 @@ class Applier:
         return result
 
     def _plan(self) -> tuple[RoundPlanner, CombinedPlan]:
-        """Plan all rounds; refuse to undo a change that this inventory never had, unless a person reviews that."""
+        """Plan all rounds; refuse an inventory that may be out of date, unless a person reviews it."""
         report = self.change.report
         options = self.change.options
         differences = read_differences(self.session, report)
-        review = InventoryReview(self.session)
+        review = InventoryReview(self.session, prune=self.options.prune)
         self._reviewed_run = review.record.last_run
         if review.lacks_hosts and not options.is_reviewed:
             raise review.error()
         planner = RoundPlanner(self.session, differences, self.options, report.say)
         plan = planner.plan_all()
-        self._is_matching = plan.empty and not options.plan_only and (not review.lines or review.is_settled_by(plan))
-        if self._is_matching:
+        if not options.plan_only and review.accepts_as_applied(plan, is_reviewed=options.is_reviewed):
             record.add_matching(self.session, review.record)
+            return planner, plan
         return planner, review.annotate(plan, is_reviewed=options.is_reviewed)
 
     def _must_be_able_to_continue(self, rest: CombinedPlan, result: CombinedResult) -> None:
@@ -130,7 +128,7 @@ class Applier:
             if committer and (result.runs or plan.empty):
                 change.commit(committer)
                 # A shallow clone needs the new commit in the record.
-                if change.report.commit_id and (result.runs or self._is_matching):
+                if change.report.commit_id:
                     record.add_matching(session, reviewed=None)
 
     def _run_rounds(
