@@ -37,7 +37,7 @@ def apply(
     allow_even: AllowEven = False,
     allow_outdated: Annotated[
         bool,
-        typer.Option("--allow-outdated", help="Apply an inventory that may lack a colleague's change, and undo that."),
+        typer.Option("--allow-outdated", help="Apply an inventory that is uncommitted, or may be out of date."),
     ] = False,
     drain_flags: BasicDrainFlags,
     flags: ChangeFlags,
@@ -49,8 +49,8 @@ def apply(
     masters and workers, then with --prune the removals. A Node that the inventory does not have is never removed. After
     a failure or an interruption, the same command continues.
 
-    If the inventory may lack a change that a colleague has applied, the plan names it. --yes is then refused with
-    exit code 3, also with --expect: pull, confirm the plan at the prompt, or use --allow-outdated.
+    --yes needs a clean checkout whose history has the inventory that was applied last, or without git the directory
+    that applied it. Otherwise the exit code is 3: pull and commit, confirm at the prompt, or use --allow-outdated.
 
     Exit code 0: done, or nothing to do. 2: some hosts have failed, or were left out, for example because they are down
     or a file was changed by hand. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.

@@ -91,12 +91,9 @@ def is_found(live_in_checkouts, fault):
 
 
 @pytest.mark.long
-def test_a_life_finds_a_job_that_trusts_the_commit_before_the_applied_edit(live_in_checkouts, monkeypatch):
-    def contains_commit(history, applied, *_, **__):
-        return history._copy.git.contains(applied.origin.commit)
-
-    monkeypatch.setattr("scaler.app.applied.settings_history.SettingsHistory._had", contains_commit)
-    assert is_found(live_in_checkouts, r"undone the change of kubelet_\w+ by: apply --prune --commit")
+def test_a_life_finds_a_job_that_trusts_any_clean_checkout(live_in_checkouts, monkeypatch):
+    monkeypatch.setattr("scaler.app.applied.working_copy.WorkingCopy.find_commit", lambda *_: "HEAD")
+    assert is_found(live_in_checkouts, r"undone the change of kubelet_\w+ by: apply --prune")
 
 
 @pytest.mark.long

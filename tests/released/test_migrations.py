@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
+import base64
+import gzip
 import json
 import shutil
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.applied.review import InventoryReview
 from scaler.cloud import rebalancing
 from scaler.engine import history
 from scaler.engine.journal import runs_dir
-from scaler.engine.shared.origin import read_origin
 from scaler.jobs import history as job_history
 from scaler.plan.pods import Fate
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers
 from tests.fakes.managed import Managed, RebalancingPools
+from tests.fakes.team import Team
 from tests.messages import naming
 from tests.released.shape import RELEASES
 from tests.unit.cli.commands import invoke_cli
@@ -111,22 +112,41 @@ def test_an_inventory_without_an_added_load_balancer_is_refused(
     assert error["message"] == naming("lb3", "loadbalancers")
 
 
-@pytest.mark.parametrize("has_journal", [True, False])
-def test_an_edit_in_place_is_recognized_on_the_machine_that_has_the_journal(
-    machines: Controllers, *, has_journal: bool
-) -> None:
+def test_a_host_that_a_run_without_a_record_has_added_is_not_removed_unattended(machines: Controllers) -> None:
     machines.kube.add_node("n1")
     store_secrets(machines, EXAMPLES / "add-node")
     (run,) = machines.shared_runs()
-    # The example was recorded in another directory.
-    annotations = machines.secret(run)["metadata"]["annotations"]
-    summary = json.loads(annotations["scaler.dev/summary"])
-    summary["origin"]["path_digest"] = read_origin(machines.connect().cluster).path_digest
-    annotations["scaler.dev/summary"] = json.dumps(summary)
-    if has_journal:
-        shutil.copytree(EXAMPLES / "add-node/runs", machines.state / "runs")
+    error = machines.scaler("add-node", "n2", "--yes", exit_code=3)["error"]
+    assert error["message"] == naming(run, "n1")
 
-    session = machines.connect()
-    session.begin_planning()
 
-    assert InventoryReview(session).lacks_hosts == ([] if has_journal else [naming(run, "n1")])
+def store_applied_record(team: Team, example: str) -> None:
+    """Store a record of version 1, as if it had been written at the commit that is checked out."""
+    secret = json.loads((RELEASES / "801aff39/migrated/applied" / f"{example}.json").read_text())
+    record = json.loads(gzip.decompress(base64.b64decode(secret["data"]["applied.json.gz"])))
+    record["inventories"][-1]["origin"]["commit"] = team.git("rev-parse", "HEAD").out.strip()
+    secret["data"]["applied.json.gz"] = base64.b64encode(gzip.compress(json.dumps(record).encode())).decode()
+    team.kube.objects["Secret", "kube-system", "scaler-applied"] = secret
+
+
+def test_a_job_needs_the_commit_in_a_record_of_version_1(tmp_path, monkeypatch, httpserver):
+    team = Team(tmp_path, monkeypatch, httpserver)
+    team.commit()
+    store_applied_record(team, "committed")
+    team.use("timer")
+    team.edit("kubelet_max_pods", 150)
+    team.commit()
+    assert team.job(exit_code=3)["error"]["message"] == naming("history lacks", "laptop")
+    team.use("laptop")
+    team.edit("kubelet_max_pods", 220)
+    team.commit()
+    team.job()
+    assert team.kubelet() == 220
+
+
+def test_uncommitted_edits_in_a_record_of_version_1_need_a_person(tmp_path, monkeypatch, httpserver):
+    team = Team(tmp_path, monkeypatch, httpserver)
+    store_applied_record(team, "uncommitted")
+    team.edit("kubelet_max_pods", 220)
+    team.commit()
+    assert team.job(exit_code=3)["error"]["message"] == naming("no record")

@@ -13,7 +13,6 @@ import pytest
 
 from scaler.app import node_variables
 from scaler.app import session as sessions
-from scaler.app.applied.values import InventoryValues
 from scaler.app.workers import outdated_settings
 from scaler.gateways import inventory, kube
 from scaler.gateways.inventory.editing import variable_edits
@@ -165,12 +164,6 @@ def test_nodes_that_were_up_to_date_still_are(site: Site) -> None:
     )
     scaler("add-node", "n1", "--yes")
     assert (site.session.cluster.unwritten_variables, outdated()) == ((), ())
-
-
-def test_values_from_the_nodes_are_no_edit_of_the_inventory_for_apply(site: Site) -> None:
-    before = InventoryValues(site.session.cluster).hosts
-    node_variables.take_from_nodes(site.session)
-    assert InventoryValues(site.session.cluster).hosts == before
 
 
 def test_commit_includes_the_variables(site: Site) -> None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
-import json
 import os
 import shutil
 from typing import TYPE_CHECKING
@@ -53,11 +51,6 @@ def commit(machines: Controllers) -> None:
     git(machines, "commit", "--all", "--allow-empty", "--message", "Edit")
 
 
-def touch(machines: Controllers, path: Path) -> None:
-    machines.fakes.clock.sleep(1)
-    path.touch()
-
-
 def change(machines: Controllers, *argv: str) -> str:
     return str(machines.scaler(*argv, "--yes")["data"]["run"])
 
@@ -73,12 +66,10 @@ def move(machines: Controllers, name: str, *targets: str) -> None:
     for target in targets:
         groups[target]["hosts"][name] = dict(variables)
     machines.inventory.write_text(yaml.safe_dump(content, sort_keys=False))
-    touch(machines, machines.inventory)
 
 
 def comment(machines: Controllers) -> None:
     machines.inventory.write_text("# Production\n" + machines.inventory.read_text())
-    touch(machines, machines.inventory)
 
 
 def review(machines: Controllers) -> InventoryReview:
@@ -99,11 +90,6 @@ def refusal(machines: Controllers) -> str:
     return found.error().hint
 
 
-def edit_summary(machines: Controllers, name: str, **fields: object) -> None:
-    annotations = machines.secret(name)["metadata"]["annotations"]
-    annotations["scaler.dev/summary"] = json.dumps(json.loads(annotations["scaler.dev/summary"]) | fields)
-
-
 @pytest.mark.parametrize("groups", [["standby"], []])
 def test_an_edit_on_the_same_machine_needs_no_git(machines: Controllers, groups: list[str]) -> None:
     change(machines, "add-node", "n1")
@@ -112,19 +98,10 @@ def test_an_edit_on_the_same_machine_needs_no_git(machines: Controllers, groups:
     assert machines.scaler("add-node", "n2", "--yes", exit_code=3)["error"]["hint"] == naming("scaler apply --prune")
 
 
-def test_an_older_file_that_was_restored_is_no_edit(machines: Controllers) -> None:
-    change(machines, "add-node", "n1")
-    move(machines, "n1", "standby")
-    assert_accepted(machines)
-    os.utime(machines.inventory, (0, 0))
-    assert refusal(machines) == naming("copy the inventory")
-
-
 def test_another_copy_on_the_same_machine_is_refused(machines: Controllers, tmp_path: Path) -> None:
     copy = tmp_path / "hosts.yml"
     shutil.copy(machines.inventory, copy)
     change(machines, "add-node", "n1")
-    touch(machines, copy)
     session = machines.connect()
     session.cluster = session.cluster.model_copy(update={"hosts_file": copy})
     assert refusal(machines) == naming("copy the inventory")
@@ -154,8 +131,9 @@ def test_explicit_commands_work_for_a_master(tmp_path: Path, monkeypatch: pytest
     assert (review(machines).lines, plane.etcd.voters) == ([], ["m1", "m2", "m3"])
 
 
-def test_uncommitted_edits_in_a_repository_are_accepted(repository: Controllers) -> None:
+def test_an_edit_follows_the_commit_of_the_runs_change(repository: Controllers) -> None:
     change(repository, "add-node", "n1", "n2")
+    commit(repository)
     move(repository, "n1", "standby")
     assert_accepted(repository)
     commit(repository)
@@ -171,16 +149,10 @@ def test_a_change_that_git_has_discarded_is_no_edit(repository: Controllers) -> 
     assert refusal(repository) == naming("git pull")
 
 
-@pytest.mark.parametrize("form", ["yaml", "bom and crlf", "ini with a range"])
-def test_a_merge_request_needs_the_history_and_no_local_state(repository: Controllers, form: str) -> None:
+def test_a_merge_request_needs_the_history_and_no_local_state(repository: Controllers) -> None:
     change(repository, "add-node", "n1")
     written = repository.inventory.read_bytes()
-    forms = {
-        "yaml": written,
-        "bom and crlf": codecs.BOM_UTF8 + written.replace(b"\n", b"\r\n"),
-        "ini with a range": b"[masters]\nm1\n[web]\nn[0:1]\n[workers:children]\nweb\n",
-    }
-    for content in (b"all: [", forms[form]):
+    for content in (b"all: [", written.replace(b"\n", b"\r\n")):
         repository.inventory.write_bytes(content)
         commit(repository)
     repository.use("ci")
@@ -220,26 +192,3 @@ def test_an_earlier_addition_of_the_same_host_is_no_evidence(repository: Control
         git(repository, "merge", "--no-edit", "old")
     commit(repository)
     assert refusal(repository) == naming("git pull")
-
-
-def test_the_version_at_the_time_of_the_run_counts(repository: Controllers) -> None:
-    move(repository, "n1", "workers")
-    commit(repository)
-    edit_summary(repository, change(repository, "add-node", "n1"), origin=None)
-    repository.use("ci")
-    commit(repository)
-    assert_accepted(repository)
-
-
-def test_a_generated_inventory_must_come_from_a_later_commit(machines: Controllers) -> None:
-    git(machines, "init")
-    commit(machines)
-    move(machines, "n1", "workers")
-    change(machines, "add-node", "n1")
-    machines.use("ci")
-    touch(machines, machines.inventory)
-    assert refusal(machines) == naming("git pull")
-    commit(machines)
-    assert_accepted(machines)
-    os.utime(machines.inventory, (0, 0))
-    assert refusal(machines) == naming("git pull")
