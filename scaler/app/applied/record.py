@@ -17,6 +17,7 @@ from scaler.plan.plan import Plan
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+    from datetime import datetime
 
     from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
@@ -101,7 +102,12 @@ def add_outcome(session: Runner, plan: Plan, outcome: Outcome) -> None:
         if record.last_run != outcome.run or not record.inventories:
             return record
         *others, before = record.inventories
-        after = before if before.digest == copy.digest else _describe(session, copy, outcome.run)
+        after = before
+        if before.digest != copy.digest:
+            after = _describe(session, copy, outcome.run)
+        elif others:
+            # The run may have reversed a change that comes after its commit, so only a new commit counts.
+            after = before.model_copy(update={"commit": "", "written": _before_next_commit(session)})
         return record.model_copy(update={"inventories": (*others, after), "has_last_run_ended": True})
 
     with suppress(ScalerError):
@@ -179,8 +185,7 @@ def _successor(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: s
 
 
 def _describe(session: Runner, copy: WorkingCopy, run: str) -> AppliedInventory:
-    now = session.clock.now()
-    process = lock.this_process("apply", now)
+    process = lock.this_process("apply", session.clock.now())
     commit = copy.last_commit
     return AppliedInventory(
         run=run,
@@ -188,8 +193,12 @@ def _describe(session: Runner, copy: WorkingCopy, run: str) -> AppliedInventory:
         digest=copy.digest,
         directory=copy.directory,
         commit=commit.id if commit else "",
-        # The times of commits have whole seconds, and --commit follows at once.
-        written=commit.authored if commit else now.replace(microsecond=0) - timedelta(seconds=1),
+        written=commit.authored if commit else _before_next_commit(session),
         untracked=copy.untracked_digest,
         environment=copy.environment,
     )
+
+
+def _before_next_commit(session: Runner) -> datetime:
+    """Return a time before any commit from now on; those have whole seconds, and --commit follows at once."""
+    return session.clock.now().replace(microsecond=0) - timedelta(seconds=1)

@@ -40,7 +40,7 @@ class InventoryReview:
         else:
             self._gap = self._describe_gap()
         self.lacks_hosts = checkout.describe_unseen_changes(session, self._copy, self.record)
-        self.lines = [*self.lacks_hosts, *([self._gap] if self._gap else self._find_doubts())]
+        self.lines = [*self.lacks_hosts, *self._find_doubts()]
 
     @property
     def update_advice(self) -> str:
@@ -122,6 +122,8 @@ class InventoryReview:
 
     def _find_doubts(self) -> Iterator[str]:
         copy = self._copy
+        if self._gap:
+            yield self._gap
         for applied in copy.lacks(self.record):
             yield self._describe_lack(applied)
         for applied in self.record.inventories:

@@ -84,6 +84,8 @@ def _split_missing_changes(
     missing = missing_changes(session, applied.runs)
     if not missing or not applied.inventories or copy.lacks(applied):
         return missing, {}
+    if any(copy.find_overruled_edit(applied, inventory) for inventory in applied.inventories):
+        return missing, {}
     unseen = {name: record for name, record in missing.items() if not applied.covers(record.run)}
     edited = {name: record for name, record in missing.items() if applied.covers(record.run)}
     return unseen, edited

@@ -112,11 +112,11 @@ def test_explicit_commands_work_without_evidence(machines: Controllers) -> None:
     machines.use("second")
     assert refusal(machines) == naming("--allow-outdated")
     change(machines, "remove-node", "n1")
-    assert (review(machines).lines, "n1" in machines.kube.of("Node")) == ([], False)
+    assert (review(machines).lacks_hosts, "n1" in machines.kube.of("Node")) == ([], False)
     machines.use("first")
     assert refusal(machines) == naming("--allow-outdated")
     change(machines, "add-node", "n1")
-    assert (review(machines).lines, "n1" in machines.kube.of("Node")) == ([], True)
+    assert (review(machines).lacks_hosts, "n1" in machines.kube.of("Node")) == ([], True)
 
 
 @pytest.mark.long
@@ -128,7 +128,7 @@ def test_explicit_commands_work_for_a_master(tmp_path: Path, monkeypatch: pytest
     assert refusal(machines) == naming("--allow-outdated")
     change(machines, "add-master", "m4", "--allow-even")
     change(machines, "remove-master", "m4")
-    assert (review(machines).lines, plane.etcd.voters) == ([], ["m1", "m2", "m3"])
+    assert (review(machines).lacks_hosts, plane.etcd.voters) == ([], ["m1", "m2", "m3"])
 
 
 def test_an_edit_follows_the_commit_of_the_runs_change(repository: Controllers) -> None:
@@ -182,6 +182,8 @@ def test_an_earlier_addition_of_the_same_host_is_no_evidence(repository: Control
     if removal != "uncommitted":
         commit(repository)
     repository.use("job", pull=True)
+    # Only commits are pulled.
+    git(repository, "restore", ".")
     change(repository, "add-node", "n1")
     repository.use("first")
     if removal == "merged with an old branch":
