@@ -14,6 +14,7 @@ from scaler.gateways.kube import ForbiddenError, InvalidError, applied
 from scaler.gateways.kube.applied import AppliedInventory, AppliedRecord
 from scaler.model.findings import Finding
 from scaler.plan.plan import Plan
+from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -66,7 +67,7 @@ def _moves_hosts(plan: AnyPlan) -> bool:
     """Return whether ``plan`` installs or removes hosts of a running cluster, and writes that into the inventory."""
     if not isinstance(plan, Plan) or plan.creates_cluster or plan.without_api:
         return False
-    return plan.has_step("adds-to-inventory") or plan.has_step("removes-from-inventory")
+    return plan.has_step(Tag.ADDS_TO_INVENTORY, Tag.REMOVES_FROM_INVENTORY)
 
 
 def add_run(session: Runner, plan: AnyPlan, run: str) -> list[Finding]:
