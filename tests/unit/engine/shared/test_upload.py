@@ -80,8 +80,9 @@ def test_a_change_on_a_new_machine_lists_metadata_once_and_reads_no_finished_jou
     run = machines.scaler(*ADD)["data"]["run"]
     uploads = sum(event["kind"] != "step-done" for event in machines.events(run))
     verbs = [request.verb for request in machines.kube.requests if is_of_journal(request)]
-    # The record of what was applied is read for the plan and after the join, and updated before a journal is deleted.
-    assert verbs == ["list", "get", "create", *["update"] * (uploads - 1), "get", "update", "delete", "get"]
+    # The record of what was applied is read for the plan, and updated around the join and before a journal is deleted.
+    record = ["get", "update"]
+    assert verbs == ["list", "get", *record, "create", *["update"] * (uploads - 1), *record, "delete", *record]
     assert len(machines.shared_runs()) == 50
 
 
@@ -130,7 +131,8 @@ def test_without_permission_it_warns_once_and_works_locally(machines: Controller
     data = machines.scaler(*ADD)["data"]
     assert (data["added"], [each for each in data["warnings"] if "RBAC says no" in each][1:]) == (["n1"], [])
     assert "RBAC says no" in data["warnings"][0]
-    assert sum(is_of_journal(request) and request.verb in verbs for request in machines.kube.requests) == 1
+    denied = [request for request in machines.kube.requests if is_of_journal(request) and request.verb in verbs]
+    assert sum(request.name != "scaler-applied" for request in denied) == 1
     assert (machines.shared_runs(), [each["status"] for each in machines.runs()]) == ([], ["done"])
 
 
