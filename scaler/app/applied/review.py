@@ -55,10 +55,10 @@ class InventoryReview:
         """Return the refusal of a command that nobody watches."""
         return self._refusal("may be out of date", self.lines, self.update_advice)
 
-    def annotate[P: Plan](self, plan: P, *, is_reviewed: bool) -> P:
+    def annotate[P: Plan](self, plan: P, *, is_reviewed: bool, commits: bool = False) -> P:
         """Return ``plan`` with each change that it may undo; refuse it unless the rule holds or it ``is_reviewed``."""
         if not (is_reviewed or plan.empty):
-            self._must_follow_rule()
+            self._must_follow_rule(commits=commits)
         if not self.lines or self.accepts_as_applied(plan, is_reviewed=False):
             return plan
         if plan.empty:
@@ -80,10 +80,12 @@ class InventoryReview:
         is_complete = has_same_hosts and not plan.skipped
         return is_complete and (is_reviewed or self.lines == [self._gap])
 
-    def _must_follow_rule(self) -> None:
+    def _must_follow_rule(self, *, commits: bool) -> None:
         if self.lines:
             raise self.error()
-        if not self._is_clean():
+        # A job must not commit an edit that somebody has left unfinished.
+        commits_own_edits = commits and not runs_as_job()
+        if not (commits_own_edits or self._is_clean()):
             files = [str(file) for file in self._copy.uncommitted]
             commit = ["git", "-C", str(self._copy.cluster.directory), "commit", "-m", "Edit the inventory", *files]
             raise self._refusal("has uncommitted changes", files, shlex.join(commit))

@@ -88,7 +88,7 @@ class Applier:
         if not options.plan_only and review.accepts_as_applied(plan, is_reviewed=options.is_reviewed):
             record.add_matching(self.session, review.record)
             return planner, plan
-        return planner, review.annotate(plan, is_reviewed=options.is_reviewed)
+        return planner, review.annotate(plan, is_reviewed=options.is_reviewed, commits=options.commit)
 
     def _must_be_able_to_continue(self, rest: CombinedPlan, result: CombinedResult) -> None:
         """Refuse a second plan that --expect has not covered, or that repeats a run."""

@@ -54,14 +54,14 @@ def assert_job_applies(team, value):
     assert team.kubelet() == value
 
 
-def confirm(team, *options):
+def confirm(team):
     """Apply an inventory that the rule does not accept."""
-    return team.apply("--allow-outdated", *options)
+    return team.apply("--allow-outdated")
 
 
 def test_a_job_does_not_undo_apply_with_commit(team):
     team.edit(PODS, 200)
-    run = confirm(team, "--commit")["data"]["run"]
+    run = team.apply("--commit")["data"]["run"]
     commit = team.git("rev-parse", "--short=12", "HEAD").out.strip()
     push(team, 220)
     team.use("timer")
@@ -76,7 +76,7 @@ def test_a_job_does_not_undo_apply_with_commit(team):
 def test_a_job_keeps_a_login_that_commit_has_left_out(team):
     team.edit(PODS, 200)
     team.write("group_vars/all/logins.yml", LOGIN % "hunter2hunter2")
-    confirm(team, "--commit")
+    team.apply("--commit")
     team.git("push")
     pull(team)
     assert refusal(team) == naming("files that git does not track")
@@ -191,7 +191,7 @@ def test_a_commit_between_a_value_and_its_return_is_refused(team):
     push(team, 200)
     team.apply()
     team.edit(PODS, 110)
-    confirm(team, "--commit")
+    team.apply("--commit")
     team.use("timer")
     assert_job_applies(team, 110)
     pull(team)
@@ -333,7 +333,7 @@ def test_a_pod_with_its_inventory_in_a_secret_applies_only_the_last_one(team):
 
 def test_a_shallow_clone_must_reach_the_applied_commit(team):
     team.edit(PODS, 200)
-    confirm(team, "--commit")
+    team.apply("--commit")
     team.move(w3="workers")
     push(team, 210)
     team.clone("ci-1", "--depth=1")
@@ -359,7 +359,7 @@ def test_a_shallow_clone_follows_the_commit_of_an_apply_with_nothing_to_do(team)
 
 def test_a_removed_load_balancer_that_is_off_stays_removed_after_its_journal_has_expired(team):
     team.move(lb1="standby")
-    confirm(team, "--prune", "--commit")
+    team.apply("--prune", "--commit")
     team.git("push")
     team.hosts.lb_hosts.vrrp["lb2"].peers[:] = [team.host("lb1").address]
     team.hosts.power_off("lb1")
