@@ -68,5 +68,5 @@ def run(session: Session, plan: Plan, observers: Iterable[Observer]) -> Outcome:
 
 def _record_inventory(session: Session, plan: Plan, context: RunContext) -> None:
     """Record the inventory before a host gets it, since the run may be killed."""
-    if applied_record.is_round_of_apply(plan) and not plan.empty:
-        context.warn(*applied_record.add_run(session, context.run))
+    if not plan.empty:
+        context.warn(*applied_record.add_run(session, plan, context.run))
