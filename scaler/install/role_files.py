@@ -21,7 +21,7 @@ from scaler.install import workers
 from scaler.model import node_features, profiles
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Collection, Iterable, Mapping
 
     from scaler.model.inventory import Cluster, Host
 
@@ -95,6 +95,15 @@ class RoleBundle:
         return self.credentials | self.binaries.keys()
 
 
+def render_some(
+    cluster: Cluster, host: Host, role: str, paths: Collection[str], own_variables: Mapping[str, Any]
+) -> list[RoleFile]:
+    """Return the files of ``role`` at ``paths``, as ``render`` does; the inputs of other files may be missing."""
+    bundle: BundleName = "worker" if role in roles_of("worker") else "master"
+    variables = RoleVariables(defaults_of(bundle), _given_variables(cluster, host) | dict(own_variables))
+    return [_render_file(entry, role, variables) for entry in _file_entries(role, variables) if entry["dest"] in paths]
+
+
 def render(cluster: Cluster, host: Host, bundle: BundleName, own_variables: Mapping[str, Any]) -> RoleBundle:
     """Return the files and units of ``BUNDLE_install.yml`` for ``host``; raises InputError if an input is missing.
 
@@ -164,17 +173,21 @@ def _given_variables(cluster: Cluster, host: Host) -> dict[str, Any]:
 
 
 def _add_role(bundle: RoleBundle, role: str, variables: RoleVariables) -> None:
-    declaration = variables[f"_{role}_bundle"]
-    bundle.units += _wanted_entries(declaration["units"])
-    for entry in _wanted_entries(declaration["files"]):
-        if variables[profiles.VARIABLE] == profiles.LEGACY:
-            entry.update(entry.get("legacy", {}))
+    bundle.units += _wanted_entries(variables[f"_{role}_bundle"]["units"])
+    for entry in _file_entries(role, variables):
         if "binary" in entry:
             bundle.binaries[entry["dest"]] = entry["binary"]
         elif entry.get("src", "").startswith(_ISSUED):
             bundle.credentials.add(entry["dest"])
         else:
             bundle.files.append(_render_file(entry, role, variables))
+
+
+def _file_entries(role: str, variables: RoleVariables) -> list[dict[str, Any]]:
+    entries = _wanted_entries(variables[f"_{role}_bundle"]["files"])
+    if variables[profiles.VARIABLE] == profiles.LEGACY:
+        return [entry | entry.get("legacy", {}) for entry in entries]
+    return entries
 
 
 def _wanted_entries(entries: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
     from scaler.model.inventory import Settings
+    from scaler.model.settings_change import ServiceGroup
 
 Project = Literal["kubernetes", "etcd", "containerd", "runc"]
 # The components that are upgraded together, each group in the order of its restarts.
@@ -23,6 +24,12 @@ RUNTIME = ("runc", "containerd")
 NODE = (*RUNTIME, "kubelet", "kube-proxy")
 CONTROL_PLANE = (*MEMBER, *API_SERVER, *CONTROLLERS)
 COMPONENTS = (*CONTROL_PLANE, *NODE)
+GROUPS: dict[ServiceGroup, tuple[str, ...]] = {
+    "etcd": MEMBER,
+    "apiserver": API_SERVER,
+    "controllers": CONTROLLERS,
+    "node": NODE,
+}
 _OWN_PROJECTS: dict[str, Project] = {"etcd": "etcd", "containerd": "containerd", "runc": "runc"}
 
 
@@ -42,6 +49,8 @@ class HostUpgrade(Value):
     files: dict[str, str] = Field(default={})
     variables: dict[str, str | bool] = Field(default={})
     overwritten: tuple[str, ...] = ()
+    # The components whose previous files an earlier run has kept.
+    unfinished: tuple[str, ...] = Field(default=(), exclude=True)
     # The components that an earlier run has restarted with their new version, but not verified. They are only shown.
     unverified: tuple[str, ...] = Field(default=(), exclude=True)
 

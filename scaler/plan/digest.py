@@ -32,7 +32,7 @@ IGNORED: dict[type[BaseModel], set[str]] = {
     certificates.Renewal: {"left", "away"},
     etcd_data.Restore: {"began"},
     EndpointChange: {"away", "local_files"},
-    HostUpgrade: {"unverified"},
+    HostUpgrade: {"unfinished", "unverified"},
     pools.Operation: {"started", "request", "troubles"},
     # The fingerprint identifies a certificate; its place can be a path of this machine.
     certificates.DueCertificate: {"what", "new_ends", "reason"},

@@ -210,7 +210,10 @@ class FilesOnHosts:
         operation = argv[-1]
         if operation not in operations:
             return None
-        result = operations[operation](host.name, **request_of(stdin))
+        request = request_of(stdin)
+        if request.pop("change", "apply") != "apply":
+            return None
+        result = operations[operation](host.name, **request)
         if ".read" not in operation:
             self._notify()
         return returned(**result)

@@ -5,17 +5,20 @@ from __future__ import annotations
 import hashlib
 import json
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import yaml
 
 from scaler.errors import ScalerError
+from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.local.store import read_manifest
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh import SshResult
 from scaler.install import component_files
+from scaler.maintenance.upgrade.hosts import render_files
 from scaler.model.component_versions import VARIABLES
-from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, project_of
+from scaler.model.upgrade import COMPONENTS, CONTROL_PLANE, GROUPS, MEMBER, NODE, project_of
 from scaler.model.versions import minor
 from tests.fakes.control_plane import APISERVER, ETCD
 from tests.fakes.ssh import request_of
@@ -23,9 +26,9 @@ from tests.fakes.whole_cluster import WholeCluster
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from pathlib import Path
 
     from scaler.model.inventory import Host
+    from scaler.model.settings_change import ServiceGroup
 
 VERSIONS = {"kubernetes": "1.26.3", "etcd": "3.5.26", "containerd": "1.7.20", "runc": "1.1.15"}
 # The versions that the manifest has besides.
@@ -85,7 +88,8 @@ class UpgradingCluster(WholeCluster):
         lines = (f"{hashlib.sha256(path.encode()).hexdigest()}  {path}\n" for path in sorted(paths))
         self.settings.binaries_manifest.write_text("".join(lines))
         self.fakes.ssh.programs.insert(0, self._run_script)
-        self.fakes.playbooks.programs["upgrade.yml"] = self._play
+        self._write_settings = self.fakes.playbooks.programs["settings.yml"]
+        self.fakes.playbooks.programs["settings.yml"] = self._play
         self.kube.kubelet_fails = lambda name: (
             "connection refused" if name in self.software and not self.software[name].running["kubelet"] else ""
         )
@@ -125,9 +129,15 @@ class UpgradingCluster(WholeCluster):
         groups = self.groups()
         names = [*(MEMBER if name in groups["etcd"] else ()), *(CONTROL_PLANE[1:] if name in groups["masters"] else ())]
         installed = {each: versions[project_of(each)] for each in (*names, *(() if name.startswith("e") else NODE))}
-        own = {"node_name": name, "node_ip": self.host(name).address, "kube_proxy_mode": "ipvs"}
-        texts = {path: t for c in installed for path, t in component_files.render(c, self.settings, own).items()}
+        texts = {path: text for component in installed for path, text in self.rendered(name, component).items()}
         return Software(installed, dict(installed), texts)
+
+    def rendered(self, name: str, component: str) -> dict[str, str]:
+        """Return the unit and the configuration that a new host gets, by path."""
+        own = {"kube_proxy_mode": "ipvs", "reserve_resources": False}
+        paths = component_files.text_files(component)
+        files = render_files(self.context.cluster, self.host(name), component, paths, {}, own)
+        return {file.path: file.content.decode() for file in files}
 
     def _report(self) -> None:
         """Let the Nodes and etcd's members report the versions that run."""
@@ -144,23 +154,25 @@ class UpgradingCluster(WholeCluster):
         for notify in self.acted:
             notify()
 
-    def _play(self, host: Host, variables: dict[str, Any], _check: bool) -> str:  # noqa: FBT001 - as playbooks pass it
-        own, paths = self.software[host.name], set(variables["scaler_files"])
-        settings = self.settings.model_copy(update={k: v for k, v in variables.items() if k in VARIABLES.values()})
-        names = [c for c in own.installed if paths >= set(component_files.binary_paths(settings, c))]
-        needed = {binary.path for binary in component_files.binaries(settings, names)}
-        if missing := needed - read_manifest(settings.binaries_manifest).keys():
+    def _play(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as playbooks pass it
+        entries = variables["scaler_files"]
+        programs = {Path(entry["dest"]).name: entry.get("binary") for entry in entries}
+        if not any(programs.get(component) for component in COMPONENTS):
+            return str(self._write_settings(host, variables, check))
+        own = self.software[host.name]
+        needed = {entry["binary"] for entry in entries if "binary" in entry}
+        if missing := needed - read_manifest(self.settings.binaries_manifest).keys():
             return f"the manifest of binaries has no digest for {min(missing)}"
         if variables.get("scaler_state") == "cached":
             own.cache = needed
-        elif edited := (paths & own.edited) - set(variables["overwrite_files"]):
+        elif edited := ({entry["dest"] for entry in entries} & own.edited) - set(variables["overwrite_files"]):
             return f"{min(edited)} was changed by hand, and scaler has a new version"
         else:
             self.harm += [f"{host.name} lacked {path}" for path in needed - own.cache]
-            for name in names:
-                own.installed[name] = variables[VARIABLES[project_of(name)]]
-                own.texts |= {p: t for p, t in component_files.render(name, settings, variables).items() if p in paths}
-            own.running |= {"runc": own.installed["runc"]} if "runc" in names else {}
+            for name in own.installed.keys() & programs.keys():
+                own.installed[name] = programs[name].split("/")[1].removeprefix("v")
+            own.texts |= {entry["dest"]: Path(entry["src"]).read_text() for entry in entries if "src" in entry}
+            own.running |= {"runc": own.installed["runc"]} if "runc" in programs else {}
         self._done()
         return ""
 
@@ -169,14 +181,19 @@ class UpgradingCluster(WholeCluster):
             "components.read": self._set_up,
             "upgrade.installed.read": self._inspect_software,
             "upgrade.cluster_version.read": self._cluster_version,
-            "upgrade.previous.keep": self._keep,
-            "upgrade.previous.restore": self._restore,
-            "upgrade.previous.forget": self._forget,
+            "settings.keep": self._keep,
+            "settings.activate": self._activate,
+            "settings.restore": self._restore,
+            "settings.forget": self._forget,
+            "files.remove_directory": self._delete_cache,
             "units.restart": self._restart_component,
         }
         if argv[-1] not in scripts or host.name not in self.software:
             return None
-        result = scripts[argv[-1]](host.name, **request_of(stdin))
+        request = request_of(stdin)
+        if request.pop("change", "upgrade") != "upgrade" or request.get("path", CACHE) != CACHE:
+            return None
+        result = scripts[argv[-1]](host.name, **request)
         if not argv[-1].endswith(".read"):
             self._done()
         return SshResult(0, json.dumps(result or {}), "")
@@ -214,23 +231,33 @@ class UpgradingCluster(WholeCluster):
         self.software[name].running["etcd"] = ""
         self._stop(self.machines[name], ETCD)
 
-    def _keep(self, host: str, files: dict[str, list[str]], versions: dict[str, str]) -> None:
-        del versions
+    def _keep(self, host: str, group: ServiceGroup, digests: dict[str, str], **_: object) -> None:
         own = self.software[host]
-        for name, paths in files.items():
-            own.previous.setdefault(name, (own.installed[name], {p: own.texts[p] for p in paths if p in own.texts}))
+        for name in GROUPS[group]:
+            if f"{self.settings.bin_dir}/{name}" in digests:
+                _, texts = own.previous.setdefault(name, (own.installed[name], {}))
+                for path in digests.keys() & component_files.text_files(name):
+                    texts.setdefault(path, own.texts[path])
 
-    def _restore(self, host: str, components: list[str]) -> None:
+    def _activate(self, host: str, group: ServiceGroup, **_: object) -> dict[str, Any]:
+        kept = self.software[host].previous
+        return {"units": [f"{name}.service" for name in GROUPS[group] if name in kept and name != "runc"]}
+
+    def _restore(self, host: str, group: ServiceGroup) -> dict[str, Any]:
         own = self.software[host]
-        for name in own.previous.keys() & set(components):
+        kept = own.previous.keys() & GROUPS[group]
+        for name in kept:
             own.installed[name], texts = own.previous[name]
             own.texts |= texts
             own.running |= {name: own.installed[name]} if name == "runc" else {}
+        return self._activate(host, group) if kept else {"untouched": True}
 
-    def _forget(self, host: str, components: list[str], cache: str) -> None:
+    def _forget(self, host: str, group: ServiceGroup) -> None:
         own = self.software[host]
-        own.previous = {name: kept for name, kept in own.previous.items() if name not in components}
-        own.cache = set() if cache else own.cache
+        own.previous = {name: kept for name, kept in own.previous.items() if name not in GROUPS[group]}
+
+    def _delete_cache(self, host: str, **_: object) -> None:
+        self.software[host].cache = set()
 
     def _restart_component(self, host: str, name: str, unit: str, **_: object) -> dict[str, str]:
         own, machine = self.software[host], self.machines[host]

@@ -113,7 +113,7 @@ def test_a_plugin_of_new_settings_comes_from_the_store_and_is_restored(tmp_path:
     plugin.chmod(0o755)
     receipt = host.write("records/worker.json", json.dumps({"files": {}, "units": [], "directories": []}))
     digest = sha256(host.write("store/bridge", "\0new"))
-    group = {"group": "node", "records": str(receipt.parent)}
+    group = {"change": "apply", "group": "node", "records": str(receipt.parent)}
     host.change("settings.keep", **group, digests={str(plugin): digest}, units=[], state_files=[])
     files = [{"dest": str(plugin), "binary": "bridge", "sha256": digest}]
     play_settings(host, scaler_receipt=str(receipt), scaler_files=files, scaler_store=str(tmp_path / "store"))
@@ -135,7 +135,7 @@ def test_a_host_is_reset_completely_after_new_settings(tmp_path: Path) -> None:
         {"receipt": str(receipt), "files": [{"dest": str(path), "content": "old"} for path in (changed, deleted)]},
     )
 
-    group = {"group": "node", "records": str(receipt.parent)}
+    group = {"change": "apply", "group": "node", "records": str(receipt.parent)}
     digests = {str(path): "" for path in (changed, deleted, created)}
     kept = host.change("settings.keep", **group, digests=digests, units=[], state_files=[])
     source = host.write("rendered", "{{ new }}")

@@ -14,9 +14,8 @@ from scaler.gateways.ansible import payload
 from scaler.gateways.local import files as local_files
 from scaler.gateways.local.places import CACHE_VARIABLE
 from scaler.host import programs
-from scaler.host.change import configuration, files, units
+from scaler.host.change import configuration, files, settings, units
 from scaler.host.change.node import kubelet
-from scaler.host.change.upgrade import previous
 from scaler.host.read.probe import has_data
 from tests.fakes.disk import Disk
 
@@ -75,11 +74,19 @@ def pack(root: Path) -> Path:
     return payload.compress({local_files.sha256(root / "old"): root / "old"}, host_has_zstd=False)[0]
 
 
+def keep_program(root: Path) -> None:
+    path = f"{root}/old"
+    files.write_record(f"{root}/records/etcd.json", {"files": {}})
+    settings.keep(
+        change="upgrade", group="etcd", digests={path: "1"}, units=[], linked=[path], records=f"{root}/records"
+    )
+
+
 CHANGES: dict[str, Callable[[Path], object]] = {
     "record": lambda root: files.write_record(f"{root}/a/b/record", {}),
     "removal": lambda root: files.remove(root / "old"),
     "saved copy": lambda root: configuration.save(f"{root}/old", f"{root}/a/b/copy"),
-    "kept file": lambda root: previous.keep({"etcd": [f"{root}/old"]}, {"etcd": "3"}, f"{root}/records"),
+    "kept file": keep_program,
     "local file": lambda root: local_files.write_atomically(root / "a/b/file", b"x"),
     "kubeconfig": lambda root: local_files.create_private(root / "a/file", b"x"),
     "inventory": fill_new_directory,

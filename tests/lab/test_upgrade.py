@@ -184,7 +184,7 @@ def assert_continues_without_api(cluster: Cluster, unit: str, step: str, old: st
     assert (code, result["data"]["plan"]["change"]) == (0, "recover-upgrade"), result
 
     code, result = cluster.change("runs", "resume")
-    assert (code, result["data"]["failed"]) == (9, {"m1": naming("runs its previous")}), result
+    assert (code, result["data"]["failed"]) == (9, {"m1": naming("has its previous files back")}), result
     assert (versions(cluster, "m1", unit), "m1" in cluster.nodes()) == ({old}, True)
     master.exec(["sh", "-c", f"rm {drop_in}; systemctl daemon-reload"])
     code, result = cluster.change(*command)
@@ -198,7 +198,7 @@ def assert_dns_is_upgraded_once_its_image_exists(cluster: Cluster) -> None:
     read_pods = ("-n", "kube-system", "get", "pods", "-l", "k8s-app=kube-dns", "-o", "name")
     spec, pods = cluster.kubectl(*read_spec), set(cluster.kubectl(*read_pods).split())
     code, result = cluster.change(*command)
-    assert (code, result["data"]["failed"]) == (9, {"m1": naming("not Ready", image)}), result
+    assert (code, result["data"]["failed"]) == (9, {"m1": naming("does not stay Ready", image)}), result
     assert cluster.kubectl(*read_spec) == spec
     assert pods & set(cluster.kubectl(*read_pods).split())
 

@@ -13,7 +13,6 @@ rollback leaves the rest of the file as it is by then. Its entry has the ``diges
 """
 
 import contextlib
-import glob
 import hashlib
 import json
 import os
@@ -22,7 +21,6 @@ from typing import Callable, Iterable, Iterator, List, Optional
 
 from scaler.host import disk
 from scaler.host.change import files, written
-from scaler.host.change.files import remove, remove_directory
 from scaler.host.common import Json, digest, small_file
 from scaler.host.read.kept_files import RECORD, WHOLE_HOST, directories_named, directory_of, load_record
 from scaler.host.read.records import copy_of, listed_files, load, receipt_of, receipts, written_entries
@@ -227,36 +225,3 @@ def _version_of(path: str) -> object:
         return None
     status = os.stat(path)
     return digest(path), status.st_mode, status.st_uid, status.st_gid
-
-
-def create_directory(directory: str) -> None:
-    """Create the directory for kept files, for root only."""
-    for path in (os.path.dirname(directory), directory):
-        disk.make_directories(path, 0o700)
-
-
-def keep_file(path: str, directory: str, copy: Copier, records: str) -> Json:
-    """Keep ``path`` in ``directory``, and return its entry in the record of written files."""
-    written.store_all(records)
-    real_path = os.path.realpath(path)
-    if os.path.isfile(real_path):
-        copy(real_path, copy_of(path, directory))
-    return written_entries(records).get(path, {"sha256": ""})
-
-
-def restore_file(path: str, directory: str, copy: Copier) -> None:
-    """Put the kept version of ``path`` back; delete the file if it is new."""
-    if os.path.exists(copy_of(path, directory)):
-        copy(copy_of(path, directory), os.path.realpath(path))
-    else:
-        remove(path)
-
-
-def delete_directory(name: str, records: str) -> None:
-    """Delete the directory of kept files that is called ``name``, beside any receipt."""
-    for directory in glob.glob(os.path.join(glob.escape(records), "*.kept", name)):
-        # The record first: without its copy, a file would be deleted by a restore.
-        remove(os.path.join(directory, "record"))
-        remove_directory(directory)
-        with contextlib.suppress(OSError):
-            os.rmdir(os.path.dirname(directory))

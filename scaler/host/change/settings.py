@@ -1,4 +1,4 @@
-"""Keep the files of a group of services until their new settings are verified, and restore them.
+"""Keep the files of a group of services until their new settings or versions are verified, and restore them.
 
 The order is: ``keep``, the playbook that writes the files, ``activate``, the restarts, and ``forget``.
 The record of a group outlives a killed run, and the next run adds to it. So a restore leads back to the last settings
@@ -8,28 +8,20 @@ command of scaler, since the kept files may have a former endpoint, member or fl
 
 import contextlib
 import itertools
-import json
 import os
 import re
-import uuid
-from typing import Dict, List, Optional
+from typing import Dict, List, Optional, Sequence
 
-from scaler.host.change import files, kept_files, written
+from scaler.host.change import files, written
+from scaler.host.change.kept_files import Copier, KeptFiles
 from scaler.host.change.loaders import sysctl_path
 from scaler.host.change.units import run_job
 from scaler.host.common import RECORDS, Json, digest, read_text
 from scaler.host.programs import systemctl
-from scaler.host.read.records import (
-    copy_of,
-    directory_of,
-    listed_files,
-    load,
-    receipt_of,
-    unedited_names,
-    written_entries,
-)
+from scaler.host.read.records import copy_of, listed_files, load, unedited_names, written_entries
 from scaler.host.read.units import is_active
 from scaler.host.unit_paths import is_unit_file, reloaded_units
+from scaler.migrations.on_hosts import component_records
 
 SYSCTLS = "/proc/sys"
 _KUBELET = "kubelet.service"
@@ -39,43 +31,20 @@ _UNIT_FILE = re.compile(r"/etc/systemd/system/([^/]+\.service)$")
 _PACKAGED_UNITS = ("/usr/local/lib/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system")
 
 
-class _KeptGroup:
-    """The kept files of one group of services, and their ``record``."""
+class _KeptGroup(KeptFiles):
+    """The files of one group of services that a ``change`` keeps: "apply" or "upgrade"."""
 
-    def __init__(self, group: str, records: str) -> None:
-        self.records = records
-        self.receipt = receipt_of(group, records)
-        self.directory = directory_of(group, records, "apply")
-        empty = {
-            "version": 1,
-            "group": group,
-            "files": {},
-            "units": [],
-            "idle_units": [],
-            "state_files": [],
-            "sysctls": {},
-        }
-        self.record: Json = load(os.path.join(self.directory, "record")) or empty
+    def __init__(self, change: str, group: str, records: str) -> None:
+        component_records.merge(records)
+        super().__init__(change + "-" + group, records, group)
+        self.record = {"idle_units": [], "state_files": [], "sysctls": {}, **self.record}
 
-    def store(self) -> None:
-        kept_files.create_directory(self.directory)
-        files.write_record(os.path.join(self.directory, "record"), self.record)
+    def _copier(self, path: str) -> Copier:
+        """Programs are large, and are never edited in place, so a hard link keeps them."""
+        return files.link_or_copy if path in self.record.get("linked", ()) else files.copy
 
-    def keep(self, path: str) -> None:
-        """Make the present state of ``path`` the one that a restore leads back to."""
-        kept_files.create_directory(self.directory)
-        if not os.path.isfile(path):
-            files.remove(copy_of(path, self.directory))
-        entry = kept_files.keep_file(path, self.directory, files.copy, self.records)
-        # "digests" are those of the kept version, and of each version that scaler has written since.
-        kept = {"written": entry, "digests": [digest(path)]}
-        installed = load(self.receipt)["files"]
-        if path in installed:
-            kept["receipt"] = installed[path]
-        self.record["files"][path] = kept
-
-    def is_changed_by_others(self, path: str) -> bool:
-        return os.path.isfile(path) and digest(path) not in self.record["files"][path]["digests"]
+    def keep_present(self, path: str) -> None:
+        self.keep(path, self._copier(path))
 
     def follow_later_commands(self) -> None:
         """If another command has replaced a file or a program, keep all files as they are: they belong together."""
@@ -89,7 +58,7 @@ class _KeptGroup:
         if not is_upgraded and not any(map(is_rewritten, self.record["files"])):
             return
         for path in list(self.record["files"]):
-            self.keep(path)
+            self.keep_present(path)
         self.record.update(programs=self.programs(), sysctls={}, superseded=True)
         self.store()
 
@@ -102,12 +71,6 @@ class _KeptGroup:
     def is_edited(self, path: str) -> bool:
         is_installed = os.path.isfile(path) and path in listed_files(self.records)
         return is_installed and path not in unedited_names(os.path.realpath(path), self.records)
-
-    def save(self, path: str) -> str:
-        """Copy a file to where it stays until the host is reset, since it may have secrets; return the copy."""
-        copy = os.path.join(os.path.dirname(self.directory), "%s.%s" % (os.path.basename(path), uuid.uuid4().hex[:8]))
-        files.copy(os.path.realpath(path), copy)
-        return copy
 
     def original_of(self, path: str) -> str:
         """Return the copy of what the host had at ``path`` before its installation; empty if it had nothing."""
@@ -130,15 +93,14 @@ class _KeptGroup:
             files.copy(self.original_of(path), path)
         else:
             files.remove(path)
-        self._set_entries(path, {})
+        self.set_entries(path, {})
 
-    def restore(self, path: str) -> None:
+    def reinstall(self, path: str) -> None:
+        """Restore one file, and enable or disable its unit."""
         was_missing = not os.path.exists(path)
         if os.path.basename(path) == _IMAGES and "receipt" not in self.record["files"][path]:
             self._uninstall_unit(_IMAGES)
-        if _version_of(path) != _version_of(copy_of(path, self.directory)):
-            kept_files.restore_file(path, self.directory, files.copy)
-        self._set_entries(path, self.record["files"][path])
+        self.restore(path, self._copier(path))
         if was_missing:
             for unit in self._units_added_by(path):
                 run_job("enable --now", unit)
@@ -149,26 +111,7 @@ class _KeptGroup:
         systemctl("reset-failed", name)
         receipt = load(self.receipt)
         receipt["units"] = [unit for unit in receipt["units"] if unit["name"] != name]
-        self._store_receipt(receipt)
-
-    def _store_receipt(self, receipt: Json) -> None:
-        # Its keys keep their order.
-        files.write(self.receipt, json.dumps(receipt, indent=1).encode())
-
-    def _set_entries(self, path: str, kept: Json) -> None:
-        """Give ``path`` its ``kept`` entries in the receipt and in the record of written files; without any, none."""
-        receipt = load(self.receipt)
-        if "receipt" in kept:
-            receipt["files"][path] = kept["receipt"]
-        else:
-            receipt["files"].pop(path, None)
-        self._store_receipt(receipt)
-        entries = written_entries(self.records)
-        if path in listed_files(self.records):
-            entries[path] = kept.get("written", {"sha256": digest(path)})
-        else:
-            entries.pop(path, None)
-        written.store(entries, self.records)
+        self.store_receipt(receipt)
 
     def prepare_restarts(self, units: List[str]) -> Json:
         """Let the units find the present files; return the ``units``, and which of them only need a ``reload``."""
@@ -193,43 +136,45 @@ def _is_packaged(unit: str) -> bool:
     return any(os.path.isfile(os.path.join(directory, name)) for directory, name in places)
 
 
-def _version_of(path: str) -> object:
-    """Return the content, mode and owner of a file as one value to compare; None if it is missing."""
-    if not os.path.isfile(path):
-        return None
-    status = os.stat(path)
-    return digest(path), status.st_mode, status.st_uid, status.st_gid
-
-
-def keep(
+def keep(  # noqa: PLR0913 - the fields of a request
+    *,
+    change: str,
     group: str,
     digests: Dict[str, str],
     units: List[str],
-    state_files: List[str],
-    records: str = RECORDS,
+    state_files: Sequence[str] = (),
     edited: Optional[Json] = None,
+    versions: Optional[Dict[str, str]] = None,
+    linked: Sequence[str] = (),
+    records: str = RECORDS,
 ) -> Json:
     """Keep the files that are about to get the ``digests``; the digest of a file that will be deleted is empty.
 
     The ``edited`` files stay as they are; ``activate`` gives them these entries in the record of written files.
+    An upgrade gives the new ``versions`` of all files of its components, by path, and its programs are ``linked``.
     """
-    kept = _KeptGroup(group, records)
+    kept = _KeptGroup(change, group, records)
     if not kept.receipt:
         raise SystemExit("scaler has no receipt for its " + group)
     kept.follow_later_commands()
+    kept.record["linked"] = sorted({*linked, *kept.record.get("linked", ())})
+    earlier_versions = kept.record.get("versions", {})
+    kept.record["versions"] = {**earlier_versions, **(versions or {})}
     kept_paths = list(kept.record["files"])
     for path in {*kept_paths, *digests}:
+        # A restore must not lead back by two versions.
+        has_other_target = earlier_versions.get(path) != kept.record["versions"].get(path)
         # Since a killed run, a person may have changed the file. A restore must not undo that.
-        if path not in kept_paths or kept.is_changed_by_others(path):
-            kept.keep(path)
+        if path not in kept_paths or has_other_target or kept.is_changed_by_others(path):
+            kept.keep_present(path)
     for path, new_digest in digests.items():
-        kept.record["files"][path]["digests"].append(new_digest or digest(kept.original_of(path)))
+        kept.expect(path, new_digest or digest(kept.original_of(path)))
     if group == "node":
         # The user's own files may name a unit that does not exist, or that cannot run without them.
         kept.record["idle_units"] += [
             unit for unit in units if unit not in kept.record["units"] and not is_active(unit)
         ]
-    kept.record["units"] = list(dict.fromkeys([*units, *kept.record["units"]]))
+    kept.add_restarts(units)
     kept.record["state_files"] = sorted({*state_files, *kept.record["state_files"]})
     kept.record["programs"] = kept.programs()
     kept.record["edited"] = edited or {}
@@ -237,9 +182,9 @@ def keep(
     return {"receipt": kept.receipt}
 
 
-def activate(group: str, deleted: List[str], records: str = RECORDS) -> Json:
+def activate(change: str, group: str, deleted: List[str], records: str = RECORDS) -> Json:
     """Delete the files ``deleted``, and prepare the restarts with the new settings."""
-    kept = _KeptGroup(group, records)
+    kept = _KeptGroup(change, group, records)
     saved = {path: kept.save(path) for path in deleted if kept.is_edited(path)}
     for path in deleted:
         kept.delete(path)
@@ -263,15 +208,15 @@ def _read_sysctls(configuration: str) -> Dict[str, str]:
     return values
 
 
-def restore(group: str, records: str = RECORDS) -> Json:
+def restore(change: str, group: str, records: str = RECORDS) -> Json:
     """Put the kept files back, and prepare the restarts; ``saved`` has a copy of each file that others have changed."""
-    kept = _KeptGroup(group, records)
+    kept = _KeptGroup(change, group, records)
     kept.follow_later_commands()
     paths = kept.record["files"]
     has_new_files = any(digest(path) != digest(copy_of(path, kept.directory)) for path in paths)
     saved = {path: kept.save(path) for path in paths if kept.is_changed_by_others(path)}
     for path in paths:
-        kept.restore(path)
+        kept.reinstall(path)
     # The kernel would keep a value that only the new file has set.
     for path, value in kept.record["sysctls"].items():
         if read_text(path) != value:
@@ -286,7 +231,7 @@ def restore(group: str, records: str = RECORDS) -> Json:
     return {**restarts, "saved": saved, "superseded": kept.record.get("superseded", False)}
 
 
-def forget(group: str, records: str = RECORDS) -> Json:
+def forget(change: str, group: str, records: str = RECORDS) -> Json:
     """Delete the kept files of ``group``."""
-    kept_files.delete_directory("apply-" + group, records)
+    _KeptGroup(change, group, records).forget()
     return {}

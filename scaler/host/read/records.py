@@ -72,12 +72,6 @@ def receipt_of(component: str, records: str) -> str:
     return next(filter(os.path.exists, paths), "")
 
 
-def directory_of(component: str, records: str, change: str = "upgrade") -> str:
-    """Return the directory in which ``change`` keeps the previous files of ``component``."""
-    receipt = os.path.basename(receipt_of(component, records))
-    return os.path.join(records, os.path.splitext(receipt)[0] + ".kept", change + "-" + component)
-
-
 def unfinished_settings(records: str = RECORDS) -> Dict[str, List[str]]:
     """Return the groups of services whose new settings are not verified yet, each with the units to restart."""
     paths = sorted(glob.glob(os.path.join(glob.escape(records), "*.kept", "apply-*", "record")))

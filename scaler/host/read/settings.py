@@ -16,9 +16,9 @@ from typing import Dict, Iterable, List, Optional
 from scaler.host.common import MAX_CONFIG_BYTES, RECORDS, Json, digest, output, read_bytes, read_text
 from scaler.host.read.components import read as read_components
 from scaler.host.read.components import version
+from scaler.host.read.kept_files import directory_of
 from scaler.host.read.records import (
     copy_of,
-    directory_of,
     listed_files,
     load,
     receipts,
@@ -73,8 +73,8 @@ def read_records(records: str) -> Json:
         "upgrading": sorted(os.path.dirname(path).rpartition("/upgrade-")[2] for path in upgrades),
         "unfinished": unfinished_settings(records),
         "previous": {
-            **_kept_texts(listed, directory_of("node", records, "apply")),
-            **_kept_texts(listed, directory_of("apiserver", records, "apply")),
+            **_kept_texts(listed, directory_of("apply-node", records)),
+            **_kept_texts(listed, directory_of("apply-apiserver", records)),
         },
         **read_files([path for path in listed if _is_small(path)], records),
     }

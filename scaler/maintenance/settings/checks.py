@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING
 
 from scaler.app.control_plane import balancer_checks
 from scaler.maintenance.rolling.checks import outage_warnings
+from scaler.maintenance.rolling.control_plane import restart_for
 from scaler.maintenance.settings import recipe
-from scaler.maintenance.settings.steps.control_plane import restart_for
+from scaler.maintenance.settings.steps.files import SETTINGS
 from scaler.plan.recipes.member_lists import balancer_warnings
 
 if TYPE_CHECKING:
@@ -25,7 +26,7 @@ def unsafe_restarts(context: StepContext, changes: Mapping[str, HostChange]) -> 
         if group in changes[name].unfinished:
             # This group may be down until its turn, so only the run can guard the restarts.
             break
-        restart = restart_for(context, context.cluster.control_plane[name], group, changes[name])
+        restart = restart_for(context, context.cluster.control_plane[name], group, changes[name], SETTINGS.policy)
         if group not in reasons and (refusal := restart.refusal()):
             service = "etcd member" if group == "etcd" else "API server"
             reasons[group] = f"its {service} cannot restart: {refusal}"

@@ -14,14 +14,15 @@ from scaler.gateways.ssh import on_each
 from scaler.install.binaries import needed_binaries
 from scaler.maintenance.rolling.checks import outage_warnings
 from scaler.maintenance.upgrade import recipe
-from scaler.maintenance.upgrade.steps.control_plane import why_needed
 from scaler.model import versions
 from scaler.model.clouds import CloudCluster
 from scaler.model.findings import Finding, refuse
 from scaler.model.summaries import by_host
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER
-from scaler.plan import skew, standby_nodes
+from scaler.plan import may_stop, skew, standby_nodes
 from scaler.steps.control_plane.api_servers import client_for
+from scaler.steps.control_plane.restart import HostRestart
+from scaler.steps.etcd.health import peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.gateways.local.store import Binary
     from scaler.maintenance.upgrade.facts import HostComponents
-    from scaler.model.inventory import Cluster
+    from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
     from scaler.model.upgrade import Upgrade
     from scaler.steps.base import StepContext
@@ -100,7 +101,7 @@ def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_a
         return
     context, hosts = session.context_for_planning(recipe.CHANGE), cluster.hosts()
     first = hosts[(members or masters)[0]]
-    if why := why_needed(context, first, stops_member=bool(members)):
+    if why := _why_needed(context, first, stops_member=bool(members)):
         raise GuardError(
             f"{first.name} cannot restart: {why}", hint="repair that first, see scaler status; nothing was changed"
         )
@@ -111,6 +112,18 @@ def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_a
         # With a new API server, the APIs are lost already.
         allowed = allow_removed_apis or len(masters) < len(cluster.masters)
         yield from _check_removed_apis(context, target, upgrade.before["kubernetes"], allowed=allowed)
+
+
+def _why_needed(context: StepContext, host: Host, *, stops_member: bool) -> str:
+    """Return why the upgrade of the control plane cannot begin with ``host``; empty if it can."""
+    state = context.etcd.inspect()
+    if stops_member:
+        refusal = may_stop.refuse_stop_at(state, peer_url(host), may_stop.UPGRADE)
+    else:
+        refusal = may_stop.refuse_stop(state, None, may_stop.UPGRADE)
+    # Also if the host has only etcd: the API servers are next.
+    refusal = refusal or HostRestart(context, host, may_stop.UPGRADE).refuse_unready_masters()
+    return refusal.message if refusal else ""
 
 
 def _check_removed_apis(context: StepContext, target: str, present: str, *, allowed: bool) -> Iterator[Finding]:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import node_inputs
-from scaler.install import component_files
+from scaler.install import component_files, role_files
 from scaler.lint import rules
 from scaler.lint.rules.values import feature_gates
 from scaler.maintenance.rolling.new_files import finding_text, parse_component
@@ -27,14 +27,14 @@ from scaler.model.versions import minor, parts, release
 from scaler.plan.departure import masters_by_alias
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable, Iterator, Mapping
+    from collections.abc import Collection, Hashable, Iterator, Mapping
 
     from scaler.facts.components.model import Component
     from scaler.gateways.ssh import Ssh
     from scaler.maintenance.rolling.binaries import NewBinaries
     from scaler.maintenance.upgrade.facts import HostComponents
     from scaler.model.inventory import Cluster, Host
-    from scaler.model.upgrade import Upgrade
+    from scaler.model.upgrade import Project, Upgrade
 
 _ABOUT_VERSIONS = {"etcd", "runtime"}
 
@@ -61,6 +61,22 @@ def read_components(ssh: Ssh, cluster: Cluster, host: Host, *, node: bool) -> Ho
         for name in components_of(cluster, host, node=node)
     }
     return facts.read(ssh, host, files, cluster.settings.bin_dir)
+
+
+def render_files(
+    cluster: Cluster,
+    host: Host,
+    component: str,
+    paths: Collection[str],
+    versions: Mapping[Project, str],
+    own_variables: Mapping[str, object],
+) -> list[role_files.RoleFile]:
+    """Return the files of ``component`` at ``paths``, as a host with ``versions`` gets them."""
+    if not paths:
+        return []
+    variables = {component_versions.VARIABLES[project]: version for project, version in versions.items()}
+    role = component.replace("-", "_")
+    return role_files.render_some(cluster, host, role, paths, {**variables, **own_variables})
 
 
 class HostCheck:
@@ -118,6 +134,7 @@ class HostCheck:
             files=files,
             variables=self._variables,
             overwritten=overwritten,
+            unfinished=tuple(name for name in pending if name in installed.unfinished),
             unverified=tuple(filter(self._runs_new_version, pending)),
         )
         return CheckedHost(change, sorted(errors), sorted(warnings, key=str))
@@ -173,22 +190,26 @@ class HostCheck:
 
     def _new_texts(self, name: str, pending: list[str]) -> dict[str, str]:
         """Return the files of a component that have to be written again, by path."""
-        variables = self._cluster.variables_of(self._host) | self._variables
-        settings = self._upgrade.applied_to(self._cluster.settings).for_host(self._host)
         present = next(iter(self._installed.versions_of(name)), self._wanted(name))
-        present_version = {component_versions.VARIABLES[project_of(name)]: present}
         try:
-            old = component_files.render(name, settings, variables | present_version)
+            old = self._render(name, present)
         except InputError:
             # containerd_config may have settings that only the new version knows.
             old = {}
-        new, texts = component_files.render(name, settings, variables), self._texts(name)
+        new, texts = self._render(name, self._wanted(name)), self._texts(name)
         refused = any(each.error for each in self._lint(name, pending, {})) or bool(self._refusals(name, pending, {}))
         # This machine may be unable to run the new binary, and any minor can remove a gate.
         new_minor = minor(present) < minor(self._wanted(name))
         drops_gates = new_minor and bool(self._gates(name, {}) - self._gates(name, new))
         changed = [path for path in new if refused or drops_gates or new[path] != old.get(path)]
         return {path: new[path] for path in changed if path in texts and texts[path] != new[path]}
+
+    def _render(self, name: str, version: str) -> dict[str, str]:
+        """Return the unit and the configuration that a component has with ``version``, by path."""
+        versions = self._upgrade.versions | {project_of(name): version}
+        paths = component_files.text_files(name)
+        files = render_files(self._cluster, self._host, name, paths, versions, self._variables)
+        return {file.path: file.content.decode() for file in files}
 
     def _gates(self, name: str, texts: Mapping[str, str]) -> set[tuple[str, str]]:
         return {(gate, value) for gate, value, _ in feature_gates(self._component(name, texts))}

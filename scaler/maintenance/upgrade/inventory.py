@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.app.runs.commit import InventoryEdits
 from scaler.gateways.inventory.editing import variable_edits
-from scaler.maintenance.upgrade.steps.components import upgrade_in
+from scaler.maintenance.upgrade.steps.rollout import upgrade_in
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster

@@ -23,8 +23,8 @@ from scaler.maintenance.rolling.checks import why_not_joined
 from scaler.maintenance.rolling.dns import read_own
 from scaler.maintenance.upgrade import checks, dns, offline, recipe
 from scaler.maintenance.upgrade.hosts import HostCheck, components_of, read_components
-from scaler.maintenance.upgrade.steps.components import upgrade_in
 from scaler.maintenance.upgrade.steps.files import write_versions
+from scaler.maintenance.upgrade.steps.rollout import upgrade_in
 from scaler.maintenance.upgrade.versions import Patches, choose
 from scaler.model import versions
 from scaler.model.drain import Drain

@@ -27,7 +27,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan | None
     interrupted = {}
     for name, installed in found.items():
         if components := tuple(component for component in (*MEMBER, *API_SERVER) if component in installed.unfinished):
-            interrupted[name] = HostUpgrade(components=components)
+            interrupted[name] = HostUpgrade(components=components, unfinished=components)
     if not interrupted:
         return None
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.app.change_view import NO_ROLLBACK, ChangeView
 from scaler.maintenance.upgrade import recipe
-from scaler.maintenance.upgrade.steps.components import upgrade_in
+from scaler.maintenance.upgrade.steps.rollout import upgrade_in
 from scaler.model.coredns import version_of
 from scaler.model.upgrade import API_SERVER, MEMBER, project_of
 from scaler.model.versions import minor, release

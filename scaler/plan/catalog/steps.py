@@ -493,7 +493,7 @@ STEPS = {
         "maintenance.upgrade.steps.files:STAGE_BINARIES", "Upgrade", "copy the new binaries", {"stages-binaries"}
     ),
     "member_upgraded": StepEntry(
-        "maintenance.upgrade.steps.control_plane:UPGRADE_MEMBER",
+        "maintenance.upgrade.steps.rollout:UPGRADE_MEMBER",
         "Upgrade",
         "upgrade etcd",
         {"disables-backend", "pauses-api-servers"},
@@ -505,13 +505,13 @@ STEPS = {
         {"acts-elsewhere"},
     ),
     "apiserver_upgraded": StepEntry(
-        "maintenance.upgrade.steps.control_plane:UPGRADE_API_SERVER",
+        "maintenance.upgrade.steps.rollout:UPGRADE_API_SERVER",
         "Upgrade",
         "upgrade the API server",
         {"disables-backend"},
     ),
     "controllers_upgraded": StepEntry(
-        "maintenance.upgrade.steps.control_plane:UPGRADE_CONTROLLERS",
+        "maintenance.upgrade.steps.rollout:UPGRADE_CONTROLLERS",
         "Upgrade",
         "upgrade the controller manager and the scheduler",
     ),
@@ -528,10 +528,10 @@ STEPS = {
         {"restarts-dns", "acts-elsewhere"},
     ),
     "upgrade_recovered": StepEntry(
-        "maintenance.upgrade.steps.control_plane:RECOVER_UPGRADE", "Recover", "bring the API back"
+        "maintenance.upgrade.steps.rollout:RECOVER_UPGRADE", "Recover", "bring the API back"
     ),
     "node_upgraded": StepEntry(
-        "maintenance.upgrade.steps.nodes:UPGRADE_NODE",
+        "maintenance.upgrade.steps.rollout:UPGRADE_NODE",
         "Upgrade nodes",
         "upgrade the node",
         {"needs-drain", "upgrades-node"},

@@ -9,7 +9,6 @@ import shutil
 from typing import TYPE_CHECKING, Any
 
 from scaler.gateways.ssh import SshResult
-from scaler.install import component_files
 from scaler.model.component_versions import VARIABLES
 from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, project_of
 from tests.fakes.certificates import FILES, CertifiedCluster
@@ -149,12 +148,11 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
 
     def _add_components(self, host: Host, components: Collection[str], variables: dict[str, Any]) -> None:
         software = self.software.setdefault(host.name, Software({}, {}))
-        own = {"node_name": host.name, "node_ip": host.address, "kube_proxy_mode": "ipvs"}
         for component in components:
             variable = VARIABLES[project_of(component)]
             version = variables.get(variable) or getattr(self.settings, variable)
             software.installed[component] = software.running[component] = version
-            software.texts |= component_files.render(component, self.settings, own)
+            software.texts |= self.rendered(host.name, component)
         services = self.services.setdefault(host.name, [])
         new = [component for component in components if component in FILES and component not in services]
         if not new:

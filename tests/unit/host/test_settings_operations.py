@@ -34,7 +34,7 @@ class Worker(Sandbox):
         self.records = str(self.receipt.parent)
 
     def call(self, verb: str, **request: object) -> Any:
-        return self.change(f"settings.{verb}", group="node", records=self.records, **request)
+        return self.change(f"settings.{verb}", change="apply", group="node", records=self.records, **request)
 
     def keep(self, texts: dict[Path, str], units: tuple[str, ...] = (KUBELET,), state: tuple[str, ...] = ()) -> None:
         digests = {str(path): text and hashlib.sha256(text.encode()).hexdigest() for path, text in texts.items()}
@@ -119,10 +119,6 @@ def test_systemd_is_reloaded_only_for_a_unit(worker: Worker, name: str, calls: l
     assert worker.calls() == calls
     worker.call("restore")
     assert worker.calls() == calls
-    files = {"kubelet": [str(path)]}
-    worker.change("upgrade.previous.keep", files=files, versions={"kubelet": "1.30.5"}, records=worker.records)
-    worker.change("upgrade.previous.restore", components=["kubelet"], records=worker.records)
-    assert worker.calls() == calls
 
 
 def test_an_enabled_unit_is_started_without_the_reload_that_enabling_causes(worker: Worker) -> None:
@@ -169,12 +165,12 @@ def test_the_kernel_gets_the_value_back_that_only_the_new_file_has_set(worker: W
 
 def test_an_upgrade_and_new_settings_keep_their_files_apart(worker: Worker) -> None:
     worker.write("records/etcd.json", '{"files": {}}')
-    files = {"etcd": [str(worker.config)]}
-    worker.change("settings.keep", group="etcd", digests={}, units=[], state_files=[], records=worker.records)
-    worker.change("upgrade.previous.forget", components=["etcd"], records=worker.records)
-    worker.change("upgrade.previous.keep", files=files, versions={"etcd": "3.6.1"}, records=worker.records)
+    etcd = {"group": "etcd", "records": worker.records}
+    worker.change("settings.keep", change="apply", digests={}, units=[], **etcd)
+    worker.change("settings.forget", change="upgrade", **etcd)
+    worker.change("settings.keep", change="upgrade", digests={str(worker.config): "1"}, units=["etcd.service"], **etcd)
     assert worker.unfinished() == {"etcd": []}
-    worker.change("settings.forget", group="etcd", records=worker.records)
+    worker.change("settings.forget", change="apply", **etcd)
     assert [path.name for path in (worker.root / "records/etcd.kept").iterdir()] == ["upgrade-etcd"]
 
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import errno
+import hashlib
 import json
 import os
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.host.change.upgrade import previous
+from scaler.host.change import settings
 from scaler.host.common import digest
 from scaler.host.read.upgrade import installed
 
@@ -38,14 +39,26 @@ class Installation:
         files = json.loads(record.read_text())["files"] if record.exists() else {}
         record.write_text(json.dumps({"version": 1, "files": files | {str(path): {"sha256": digest(str(path))}}}))
 
-    def upgrade(self, version: str) -> None:
-        kept = previous.keep(self.files, {"etcd": version}, str(self.records))
+    def keep(self, version: str) -> None:
+        paths = self.files["etcd"]
+        kept = settings.keep(
+            change="upgrade",
+            group="etcd",
+            digests=dict.fromkeys(paths, hashlib.sha256(version.encode()).hexdigest()),
+            units=["etcd.service"],
+            versions=dict.fromkeys(paths, version),
+            linked=paths,
+            records=str(self.records),
+        )
         assert kept == {"receipt": str(self.records / "master.json")}
+
+    def upgrade(self, version: str) -> None:
+        self.keep(version)
         self.install(self.binary, version)
         self.install(self.added, version)
 
     def restore(self) -> None:
-        previous.restore(["etcd", "kubelet"], str(self.records))
+        settings.restore("upgrade", "etcd", str(self.records))
 
     def read(self) -> dict[str, Any]:
         return installed.read(self.files | {"kubelet": []}, [str(self.records)], "echo cis", str(self.records))
@@ -53,7 +66,6 @@ class Installation:
 
 @pytest.fixture
 def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Installation:
-    monkeypatch.setattr(previous, "output", lambda *_, **__: "")
     units = [{"component": name} for name in ("etcd", "containerd")]
     monkeypatch.setattr(installed, "read_components", lambda: {"units": units, "machine": {"runc": "1.1.5"}})
     return Installation(tmp_path)
@@ -80,6 +92,14 @@ def test_the_previous_files_return_also_after_a_repeated_upgrade(
     assert host.read()["edited"] == []
 
 
+def test_a_program_is_kept_and_restored_without_a_copy(host: Installation) -> None:
+    inode = host.binary.stat().st_ino
+    host.upgrade("3.6.1")
+    assert inode in {path.stat().st_ino for path in host.records.glob("master.kept/upgrade-etcd/*")}
+    host.restore()
+    assert host.binary.stat().st_ino == inode
+
+
 def test_files_that_an_upgrade_to_another_version_has_kept_do_not_return(host: Installation) -> None:
     host.upgrade("3.6.1")
     host.upgrade("3.7.1")
@@ -87,13 +107,12 @@ def test_files_that_an_upgrade_to_another_version_has_kept_do_not_return(host: I
     assert (host.binary.read_text(), host.added.read_text()) == ("3.6.1", "3.6.1")
 
 
-def test_nothing_is_left_or_restored_once_the_files_are_forgotten(host: Installation, tmp_path: Path) -> None:
-    (cache := tmp_path / "cache").mkdir()
+def test_nothing_is_left_or_restored_once_the_files_are_forgotten(host: Installation) -> None:
     host.upgrade("3.6.1")
-    previous.forget(["etcd"], str(cache), str(host.records))
+    settings.forget("upgrade", "etcd", str(host.records))
     host.restore()
     assert {each.name for each in host.records.iterdir()} == {"master.json", "written"}
-    assert (host.binary.read_text(), cache.exists(), host.read()["unfinished"]) == ("3.6.1", False, [])
+    assert (host.binary.read_text(), host.read()["unfinished"]) == ("3.6.1", [])
 
 
 def test_a_file_that_was_changed_by_hand_still_counts_as_changed_after_its_return(host: Installation) -> None:
@@ -106,7 +125,7 @@ def test_a_file_that_was_changed_by_hand_still_counts_as_changed_after_its_retur
 
 def test_a_file_of_a_release_without_records_gets_one_before_it_is_linked(host: Installation) -> None:
     (host.records / "written").unlink()
-    previous.keep(host.files, {"etcd": "3.6.1"}, str(host.records))
+    host.keep("3.6.1")
     written = json.loads((host.records / "written").read_text())["files"]
     assert written == {str(host.binary): {"sha256": digest(str(host.binary))}}
 

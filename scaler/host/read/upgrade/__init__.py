@@ -1,1 +1,1 @@
-"""Read the installed components for an upgrade, and keep and restore the files that it replaces."""
+"""Read the installed components for an upgrade."""

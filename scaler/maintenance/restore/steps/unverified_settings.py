@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
-from scaler.maintenance.settings.steps import files
+from scaler.maintenance.settings.steps.files import SETTINGS
 from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ def start_or_revert(context: StepContext, host: Host, group: ServiceGroup, start
             raise
         start()
         message = f"{group} did not start with the settings of an interrupted run, and has its previous files back"
-        context.warn(Finding.action("settings-reverted", message, fix=files.ADVICE, subject=host.name))
+        context.warn(Finding.action("settings-reverted", message, fix=SETTINGS.advice, subject=host.name))
 
 
 def _revert(context: StepContext, host: Host, group: ServiceGroup) -> bool:
@@ -36,6 +36,6 @@ def _revert(context: StepContext, host: Host, group: ServiceGroup) -> bool:
     if context.cluster.settings.adopted:
         return False
     try:
-        return files.restore(context, host, group, must_start=False)
+        return SETTINGS.restore(context, host, group, must_start=False)
     except ScalerError:
         return False

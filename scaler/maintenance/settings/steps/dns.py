@@ -5,16 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
-from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import host_script
 from scaler.maintenance.rolling import dns
 from scaler.maintenance.settings import corefile
-from scaler.maintenance.settings.steps import files
+from scaler.maintenance.settings.steps.files import SETTINGS
 from scaler.model.coredns import NAME, NAMESPACE
 from scaler.model.names import is_address
 from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext
-from scaler.verify.dns_placement import KUBECTL
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -23,8 +21,6 @@ if TYPE_CHECKING:
     from scaler.model.settings_change import ForwardChange
 
 _RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
-# CoreDNS may be Ready before it detects a forwarding loop, and exits.
-_STABLE_SECONDS = 5.0
 
 
 class ConfigureDns(FixedDescription, NoUndo):
@@ -39,7 +35,7 @@ class ConfigureDns(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Make the change, which the plan has under one master."""
         for host in hosts:
-            if change := files.change_on(context, host).dns:
+            if change := SETTINGS.change_on(context, host).dns:
                 _must_answer(context, host, change)
                 _configure(context, change)
         return {}
@@ -56,7 +52,7 @@ def _must_answer(context: StepContext, host: Host, change: ForwardChange) -> Non
         context.ssh, host, "settings.read_name_servers", request, host_script.ErrorReport, failed=failed
     )
     if result.error:
-        raise StepError(f"no name server of coredns_forward answers {host.name}: {result.error}", hint=files.ADVICE)
+        raise StepError(f"no name server of coredns_forward answers {host.name}: {result.error}", hint=SETTINGS.advice)
 
 
 def _configure(context: StepContext, change: ForwardChange) -> None:
@@ -64,52 +60,18 @@ def _configure(context: StepContext, change: ForwardChange) -> None:
     deployment = dns.read_deployment(context)
     previous = deployment.for_rollback()
 
-    def roll_out(forward: str) -> bool:
+    def start(forward: str) -> None:
         context.say(f"restarting CoreDNS, which forwards to {forward or 'no server'}")
         corefile.write(context.kube, settings, forward, change.before)
         dns.begin_rollout(context, deployment.image, previous)
-        return _restart(context, dns.rollout_timeout(deployment))
+        template = {"metadata": {"annotations": {_RESTARTED_AT: context.clock.now().isoformat()}}}
+        context.kube.patch(resources.DEPLOYMENTS, NAME, {"spec": {"template": template}}, namespace=NAMESPACE)
 
-    def finish(forward: str) -> None:
-        dns.end_rollout(context, deployment.image, previous)
-        corefile.write(context.kube, settings, forward, None)
-
-    if roll_out(change.after):
-        finish(change.after)
-        return
-    failure = f"CoreDNS does not stay Ready with coredns_forward: {change.after}{dns.why_pods_wait(context)}"
-    works_again = roll_out(change.before)
-    finish(change.before)
-    if works_again:
-        raise StepError(f"{failure}\nit has its previous Corefile back", hint=files.ADVICE)
-    raise StepError(
-        f"{failure}\nnot all of its pods are Ready with the previous Corefile either",
-        hint=f"see why: {KUBECTL} describe pods --selector k8s-app=kube-dns",
-    )
-
-
-def _restart(context: StepContext, timeout: float) -> bool:
-    """Replace the pods, and return whether the new ones stay Ready."""
-    now = context.clock.now().isoformat()
-    template = {"metadata": {"annotations": {_RESTARTED_AT: now}}}
-    context.kube.patch(resources.DEPLOYMENTS, NAME, {"spec": {"template": template}}, namespace=NAMESPACE)
-
-    def is_rolled_out() -> bool:
-        return dns.read_deployment(context).is_rolled_out
-
-    # The first crash ends the wait, since the old pods would reload the Corefile after about a minute.
-    wait_while(context.clock, lambda: not (is_rolled_out() or _has_crashed(context, now)), timeout=timeout, every=1.0)
-    if is_rolled_out():
-        context.clock.sleep(_STABLE_SECONDS)
-    return is_rolled_out() and not _has_crashed(context, now)
-
-
-def _has_crashed(context: StepContext, restarted_at: str) -> bool:
-    containers = []
-    for pod in context.kube.get(resources.PODS, namespace=NAMESPACE, labels="k8s-app=kube-dns"):
-        if pod["metadata"].get("annotations", {}).get(_RESTARTED_AT) == restarted_at:
-            containers += pod.get("status", {}).get("containerStatuses", ())
-    return any(container.get("restartCount") for container in containers)
+    failure = dns.roll_out(context, start, change.before, change.after)
+    dns.end_rollout(context, deployment.image, previous)
+    corefile.write(context.kube, settings, change.before if failure else change.after, None)
+    if failure:
+        raise StepError(f"coredns_forward: {failure}\nit has its previous Corefile back", hint=SETTINGS.advice)
 
 
 CONFIGURE_DNS = ConfigureDns()

@@ -2,65 +2,19 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.errors import StepError
-from scaler.gateways.timeouts import limit_text
 from scaler.install import settings_record
-from scaler.maintenance.rolling.readiness import READY_SECONDS, why_not_ready
-from scaler.maintenance.settings.steps import files
+from scaler.maintenance.rolling.nodes import RollOutNodes
+from scaler.maintenance.settings.steps.files import SETTINGS, settings_in
 from scaler.model.findings import Finding
 from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext, failures_on
-from scaler.steps.etcd.health import retry_until_done
-from scaler.steps.units import failing_units
 from scaler.steps.workers import pool_marks
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-
-
-class ConfigureNodes(FixedDescription):
-    """Ensure that the node's services run with the new settings, and that the node is Ready."""
-
-    title = "Configure nodes"
-    commits = ""
-    description = (
-        "Keep the present files, write the new ones, and restart the services that read them. Containers keep running.",
-        "Check that these services stay up, that the kubelet answers, and that the node is Ready.",
-    )
-
-    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Change all nodes in parallel; one that an earlier run has begun may have nothing left to change."""
-        changing = [host for host in hosts if "node" in files.change_on(context, host).rolling]
-        variables = {}
-
-        def keep(host: Host) -> None:
-            variables[host.name] = files.keep(context, host, "node")
-
-        def restart(host: Host) -> None:
-            files.activate(context, host, "node")
-            _must_be_ready(context, host)
-
-        # One failure rolls the whole batch back, so the other nodes need not go further.
-        return (
-            failures_on(changing, keep) or files.write(context, changing, variables) or failures_on(changing, restart)
-        )
-
-    def undo(self, context: StepContext, host: Host) -> None:
-        """Restore the previous files; raises StepError if the node does not work with them."""
-        if files.restore(context, host, "node"):
-            _must_be_ready(context, host)
-            context.undo_result = f"{host.name} has its previous files back, and is Ready; {files.ADVICE}"
-        files.forget(context, host, "node")
-
-
-def _must_be_ready(context: StepContext, host: Host) -> None:
-    why = retry_until_done(context.clock, partial(why_not_ready, context, host), timeout=READY_SECONDS, every=1.0)
-    if why:
-        raise StepError(f"{why} {limit_text(READY_SECONDS)} after its restart{failing_units(context, host)}")
 
 
 class UpdateMarks(FixedDescription):
@@ -92,11 +46,11 @@ class FinishSettings(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Finish all hosts in parallel. They work, so an error here is no reason for a rollback."""
-        annotations = files.settings_in(context.plan).annotations
+        annotations = settings_in(context.plan).annotations
 
         def finish(host: Host) -> None:
-            if "node" in files.change_on(context, host).rolling:
-                files.forget(context, host, "node")
+            if "node" in SETTINGS.change_on(context, host).rolling:
+                SETTINGS.forget(context, host, "node")
             marks = context.plan.marks_changes.get(host.name)
             if marks and marks.is_record_only:
                 pool_marks.update(context, host.name, marks)
@@ -109,6 +63,13 @@ class FinishSettings(FixedDescription, NoUndo):
         return {}
 
 
-CONFIGURE_NODES = ConfigureNodes()
+CONFIGURE_NODES = RollOutNodes(
+    SETTINGS,
+    "Configure nodes",
+    (
+        "Keep the present files, write the new ones, and restart the services that read them. Containers keep running.",
+        "Check that these services stay up, that the kubelet answers, and that the node is Ready.",
+    ),
+)
 UPDATE_MARKS = UpdateMarks()
 FINISH_SETTINGS = FinishSettings()

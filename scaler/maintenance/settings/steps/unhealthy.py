@@ -14,8 +14,8 @@ from scaler.errors import StepError
 from scaler.gateways.kube import nodes
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh import https
-from scaler.maintenance.rolling.readiness import READY_SECONDS
-from scaler.maintenance.settings.steps import files
+from scaler.maintenance.rolling.nodes import READY_SECONDS
+from scaler.maintenance.settings.steps.files import SETTINGS
 from scaler.model.findings import Finding
 from scaler.model.summaries import without_name
 from scaler.steps import units
@@ -130,7 +130,7 @@ def _configure_groups(context: StepContext, hosts: Sequence[Host]) -> Failures:
     """Change one group after the other, and return the first reason why each host stays down."""
     faults: Failures = {}
     for group in GROUPS:
-        planned = [host for host in hosts if group in files.change_on(context, host).unhealthy]
+        planned = [host for host in hosts if group in SETTINGS.change_on(context, host).unhealthy]
         # An API server that only the load balancers count as down still serves pods.
         one_at_a_time = group == "apiserver" and not context.plan.without_api
         for batch in [[host] for host in planned] if one_at_a_time else [planned]:
@@ -143,25 +143,25 @@ def _configure(context: StepContext, hosts: Sequence[Host], group: ServiceGroup)
     variables = {}
 
     def keep(host: Host) -> None:
-        needs_guard = group != "node" or files.change_on(context, host).drain_reason
+        needs_guard = group != "node" or SETTINGS.change_on(context, host).drain_reason
         if needs_guard and not why_down(context, host, group):
             raise StepError("it has recovered since the plan, and lacks some settings", hint="run: scaler apply")
-        variables[host.name] = files.keep(context, host, group)
+        variables[host.name] = SETTINGS.keep(context, host, group)
 
     not_kept = failures_on(hosts, keep)
     kept = [host for host in hosts if host.name in variables]
-    not_written = files.write(context, kept, variables)
+    not_written = SETTINGS.write(context, kept, variables)
 
     def restart(host: Host) -> None:
         if host.name in not_written:
             _roll_back(context, host, group, not_written[host.name])
-        if error := catch_error(partial(files.activate, context, host, group)):
+        if error := catch_error(partial(SETTINGS.activate, context, host, group)):
             _roll_back(context, host, group, error.message)
         error = catch_error(partial(_must_serve, context, host, group))
-        if error and group in files.change_on(context, host).unfinished:
+        if error and group in SETTINGS.change_on(context, host).unfinished:
             # The files from before the interrupted run may still work.
             _roll_back(context, host, group, error.message)
-        files.forget(context, host, group)
+        SETTINGS.forget(context, host, group)
         if error:
             raise error
 
@@ -183,9 +183,9 @@ def _must_serve(context: StepContext, host: Host, group: ServiceGroup) -> None:
 
 def _roll_back(context: StepContext, host: Host, group: ServiceGroup, cause: str) -> NoReturn:
     """Restore the previous files, and raise a StepError with ``cause``."""
-    files.restore(context, host, group, must_start=False)
-    files.forget(context, host, group)
-    raise StepError(f"{cause}\n{host.name} has its previous files back", hint=f"repair it or {files.ADVICE}")
+    SETTINGS.restore(context, host, group, must_start=False)
+    SETTINGS.forget(context, host, group)
+    raise StepError(f"{cause}\n{host.name} has its previous files back", hint=f"repair it or {SETTINGS.advice}")
 
 
 REPAIR_API = RepairApi()

@@ -5,25 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
-from scaler.gateways.clock import wait_while
-from scaler.gateways.timeouts import limit_text
-from scaler.maintenance.rolling.dns import (
-    begin_rollout,
-    end_rollout,
-    read_deployment,
-    rollout_timeout,
-    why_pods_wait,
-)
-from scaler.maintenance.upgrade.steps.components import upgrade_in
+from scaler.maintenance.rolling import dns
 from scaler.maintenance.upgrade.steps.files import use_versions
+from scaler.maintenance.upgrade.steps.rollout import upgrade_in
 from scaler.model import coredns
 from scaler.steps.base import FixedDescription, NoUndo
-from scaler.verify.dns_placement import KUBECTL
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.coredns import PreviousDns
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
@@ -43,35 +33,22 @@ class UpgradeDns(FixedDescription, NoUndo):
         change = upgrade_in(context.plan).dns
         if change is None:
             raise StepError("the plan has no image for CoreDNS")
-        deployment = read_deployment(context)
-        previous = deployment.for_rollback()
+        previous = dns.read_deployment(context).for_rollback()
 
-        if _roll_out(context, change.image, previous):
-            use_versions(context, context.cluster.settings.model_copy(update={"coredns_image": change.image}))
-            end_rollout(context, change.image, previous)
-            return {}
+        def start(image: str) -> None:
+            context.say(f"rolling out {image}")
+            dns.begin_rollout(context, image, previous)
 
-        failure = f"CoreDNS is not Ready with {change.image} after {limit_text(rollout_timeout(deployment))}"
-        failure += why_pods_wait(context)
-        if not _roll_out(context, previous.image, previous):
+        if failure := dns.roll_out(context, start, previous.image, change.image):
+            dns.end_rollout(context, previous.image, previous)
             raise StepError(
-                f"{failure}\nnot all of its pods are Ready with {previous.image} either",
-                hint=f"see why: {KUBECTL} describe pods --selector k8s-app=kube-dns",
+                f"{failure}\nit runs {previous.image} again",
+                hint="check that the nodes can pull the new image, and that it accepts the Corefile; to keep the old "
+                f"one, repeat the upgrade and add --with coredns={coredns.version_of(previous.image)}",
             )
-        end_rollout(context, previous.image, previous)
-        raise StepError(
-            f"{failure}\nit runs {previous.image} again",
-            hint="check that the nodes can pull the new image, and that it accepts the Corefile; to keep the old one, "
-            f"repeat the upgrade and add --with coredns={coredns.version_of(previous.image)}",
-        )
-
-
-def _roll_out(context: StepContext, image: str, previous: PreviousDns) -> bool:
-    """Set ``image``, and return whether all pods get Ready with it."""
-    context.say(f"rolling out {image}")
-    begin_rollout(context, image, previous)
-    timeout = rollout_timeout(read_deployment(context))
-    return not wait_while(context.clock, lambda: not read_deployment(context).is_rolled_out, timeout=timeout, every=1.0)
+        use_versions(context, context.cluster.settings.model_copy(update={"coredns_image": change.image}))
+        dns.end_rollout(context, change.image, previous)
+        return {}
 
 
 UPGRADE_DNS = UpgradeDns()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING
 
@@ -13,10 +12,11 @@ from scaler.gateways.inventory.editing import variable_edits
 from scaler.gateways.kube import endpoint
 from scaler.gateways.local.files import locked_directory
 from scaler.gateways.local.store import add_digests
+from scaler.gateways.ssh import host_script
 from scaler.install import component_files
 from scaler.install.transfer import HostFile, from_store
-from scaler.maintenance.upgrade.steps import components
-from scaler.model.upgrade import COMPONENTS
+from scaler.maintenance.rolling.rollout import PLAYBOOK
+from scaler.maintenance.upgrade.steps.rollout import UPGRADE, binary_entries, upgrade_in
 from scaler.steps import send_ahead
 from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
 
@@ -36,7 +36,7 @@ class StageBinaries(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Copy the binaries to one etcd member at a time, then to all other hosts; stop at the first failure."""
-        upgrade = components.upgrade_in(context.plan)
+        upgrade = upgrade_in(context.plan)
         settings = upgrade.applied_to(context.cluster.settings)
         if upgrade.digests:
             with locked_directory(settings.binaries_manifest.parent):
@@ -52,8 +52,11 @@ class StageBinaries(FixedDescription, NoUndo):
             # Hosts that need the same files serve each other.
             for _, alike in groupby(sorted(group, key=needs), needs):
                 send_ahead.start(context, list(alike), files)
-            own = {host.name: components.variables(context, host) | {"scaler_state": "cached"} for host in group}
-            return send_ahead.install(context, components.PLAYBOOK, "workers", group, own)
+            own = {
+                host.name: {"scaler_state": "cached", "scaler_files": binary_entries(context, host, needs(host))}
+                for host in group
+            }
+            return send_ahead.install(context, PLAYBOOK, "workers", group, own)
 
         # Writes of the cluster wait if the disks of most members are busy.
         others = hosts_except(hosts, {host.name for host in context.cluster.etcd})
@@ -86,7 +89,7 @@ class WriteVersions(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write the inventory."""
         del hosts
-        use_versions(context, components.upgrade_in(context.plan).applied_to(context.cluster.settings, *self.projects))
+        use_versions(context, upgrade_in(context.plan).applied_to(context.cluster.settings, *self.projects))
         return {}
 
 
@@ -99,7 +102,13 @@ class FinishUpgrade(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Delete the files on all hosts in parallel."""
-        return failures_on(hosts, partial(components.forget, context, among=COMPONENTS, cache=CACHE))
+
+        def finish(host: Host) -> None:
+            UPGRADE.forget(context, host, "node")
+            failed = f"{CACHE} cannot be deleted"
+            host_script.must_change(context.ssh, host, "files.remove_directory", {"path": CACHE}, failed=failed)
+
+        return failures_on(hosts, finish)
 
 
 STAGE_BINARIES, FINISH_UPGRADE = StageBinaries(), FinishUpgrade()

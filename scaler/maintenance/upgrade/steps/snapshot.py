@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.maintenance.upgrade.steps.components import upgrade_in
+from scaler.maintenance.upgrade.steps.rollout import upgrade_in
 from scaler.model.upgrade import API_SERVER
 from scaler.model.versions import parts, reached, release
 

@@ -54,6 +54,7 @@ class CoreDns:
         annotations = deployment["spec"]["template"]["metadata"]["annotations"]
         if annotations != self._pod["metadata"].get("annotations"):
             self._pod["metadata"]["annotations"] = dict(annotations)
+            self._pod["metadata"]["uid"] += "-next"
             self.loaded = self.data["Corefile"]
         containers = [{"name": "coredns", "restartCount": int(LOOPING in self.loaded)}]
         self.kube.pod_statuses["coredns-1"] = {"phase": "Running", "containerStatuses": containers}

@@ -136,7 +136,7 @@ def test_nodes_are_drained_only_for_a_new_minor_or_runtime(
 
 
 def test_no_service_restarts_if_a_host_does_not_get_its_binaries(cluster: UpgradingCluster) -> None:
-    cluster.fakes.playbooks.fails["upgrade.yml", "m2"] = "No space left on device"
+    cluster.fakes.playbooks.fails["settings.yml", "m2"] = "No space left on device"
     assert failures(upgrade("--to", NEXT, code=9)) == {"m2": "No space left on device"}
     assert (cluster.log, [name for name, own in cluster.software.items() if own.cache]) == ([], ["m1"])
 
@@ -259,6 +259,28 @@ def test_a_component_of_a_master_that_does_not_start_is_rolled_back_and_stops_th
     # A member with the new version is reason enough.
     upgrade(*(WITH_ETCD if crash.startswith("m1 etcd") else ("--to", NEXT)))
     assert_upgraded(cluster, kubernetes=NEXT, etcd="3.6.12")
+
+
+def test_a_component_that_exits_soon_after_its_start_is_rolled_back(build: Build) -> None:
+    cluster = build(masters=1)
+    crashing = cluster.fakes.ssh.machines["m1"].crashing
+
+    def crash_with_new_version() -> None:
+        crashing.clear()
+        if cluster.software["m1"].running["kube-proxy"] == PATCH:
+            crashing["kube-proxy.service"] = "panic"
+
+    cluster.acted.append(crash_with_new_version)
+    ended = upgrade("--to", PATCH, "--control-plane-only", code=9)
+    assert failures(ended) == {"m1": naming("kube-proxy.service does not stay up")}
+    assert cluster.running("kubelet", "kube-proxy")["m1"] == {OLD}
+
+
+def test_an_upgrade_needs_no_input_of_files_that_it_does_not_write(build: Build) -> None:
+    cluster = build(masters=1)
+    cluster.role_variables["all"] = {"worker_files": {"/etc/motd": {"src": "/nonexistent/motd"}}}
+    upgrade("--to", NEXT, "--control-plane-only")
+    assert cluster.running("kubelet")["m1"] == {NEXT}
 
 
 def test_the_last_member_keeps_a_new_minor_with_which_it_has_started(cluster: UpgradingCluster) -> None:

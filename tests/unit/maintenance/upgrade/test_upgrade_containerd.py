@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import tomllib
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.ansible.role_variables import RoleVariables
 from scaler.model.containerd_config import PATH
 from scaler.model.registries import PASSWORDS_PATH, RegistryAccess
 from tests.fakes.upgrades import UpgradingCluster
@@ -19,7 +18,6 @@ from tests.unit.cli.upgrades import OLD, refusal, upgrade
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.model.inventory import Host
 
 TO_VERSION_2 = ("--to", OLD, "--with", "containerd=2.1")
 
@@ -41,19 +39,12 @@ def test_settings_and_logins_get_the_new_format(cluster: UpgradingCluster, monke
     cluster.change_settings(
         registries={"r.test": RegistryAccess.model_validate({"username": "a", "password": "hunter2"})}
     )
-    install_components = cluster.fakes.playbooks.programs["upgrade.yml"]
-    logins = {}
-
-    def install(host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as playbooks pass it
-        if PASSWORDS_PATH in variables["scaler_files"]:
-            role_variables = RoleVariables.of_component("containerd", variables)
-            logins[host.name] = role_variables.render("containerd/registry-passwords.toml.j2")
-        return install_components(host, variables, check)
-
-    cluster.fakes.playbooks.programs["upgrade.yml"] = install
     assert "hunter2" not in str(upgrade(*TO_VERSION_2))
     assert tomllib.loads(cluster.software["w1"].texts[PATH])["plugins"][IMAGES]["max_concurrent_downloads"] == 7
-    assert "r.test" in tomllib.loads(logins["w1"])["plugins"][IMAGES]["registry"]["configs"]
+    assert (
+        "r.test"
+        in tomllib.loads(cluster.software["w1"].texts[PASSWORDS_PATH])["plugins"][IMAGES]["registry"]["configs"]
+    )
 
 
 def test_an_upgrade_does_not_move_the_root(cluster: UpgradingCluster, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -98,7 +98,7 @@ def test_an_upgrade_that_was_killed_while_the_api_is_down_is_continued(
     assert (plan, cluster.log[-1]) == (naming("m1: start", "previous files"), restart)
 
     ended = run_json(*again, "--yes")
-    assert (ended["exit_code"], failures(ended)) == (9, {"m1": naming("runs its previous")})
+    assert (ended["exit_code"], failures(ended)) == (9, {"m1": naming("has its previous files back")})
     assert cluster.kube.why_not_ready() == ""
 
     cluster.crashes.clear()

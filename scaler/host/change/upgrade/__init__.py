@@ -1,1 +1,0 @@
-"""Keep and restore the files that an upgrade replaces."""
