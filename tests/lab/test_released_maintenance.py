@@ -1,6 +1,6 @@
 """Maintenance that a release left unfinished is resumed.
 
-4fe46c8 builds the cluster, once: three masters behind HAProxy, and a worker. 9430495 begins the commands that it added.
+4fe46c8 builds the cluster, once: three masters behind HAProxy, and a worker. Later releases begin the newer commands.
 """
 
 from __future__ import annotations
@@ -166,8 +166,9 @@ def test_a_renewal_is_resumed_with_one_master_renewed_and_one_out_of_service(
     assert hosts_with_record(cluster, "renewal") == []
 
 
+@pytest.mark.parametrize("commit", ["9430495", "801aff39"])
 def test_an_upgrade_is_resumed_with_one_master_upgraded_and_one_out_of_service(
-    cluster: Cluster, later_release: Path
+    cluster: Cluster, tmp_path: Path, commit: str
 ) -> None:
     version = cluster.kubernetes
     older = {"m1": "kube-apiserver", "m2": "kube-apiserver", "n1": "kubelet"}
@@ -175,8 +176,9 @@ def test_an_upgrade_is_resumed_with_one_master_upgraded_and_one_out_of_service(
         cluster.hosts[name].exec(["python3", "-c", RELABEL, component, version, older_patch(version)])
     cluster.scaler("status", "--wait", "1m", "--cluster", NAME)
     moment = f"m2: restarting kube-apiserver with {version}"
-    run = kill_at(cluster, later_release, "upgrade", "--to", version, message=moment)
+    run = kill_at(cluster, extract(commit, tmp_path), "upgrade", "--to", version, message=moment)
     assert disabled_backends(cluster) == ["m2"]
+    assert cluster.hosts["m2"].exec(["ls", "/var/lib/scaler/master.kept/upgrade-kube-apiserver/record"]).status == 0
 
     assert {"m2", "n1"} <= set(resume(cluster, run)["upgraded"])
 
