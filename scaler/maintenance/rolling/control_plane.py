@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 from scaler.drivers.lb import Balancer
 from scaler.errors import ScalerError, StepError
 from scaler.model.findings import Finding
-from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext, hosts_except
+from scaler.plan.step import Failures, NoUndo
+from scaler.steps.base import StepContext, hosts_except
 from scaler.steps.control_plane import clients
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.control_plane.restart import HostRestart
@@ -146,14 +147,11 @@ def _remedy(rollout: Rollout, restart: HostRestart, group: ServiceGroup, cause: 
         raise
 
 
-@dataclass
-class RollOutServices(FixedDescription, NoUndo):
+class RollOutServices(NoUndo):
     """Ensure that one ``group`` of services works with the new files, or else with the previous ones."""
 
     rollout: Rollout
     group: ServiceGroup
-    title: str
-    description: tuple[str, ...]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Change the services on the only host."""
@@ -177,8 +175,7 @@ class RollOutServices(FixedDescription, NoUndo):
         return failures
 
 
-@dataclass
-class RecoverServices(FixedDescription, NoUndo):
+class RecoverServices(NoUndo):
     """Ensure that the services whose change was interrupted work, with the new or the previous files.
 
     The previous files stay kept, so the next plan continues on this host.
@@ -186,6 +183,8 @@ class RecoverServices(FixedDescription, NoUndo):
 
     rollout: Rollout
     title = "Bring the API back"
+    phase = "Recover"
+    words = "bring the API back"
     description = (
         "Start the load balancer, etcd member or API server whose change was interrupted, and wait until it is ready.",
         f"{RESTORES} Enable the master in the load balancers.",

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.gateways.kube import nodes
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import limit_text
-from scaler.steps.base import Failures, FixedDescription, StepContext, failures_on
+from scaler.plan.step import Failures, Step
+from scaler.steps.base import StepContext, failures_on
 from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.units import failing_units
 
@@ -22,14 +22,10 @@ if TYPE_CHECKING:
 READY_SECONDS = 90.0
 
 
-@dataclass
-class RollOutNodes(FixedDescription):
+class RollOutNodes(Step):
     """Ensure that the node's services run with the new files, and that the node is Ready."""
 
     rollout: Rollout
-    title: str
-    description: tuple[str, ...]
-    commits = ""
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Change all nodes in parallel; one that an earlier run has begun may have nothing left to change."""

@@ -18,7 +18,7 @@ from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 from scaler.model.findings import Finding
 from scaler.steps import units
-from scaler.steps.base import Failures, StepContext, run_playbook
+from scaler.steps.base import StepContext, run_playbook
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.model.settings_change import HostChange, ServiceGroup
     from scaler.plan.may_stop import StopPolicy
+    from scaler.plan.step import Failures
     from scaler.steps.control_plane.restart import HostRestart
 
 PLAYBOOK = "settings.yml"
@@ -96,8 +97,12 @@ class Rollout(ABC):
     def remedy(self, restart: HostRestart, group: ServiceGroup, cause: ScalerError) -> Failures:
         """Restore the previous files, and return ``cause`` as the failure; raises StepError if they do not work."""
         name = restart.host.name
-        error = catch_error(lambda: self.restore(restart.context, restart.host, group))
-        if error := error or catch_error(restart.verify):
+
+        def roll_back() -> None:
+            self.restore(restart.context, restart.host, group)
+            restart.verify()
+
+        if error := catch_error(roll_back):
             raise StepError(f"{cause.message}\nthe rollback failed too: {error.message}", hint=error.hint) from cause
         return {name: f"{cause.with_hint}\n{name} has its previous files back; {self.advice}"}
 

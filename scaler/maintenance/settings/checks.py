@@ -9,7 +9,7 @@ from scaler.maintenance.rolling.checks import outage_warnings
 from scaler.maintenance.rolling.control_plane import restart_for
 from scaler.maintenance.settings import recipe
 from scaler.maintenance.settings.steps.files import SETTINGS
-from scaler.plan.recipes.member_lists import balancer_warnings
+from scaler.plan.down_balancers import balancer_warnings
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

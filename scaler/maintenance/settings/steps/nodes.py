@@ -8,7 +8,8 @@ from scaler.install import settings_record
 from scaler.maintenance.rolling.nodes import RollOutNodes
 from scaler.maintenance.settings.steps.files import SETTINGS, settings_in
 from scaler.model.findings import Finding
-from scaler.steps.base import Failures, FixedDescription, NoUndo, StepContext, failures_on
+from scaler.plan.step import Failures, NoUndo, Step, Tag
+from scaler.steps.base import StepContext, failures_on
 from scaler.steps.workers import pool_marks
 
 if TYPE_CHECKING:
@@ -17,11 +18,29 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 
-class UpdateMarks(FixedDescription):
+class ConfigureNodes(RollOutNodes):
+    """Ensure that the node's services run with the new settings, and that the node is Ready."""
+
+    name = "node_configured"
+    title = "Configure nodes"
+    phase = "Configure nodes"
+    words = "configure the node"
+    tags = (Tag.CONFIGURES_NODE, Tag.NEEDS_DRAIN)
+    rollout = SETTINGS
+    description = (
+        "Keep the present files, write the new ones, and restart the services that read them. Containers keep running.",
+        "Check that these services stay up, that the kubelet answers, and that the node is Ready.",
+    )
+
+
+class UpdateMarks(Step):
     """Ensure that the Nodes have the labels and taints of the inventory."""
 
+    name = "marks_updated"
     title = "Set labels and taints"
-    commits = ""
+    phase = "Configure nodes"
+    words = "set labels and taints"
+    tags = (Tag.SETS_MARKS,)
     description = ("Set those of the node's pool and failure domain, and remove those that the inventory had before.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -36,10 +55,12 @@ class UpdateMarks(FixedDescription):
             pool_marks.revert(context, host.name, change)
 
 
-class FinishSettings(FixedDescription, NoUndo):
+class FinishSettings(NoUndo):
     """Ensure that a verified host has no previous files, and that its Node says which settings it has."""
 
+    name = "settings_recorded"
     title = "Record the settings"
+    phase = "Configure nodes"
     description = (
         f"Delete the files that were kept for a rollback, and set the annotation {settings_record.ANNOTATION}.",
     )
@@ -63,13 +84,6 @@ class FinishSettings(FixedDescription, NoUndo):
         return {}
 
 
-CONFIGURE_NODES = RollOutNodes(
-    SETTINGS,
-    "Configure nodes",
-    (
-        "Keep the present files, write the new ones, and restart the services that read them. Containers keep running.",
-        "Check that these services stay up, that the kubelet answers, and that the node is Ready.",
-    ),
-)
+CONFIGURE_NODES = ConfigureNodes()
 UPDATE_MARKS = UpdateMarks()
 FINISH_SETTINGS = FinishSettings()

@@ -9,19 +9,24 @@ from scaler.maintenance.rolling import dns
 from scaler.maintenance.upgrade.steps.files import use_versions
 from scaler.maintenance.upgrade.steps.rollout import upgrade_in
 from scaler.model import coredns
-from scaler.steps.base import FixedDescription, NoUndo
+from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
 
 
-class UpgradeDns(FixedDescription, NoUndo):
+class UpgradeDns(NoUndo):
     """Ensure that all CoreDNS pods run the new image, or else the previous one."""
 
+    name = "dns_upgraded"
     title = "Upgrade CoreDNS"
+    phase = "Upgrade"
+    words = "upgrade CoreDNS"
+    tags = (Tag.ACTS_ELSEWHERE, Tag.RESTARTS_DNS)
     description = (
         "Set the image of the Deployment coredns, wait until all its pods are Ready, and write it to the inventory.",
         "An old pod answers until a new one is Ready. After a failure, restore the previous image.",

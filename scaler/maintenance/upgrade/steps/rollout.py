@@ -1,4 +1,4 @@
-"""The binaries and files that an upgrade rolls out, its checks of versions, and the steps that use them."""
+"""The binaries and files that an upgrade rolls out, and its checks of versions."""
 
 from __future__ import annotations
 
@@ -10,8 +10,6 @@ from scaler.gateways.inventory import node_inputs
 from scaler.gateways.kube import nodes
 from scaler.gateways.parallel import catch_error
 from scaler.install import component_files
-from scaler.maintenance.rolling.control_plane import RESTORES, RecoverServices, RollOutServices
-from scaler.maintenance.rolling.nodes import RollOutNodes
 from scaler.maintenance.rolling.rollout import NewFiles, Rollout
 from scaler.maintenance.upgrade.facts import etcd_cluster_version
 from scaler.maintenance.upgrade.hosts import render_files
@@ -30,7 +28,8 @@ if TYPE_CHECKING:
     from scaler.model.settings_change import ServiceGroup
     from scaler.model.upgrade import Upgrade
     from scaler.plan.plan import Plan
-    from scaler.steps.base import Failures, StepContext
+    from scaler.plan.step import Failures
+    from scaler.steps.base import StepContext
     from scaler.steps.control_plane.restart import HostRestart
 
 
@@ -184,37 +183,3 @@ def _has_new_minor(context: StepContext, host: Host) -> bool:
 
 
 UPGRADE = UpgradeRollout()
-UPGRADE_MEMBER = RollOutServices(
-    UPGRADE,
-    "etcd",
-    "Upgrade etcd",
-    (
-        "Check that all other members are healthy. Move etcd's leader, and disable a master in the load balancers.",
-        f"Install the new binaries, restart etcd, and wait until all members are healthy. {RESTORES}",
-    ),
-)
-UPGRADE_API_SERVER = RollOutServices(
-    UPGRADE,
-    "apiserver",
-    "Upgrade the API server",
-    (
-        "Check that all other API servers are ready, and disable the master in the load balancers.",
-        f"Install the new files, restart the API server, and test that it is ready, reads and writes. {RESTORES}",
-        "Test that it admits kubelets, controllers and the load balancers' check, and enable the master again.",
-    ),
-)
-UPGRADE_CONTROLLERS = RollOutServices(
-    UPGRADE,
-    "controllers",
-    "Upgrade the controllers",
-    (f"Install and restart the controller manager and the scheduler, and wait until both are healthy. {RESTORES}",),
-)
-UPGRADE_NODE = RollOutNodes(
-    UPGRADE,
-    "Upgrade nodes",
-    (
-        "Keep the present files, install the new ones, and restart the node's services. Containers keep running.",
-        "Check that these services stay up, that the kubelet reports its new version, and that the node is Ready.",
-    ),
-)
-RECOVER_UPGRADE = RecoverServices(UPGRADE)
