@@ -1,1 +1,1 @@
-"""What upgrade, settings and reboot share, so that none of them imports another one."""
+"""The rollout of apply and upgrade, and what they share with reboot, so that none of them imports another one."""

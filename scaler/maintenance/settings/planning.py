@@ -11,7 +11,6 @@ from scaler.app import dns_spread
 from scaler.app.control_plane import balancer_checks
 from scaler.app.workers.running_pods import GPU_DRAIN_REASON, KubeletRestarts, gpu_nodes_to_drain
 from scaler.engine import history
-from scaler.engine.open_runs import open_runs_by_host
 from scaler.engine.pod_evictions import read_workload
 from scaler.errors import ScalerError
 from scaler.gateways import kube
@@ -20,6 +19,7 @@ from scaler.install.binaries import binaries_for, worker_binaries
 from scaler.maintenance.rolling import workloads
 from scaler.maintenance.rolling.batches import in_batches
 from scaler.maintenance.rolling.checks import why_not_joined
+from scaler.maintenance.rolling.unfinished_runs import UnfinishedRuns
 from scaler.maintenance.settings import checks, recipe
 from scaler.maintenance.settings.compare.hosts import HostComparison, compare_hosts
 from scaler.maintenance.settings.steps import unhealthy
@@ -30,7 +30,6 @@ from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChang
 from scaler.model.summaries import without_name
 from scaler.plan import pool_marks
 from scaler.plan.drain import new_marks, obstacles
-from scaler.plan.known_steps import step_matches
 from scaler.plan.plan import Plan
 from scaler.plan.recipes.service import pod_start_steps
 from scaler.plan.step import Tag
@@ -93,7 +92,7 @@ class _Planner:
         self.request = request
         self.context = session.context_for_planning(recipe.CHANGE)
         self.state = kube.inspect(session.kube)
-        self.open_runs = open_runs_by_host(session.all_runs())
+        self.runs = UnfinishedRuns(session, recipe.CHANGE)
         self.masters = {host.name for host in cluster.masters}
         self.changes: dict[str, HostChange] = {}
         self.marks: dict[str, MarksChange] = {}
@@ -117,9 +116,7 @@ class _Planner:
 
     def _wait_for_other_runs(self, name: str) -> None:
         """Skip a host that another kind of run has changed and not finished."""
-        for run in self.open_runs.get(name, ()):
-            if run.change == recipe.CHANGE or not run.has_changed(name):
-                continue
+        for run in self.runs.others(name):
             hint = history.finish_or_abandon_hint(run.name)
             self.skipped[name] = f"run {run.name} ({run.change}) has not finished with it; {hint}"
             if run.plan and run.plan.kind.allows_settings_repair and not self.cluster.settings.adopted:
@@ -136,30 +133,21 @@ class _Planner:
 
     # Earlier rollouts.
 
-    def _earlier_runs(self, name: str) -> list[Run]:
-        return [run for run in self.open_runs.get(name, ()) if run.change == recipe.CHANGE]
-
     def _was_changed_earlier(self, name: str) -> bool:
-        return any(run.has_changed(name) for run in self._earlier_runs(name))
+        return any(run.has_changed(name) for run in self.runs.own(name))
 
     def _begun(self, tag: Tag) -> set[str]:
         """Return the hosts on which an unfinished rollout has begun a step with ``tag``."""
-        return {name for name in self._available() if self._has_begun(name, tag)}
-
-    def _has_begun(self, name: str, *tags: Tag) -> bool:
-        steps: list[str] = []
-        for run in self._earlier_runs(name):
-            steps += run.begun.get(name, ())
-        return any(step_matches(step, *tags) for step in steps)
+        return {name for name in self._available() if self.runs.has_begun(name, tag)}
 
     def _is_in_rollout(self, name: str) -> bool:
-        return self._has_begun(name, Tag.CORDONS_FOR_MAINTENANCE, Tag.CONFIGURES_NODE)
+        return self.runs.has_begun(name, Tag.CORDONS_FOR_MAINTENANCE, Tag.CONFIGURES_NODE)
 
     def _resumed_run(self) -> str:
         """Return the last unfinished rollout, unless this plan leaves out a host that it has changed."""
         runs: list[Run] = []
         for name in self.hosts:
-            runs += self._earlier_runs(name)
+            runs += self.runs.own(name)
         if not runs or any(map(self._was_changed_earlier, self.unavailable)):
             return ""
         return max(runs, key=lambda run: run.order).name
@@ -223,7 +211,7 @@ class _Planner:
         if group == "node":
             node = self.state.node(name)
             return node is not None and not node.ready and not self._is_in_rollout(name)
-        was_down_before = self._has_begun(name, Tag.CONFIGURES_UNHEALTHY) and not self._has_begun(
+        was_down_before = self.runs.has_begun(name, Tag.CONFIGURES_UNHEALTHY) and not self.runs.has_begun(
             name, Tag.DISABLES_BACKEND
         )
         # A rollout takes only one host of the control plane out of service, and a repair may have many.
@@ -368,7 +356,7 @@ class _Planner:
             forecast = self._forecast(work, begun, drain)
 
         differing = {*self.changes, *self.marks, *self.annotations}
-        names = [name for name in self._available() if name in differing or self._earlier_runs(name)]
+        names = [name for name in self._available() if name in differing or self.runs.own(name)]
         change = SettingsChange(
             hosts=self.changes, annotations=self.annotations, max_unavailable=self.request.max_unavailable
         )

@@ -11,7 +11,6 @@ from scaler.app.offline.needs import is_offline
 from scaler.app.workers.running_pods import KubeletRestarts, gpu_drain_warnings, gpu_nodes_to_drain
 from scaler.app.workers.scale import find_pool
 from scaler.engine import history
-from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways import kube
 from scaler.gateways.ssh import on_each
@@ -21,6 +20,7 @@ from scaler.maintenance.rolling.batches import in_batches
 from scaler.maintenance.rolling.binaries import NewBinaries
 from scaler.maintenance.rolling.checks import why_not_joined
 from scaler.maintenance.rolling.dns import read_own
+from scaler.maintenance.rolling.unfinished_runs import UnfinishedRuns
 from scaler.maintenance.upgrade import checks, dns, offline, recipe
 from scaler.maintenance.upgrade.hosts import HostCheck, components_of, read_components
 from scaler.maintenance.upgrade.steps.files import write_versions
@@ -44,7 +44,6 @@ from scaler.model.upgrade import (
 from scaler.plan import standby_nodes
 from scaler.plan.catalog.untouched import spare
 from scaler.plan.drain import obstacles
-from scaler.plan.known_steps import step_matches
 from scaler.plan.plan import UNHEALTHY_SKIPPED, Plan
 from scaler.plan.recipes.service import pod_start_steps
 from scaler.plan.step import Tag
@@ -53,7 +52,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
-    from scaler.engine.run_summary import Run
     from scaler.maintenance.upgrade.facts import HostComponents
     from scaler.model.inventory import Host
     from scaler.model.upgrade import Project
@@ -95,7 +93,8 @@ def prepare(session: Session, request: UpgradeRequest, *, progress: Progress) ->
 class _Planner:
     def __init__(self, session: Session, request: UpgradeRequest, progress: Progress) -> None:
         self.session, self.cluster, self.request, self.progress = session, session.cluster, request, progress
-        self.state, self.chains = kube.inspect(session.kube), open_runs_by_host(session.all_runs())
+        self.state = kube.inspect(session.kube)
+        self.runs = UnfinishedRuns(session, recipe.CHANGE)
         cluster = self.cluster
         workers = [h for h in cluster.working(request.pool) if request.workers is None or h.name in request.workers]
         self.nodes = {host.name for host in (*cluster.masters, *workers)}
@@ -126,7 +125,7 @@ class _Planner:
         write_versions(cluster, upgrade.applied_to(cluster.settings), write=False)
         upgrade, dns_warnings = self._with_dns(upgrade)
         # Only before an upgrade begins: apply, which brings the images, would wait for its end.
-        if (upgrade.dns or upgrade.with_any(CONTROL_PLANE)) and not any(map(self._earlier, self.chains)):
+        if (upgrade.dns or upgrade.with_any(CONTROL_PLANE)) and not any(map(self.runs.own, self.runs.by_host)):
             offline.must_have_images(self.session, self.state, upgrade)
         upgrade, host_warnings = self._with_files(self._with_binaries(upgrade), host_checks)
         self._skip_or_refuse(upgrade)
@@ -159,15 +158,6 @@ class _Planner:
         if "etcd" in before:
             before["etcd"] = checks.etcd_before(self.found, before["etcd"])
         return Upgrade(versions=chosen, before=before, max_unavailable=self.request.max_unavailable)
-
-    def _earlier(self, name: str) -> list[Run]:
-        return [run for run in self.chains.get(name, ()) if run.change == recipe.CHANGE]
-
-    def _other_runs(self, name: str) -> list[Run]:
-        return [run for run in self.chains.get(name, ()) if run.change != recipe.CHANGE and run.has_changed(name)]
-
-    def _has_begun(self, name: str, *tags: Tag) -> bool:
-        return any(step_matches(step, *tags) for run in self._earlier(name) for step in run.begun.get(name, ()))
 
     def _components(self, name: str) -> list[str]:
         return components_of(self.cluster, self.hosts[name], node=name in self.nodes)
@@ -208,7 +198,7 @@ class _Planner:
         if foreign := change.among(self.found[name].foreign):
             yield f"scaler did not install its {foreign[0]}; replace the host"
             return
-        for run in self._other_runs(name)[-1:]:
+        for run in self.runs.others(name)[-1:]:
             yield f"run {run.name} ({run.change}) has not finished with it"
         if change.among(NODE):
             yield from self._why_node_is_unhealthy(name)
@@ -225,10 +215,10 @@ class _Planner:
 
     def _refuse_unfinished_joins(self, upgrade: Upgrade) -> None:
         """Refuse to begin on the control plane while a master or member is half added: it would keep its versions."""
-        if not upgrade.with_any(CONTROL_PLANE) or any(map(self._earlier, self.serving)):
+        if not upgrade.with_any(CONTROL_PLANE) or any(map(self.runs.own, self.serving)):
             return
-        for name in sorted(self.chains.keys() - self.serving):
-            for run in self._other_runs(name)[-1:]:
+        for name in sorted(self.runs.by_host.keys() - self.serving):
+            for run in self.runs.others(name)[-1:]:
                 plan = run.plan
                 if isinstance(plan, Plan) and plan.adds_to in {"masters", "etcd"} and not plan.is_leaving(name):
                     raise PreflightError(
@@ -247,13 +237,13 @@ class _Planner:
         if needed or (self.refused and not self.request.skip_unhealthy):
             lines = ((n, f"{n} cannot be upgraded: {why}") for n, reasons in self.refused.items() for why in reasons)
             advice = ": the control plane is upgraded only as a whole" if needed else ", or add --skip-unhealthy"
-            runs = sorted({run.name for name in self.refused for run in self._other_runs(name)[-1:]})
+            runs = sorted({run.name for name in self.refused for run in self.runs.others(name)[-1:]})
             resume = "".join(f"; to finish the run: scaler runs resume {run}" for run in runs)
             raise PreflightError(by_host(lines), hint=f"repair that first{advice}{resume}; nothing was changed")
 
     def _without_refused(self, upgrade: Upgrade) -> Upgrade:
         """Return ``upgrade`` with the hosts that change, or that an earlier run has not finished."""
-        hosts = {n: each for n, each in upgrade.hosts.items() if each.components or self._earlier(n)}
+        hosts = {n: each for n, each in upgrade.hosts.items() if each.components or self.runs.own(n)}
         return upgrade.model_copy(update={"hosts": {n: each for n, each in hosts.items() if n not in self.refused}})
 
     def _with_binaries(self, upgrade: Upgrade) -> Upgrade:
@@ -287,23 +277,25 @@ class _Planner:
         """Return whether the node gets a new minor or runtime, or an earlier run has cordoned it."""
         oldest = next(iter(self.found[name].versions_of("kubelet")), "")
         new_minor = not versions.reached(oldest, upgrade.versions["kubernetes"])
-        return new_minor or bool(upgrade.on(name).among(RUNTIME)) or self._has_begun(name, Tag.CORDONS_FOR_MAINTENANCE)
+        return (
+            new_minor or bool(upgrade.on(name).among(RUNTIME)) or self.runs.has_begun(name, Tag.CORDONS_FOR_MAINTENANCE)
+        )
 
     def _needs_snapshot(self, upgrade: Upgrade) -> bool:
         """Return whether etcd or the API servers change, and none has yet: only such a snapshot leads back."""
         members, masters = upgrade.with_any(MEMBER), upgrade.with_any(API_SERVER)
         alike = all(len({*checks.found_versions(self.found, name)}) == 1 for name in (*MEMBER, *API_SERVER))
-        earlier = any(self._has_begun(name, Tag.DISABLES_BACKEND) for name in self.serving)
+        earlier = any(self.runs.has_begun(name, Tag.DISABLES_BACKEND) for name in self.serving)
         return bool(members or masters) and (alike or not earlier)
 
     def _resumed_run(self) -> str:
         """Return the last unfinished upgrade, if this plan leaves none of its hosts out."""
-        last = max((run for name in self.found for run in self._earlier(name)), key=lambda r: r.order, default=None)
+        last = max((run for name in self.found for run in self.runs.own(name)), key=lambda r: r.order, default=None)
         return last.name if last and not self.refused and self.nodes >= set(last.hosts) - self.serving else ""
 
     def _with_steps(self, upgrade: Upgrade, warnings: Sequence[Finding]) -> Plan:
         cluster, drain = self.cluster, replace(self.request.drain, nodes_return=True)
-        begun = {n for n in upgrade.hosts if self._has_begun(n, Tag.CORDONS_FOR_MAINTENANCE, Tag.UPGRADES_NODE)}
+        begun = {n for n in upgrade.hosts if self.runs.has_begun(n, Tag.CORDONS_FOR_MAINTENANCE, Tag.UPGRADES_NODE)}
         names = [name for name, each in upgrade.hosts.items() if each.among(NODE) or name in begun]
         drained = {name for name in upgrade.with_any(NODE) if self._needs_drain(name, upgrade)}
         new_files = {name: upgrade.on(name).files for name in upgrade.with_any(NODE) if name not in drained}

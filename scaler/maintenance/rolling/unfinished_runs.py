@@ -1,0 +1,30 @@
+"""Find what unfinished runs have done on the hosts of a rollout."""
+
+from scaler.engine.open_runs import open_runs_by_host
+from scaler.plan.known_steps import step_matches
+lazy from scaler.app.session import Session
+lazy from scaler.engine.run_summary import Run
+lazy from scaler.plan.step import Tag
+
+
+class UnfinishedRuns:
+    """The runs that have left hosts incomplete, as a rollout of ``change`` sees them; the oldest comes first."""
+
+    def __init__(self, session: Session, change: str) -> None:
+        self.by_host = open_runs_by_host(session.all_runs())
+        self._change = change
+
+    def own(self, name: str) -> list[Run]:
+        """Return the earlier runs of this change, which the rollout continues on the host ``name``."""
+        return [run for run in self.by_host.get(name, ()) if run.change == self._change]
+
+    def others(self, name: str) -> list[Run]:
+        """Return the runs of other changes that have changed the host ``name``."""
+        return [run for run in self.by_host.get(name, ()) if run.change != self._change and run.has_changed(name)]
+
+    def has_begun(self, name: str, *tags: Tag) -> bool:
+        """Return whether an earlier run of this change has begun a step with one of ``tags`` on the host ``name``."""
+        steps: list[str] = []
+        for run in self.own(name):
+            steps += run.begun.get(name, ())
+        return any(step_matches(step, *tags) for step in steps)
