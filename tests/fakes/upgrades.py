@@ -235,7 +235,7 @@ class UpgradingCluster(WholeCluster):
         own = self.software[host]
         for name in GROUPS[group]:
             if f"{self.settings.bin_dir}/{name}" in digests:
-                _, texts = own.previous.setdefault(name, (own.installed[name], {}))
+                texts = own.previous.setdefault(name, (own.installed[name], {}))[1]
                 for path in digests.keys() & component_files.text_files(name):
                     texts.setdefault(path, own.texts[path])
 
