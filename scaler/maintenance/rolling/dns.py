@@ -10,6 +10,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
 from scaler.model import coredns
 from scaler.model.coredns import NAME, NAMESPACE, PREVIOUS_ANNOTATION, DnsDeployment, PreviousDns
+from scaler.steps.drain.waiting_nodes import taint_silent_nodes
 from scaler.verify.dns_placement import KUBECTL
 
 if TYPE_CHECKING:
@@ -45,6 +46,7 @@ def roll_out(context: StepContext, start: Callable[[str], None], before: str, af
 
     After a failure, the pods get the setting ``before``. Raises StepError if these do not stay Ready either.
     """
+    taint_silent_nodes(context)
     if _replace_pods(context, partial(start, after)):
         return ""
     failure = f"CoreDNS does not stay Ready with {after}{_why_pods_wait(context)}"

@@ -16,13 +16,13 @@ from scaler.maintenance.rolling.checks import outage_warnings
 from scaler.maintenance.upgrade import recipe
 from scaler.model import versions
 from scaler.model.clouds import CloudCluster
+from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding, refuse
 from scaler.model.summaries import by_host
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER
 from scaler.plan import may_stop, skew, standby_nodes
 from scaler.steps.control_plane.api_servers import client_for
 from scaler.steps.control_plane.restart import HostRestart
-from scaler.steps.etcd.health import peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -13,13 +13,13 @@ from scaler.install import component_files
 from scaler.maintenance.rolling.rollout import NewFiles, Rollout
 from scaler.maintenance.upgrade.facts import etcd_cluster_version
 from scaler.maintenance.upgrade.hosts import render_files
+from scaler.model.etcd import client_url
 from scaler.model.findings import Finding
 from scaler.model.registries import PASSWORDS_PATH
 from scaler.model.settings_change import HostChange
 from scaler.model.upgrade import COMPONENTS, GROUPS, project_of
 from scaler.model.versions import Parts, minor, parts
 from scaler.plan import may_stop
-from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
