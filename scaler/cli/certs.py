@@ -5,7 +5,8 @@ from __future__ import annotations
 import shlex
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from datetime import timedelta
 
 import typer
 
@@ -15,9 +16,13 @@ from scaler.cli.options import BasicChangeFlags, ClusterFlags, command_group
 from scaler.cli.output.report import reporting
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
-
-if TYPE_CHECKING:
-    from scaler.app.session import Session
+lazy from scaler.app import session as sessions
+lazy from scaler.app.certs import listing, serving
+lazy from scaler.app.change import Proposal
+lazy from scaler.cli.output import certs_view, requests_view
+lazy from scaler.maintenance.certs import planning
+lazy from scaler.model.durations import of_option
+lazy from scaler.plan.plan import AnyPlan
 
 Hosts = Annotated[
     list[str] | None,
@@ -62,11 +67,7 @@ def list_certificates(
     Exit code 0: none has expired. 4: one has. 2: a host was not read.
     """
     with reporting("certs list", flags.output, verbose=verbose) as report:
-        from scaler.app.certs import listing
-        from scaler.app.session import opened, read_cluster
-        from scaler.cli.output import certs_view
-
-        with opened(read_cluster(flags.cluster)) as session:
+        with sessions.opened(sessions.read_cluster(flags.cluster)) as session:
             found = listing.collect(session, hosts or (), report.say)
         report.warn(*listing.unread_hosts(found))
         report.result(certs_view.data(found), partial(certs_view.show, found, verbose=verbose), listing.error(found))
@@ -101,11 +102,6 @@ def renew(
     was not read.
     """
     with changing("certs renew", flags) as command:
-        from datetime import timedelta
-
-        from scaler.maintenance.certs import planning
-        from scaler.model.durations import of_option
-
         seconds = of_option("--within", within)
         if within.isdigit():
             raise InputError(f"--within {within}: has no unit", hint=f"for days, write {within}d")
@@ -113,16 +109,14 @@ def renew(
             raise InputError(f"--within {within}: more than {_LONGEST_DAYS}d", hint="to renew all, use --all")
         words = [*(hosts or ()), *(["--all"] if everything else ["--within", within]), *["--ca"] * ca]
         command_line = f"scaler certs renew {shlex.join(words)}"
-
-        def act(session: Session) -> None:
-            allowed = session.cluster.hosts() if allow_runtime_restart else ()
-            options = planning.RenewalOptions(
-                timedelta(seconds=seconds), everything, ca, runtime_restarts=allowed, command=command_line
-            )
-            wanted = planning.prepare(session, hosts or (), options, progress=command.report.say)
-            command.carry_out(session, wanted)
-
-        command.change.on_hosts(flags.cluster, " ".join(["certs renew", *(hosts or ())]), act)
+        for attempt in command.attempts():
+            with attempt, command.locked(" ".join(["certs renew", *(hosts or ())])) as session:
+                allowed = session.cluster.hosts() if allow_runtime_restart else ()
+                options = planning.RenewalOptions(
+                    timedelta(seconds=seconds), everything, ca, runtime_restarts=allowed, command=command_line
+                )
+                plan = planning.prepare(session, hosts or (), options, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 @commands.command("approve", epilog="Example:\n\nscaler certs approve --cluster prod")
@@ -137,23 +131,19 @@ def approve_requests(
     approved only if it comes from a node of the inventory, and has exactly that node's name and address.
     """
     with changing("certs approve", replace(flags, verbose=verbose)) as command:
-        from scaler.app.certs import serving
-        from scaler.app.change import Proposal
-        from scaler.app.session import opened_with_failover, read_cluster
-        from scaler.cli.output import requests_view
-        from scaler.plan.plan import AnyPlan
-
-        with opened_with_failover(read_cluster(flags.cluster)) as session:
+        with sessions.opened_with_failover(sessions.read_cluster(flags.cluster)) as session:
             command.report.say("reading the certificate requests")
-
-            def check(found: serving.ServingRequests) -> None:
-                # The nodes count, not the names of their requests: a waiting kubelet sends new requests.
-                hosts = tuple(host for name, host in session.cluster.hosts().items() if name in found.matching)
-                wanted = AnyPlan(change="certs approve", cluster=session.name, hosts=hosts, steps=())
-                show = partial(requests_view.show, found, plan_only=True, verbose=verbose)
-                command.change.check_digest(session, Proposal(wanted, None, bool(hosts), custom_printer=show))
-
-            found = serving.approve(session, plan_only=flags.plan, check=check)
+            found = serving.find(session)
+            # The nodes count, not the names of their requests: a waiting kubelet sends new requests.
+            hosts = tuple(host for name, host in session.cluster.hosts().items() if name in found.matching)
+            plan = AnyPlan(change="certs approve", cluster=session.name, hosts=hosts, steps=())
+            proposal = Proposal(plan, needs_confirmation=bool(hosts))
+            command.change.report_digest(session, proposal)
+            if command.report.unexpected_plan and command.must_show(proposal):
+                requests_view.show(found, plan_only=True, verbose=verbose)
+            command.change.must_be_expected(session, proposal)
+            if not flags.plan:
+                serving.approve(session, found)
         command.report.warn(*found.refused)
         show = partial(requests_view.show, found, plan_only=flags.plan, verbose=verbose)
         command.report.result(requests_view.data(found, plan_only=flags.plan), show)

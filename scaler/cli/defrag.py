@@ -6,6 +6,7 @@ import typer
 
 from scaler.cli.options import BasicChangeFlags
 from scaler.cli.run_change import changing
+lazy from scaler.maintenance.defrag import planning
 
 _EXAMPLES = """Examples:
 
@@ -24,9 +25,10 @@ def defrag(flags: BasicChangeFlags) -> None:
     a disk is too small. 5: etcd's quorum would be lost. 9: a step failed, or etcd is still full.
     """
     with changing("defrag", flags) as command:
-        from scaler.maintenance.defrag.planning import prepare
-
-        command.change_hosts("defrag", lambda session: prepare(session, progress=command.report.say))
+        for attempt in command.attempts():
+            with attempt, command.locked("defrag") as session:
+                plan = planning.prepare(session, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 def register(app: typer.Typer) -> None:

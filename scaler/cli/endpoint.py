@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Annotated
+from functools import partial
+from typing import Annotated
 
 import typer
 
 from scaler.cli import names
 from scaler.cli.options import InventoryChangeFlags
 from scaler.cli.run_change import changing
-
-if TYPE_CHECKING:
-    from scaler.app.session import Session
+lazy from scaler.cli.output import outcome
+lazy from scaler.engine.run import Outcome
+lazy from scaler.maintenance.endpoint import planning, target
+lazy from scaler.model.inventory import Cluster
+lazy from scaler.plan.plan import Plan
 
 _EXAMPLES = """Examples:
 
@@ -55,25 +58,21 @@ def set_endpoint(
     Exit code 0: all hosts use the new endpoint. 2: a host or an object was left out; the same command moves it later.
     """
     with changing("set-endpoint", replace(flags, prepare=prepare)) as command:
-        from scaler.cli.output import outcome
-        from scaler.maintenance.endpoint import planning, target
-
         options = target.parse(vip, loadbalancers or (), address)
+        for attempt in command.attempts():
+            with attempt, command.locked("set-endpoint") as session:
+                plan = planning.prepare(
+                    session, options, allow_runtime_restart=allow_runtime_restart, progress=command.report.say
+                )
+                run = command.perform(session, plan)
+                show = partial(_show, session.cluster, plan, run, verbose=flags.verbose)
+                command.report.result(outcome.data(plan, run, {}), show, outcome.error(run, {}))
 
-        def act(session: Session) -> None:
-            wanted = planning.prepare(
-                session, options, allow_runtime_restart=allow_runtime_restart, progress=command.report.say
-            )
-            run = command.change.perform(session, wanted)
 
-            def show() -> None:
-                outcome.show(run, verbose=flags.verbose)
-                if wanted.empty and not wanted.findings:
-                    typer.echo(f"{session.cluster.settings.api_endpoint} is the endpoint already: nothing to do")
-
-            command.report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}))
-
-        command.change.on_hosts(flags.cluster, "set-endpoint", act)
+def _show(cluster: Cluster, plan: Plan, run: Outcome | None, *, verbose: bool) -> None:
+    outcome.show(run, verbose=verbose)
+    if plan.empty and not plan.findings:
+        typer.echo(f"{cluster.settings.api_endpoint} is the endpoint already: nothing to do")
 
 
 def register(app: typer.Typer) -> None:

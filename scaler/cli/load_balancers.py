@@ -10,6 +10,8 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import Hosts, InventoryChangeFlags, NewHostFlags
 from scaler.cli.run_change import changing
+lazy from scaler.app.load_balancers import add, checks, remove
+lazy from scaler.app.new_hosts import format_names
 
 _ADD = """Examples:
 
@@ -39,18 +41,14 @@ def add_loadbalancer(
     Exit code 0: all hosts serve. 4: a host failed preflight. 5: no client would use it. 9: a step failed.
     """
     with changing("add-loadbalancer", replace(flags, prepare=prepare)) as command:
-        from scaler.app.load_balancers import add, checks
-        from scaler.app.new_hosts import format_names
-
         given = host_flags.parse_hosts(hosts)
-        command.change.on_chosen_hosts(
-            flags.cluster,
-            f"add-loadbalancer {format_names(given)}",
-            lambda known: checks.choose_hosts(known, given),
-            lambda session, chosen: command.carry_out(
-                session, add.prepare(session, chosen, progress=command.report.say)
-            ),
-        )
+        for attempt in command.attempts():
+            cluster = command.read_cluster()
+            chosen = checks.choose_hosts(cluster, given)
+            command.offer_host_keys(cluster, chosen)
+            with attempt, command.locked(f"add-loadbalancer {format_names(given)}", cluster) as session:
+                plan = add.prepare(session, chosen, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 def remove_loadbalancer(
@@ -69,12 +67,11 @@ def remove_loadbalancer(
     Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
     """
     with changing("remove-loadbalancer", flags) as command:
-        from scaler.app.load_balancers import remove
-
         doing = f"remove-loadbalancer {' '.join(hosts)}"
-        command.change_hosts(
-            doing, lambda session: remove.prepare(session, hosts, dead=dead, progress=command.report.say)
-        )
+        for attempt in command.attempts():
+            with attempt, command.locked(doing) as session:
+                plan = remove.prepare(session, hosts, dead=dead, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 def register(app: typer.Typer) -> None:

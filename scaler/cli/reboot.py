@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Annotated
 
 import typer
@@ -12,6 +11,14 @@ from scaler.cli.flag_groups import Without
 from scaler.cli.options import BasicDrainFlags, ChangeFlags
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
+lazy from scaler.app.workers.rounds import WorkerRounds
+lazy from scaler.jobs import limits
+lazy from scaler.maintenance.reboot import checks, planning
+lazy from scaler.maintenance.reboot.repair import RepairOptions, limit, next_plan
+lazy from scaler.model.durations import of_option
+lazy from scaler.model.redaction import SECRETS
+lazy from scaler.model.redaction.commands import words_of
+lazy from scaler.plan.plan import Reboots
 
 _REBOOT = """Examples:
 
@@ -62,12 +69,6 @@ def reboot(
     first host failed.
     """
     with changing("reboot", flags) as command:
-        from scaler.maintenance.reboot import checks, planning
-        from scaler.model.durations import of_option
-        from scaler.model.redaction import SECRETS
-        from scaler.model.redaction.commands import words_of
-        from scaler.plan.plan import Reboots
-
         if bool(hosts) + bool(pool) + everything != 1:
             raise InputError("specify either hosts, or --pool, or --all", hint="scaler reboot --all --plan")
         SECRETS.learn_command(words_of(run))
@@ -80,7 +81,10 @@ def reboot(
         drain = drain_flags.to_drain()
         request = checks.RebootRequest(tuple(hosts), pool or None, how, drain, if_required, skip_unhealthy)
         doing = f"reboot {' '.join(hosts) or pool or '--all'}"
-        command.change_hosts(doing, lambda session: planning.prepare(session, request, progress=command.report.say))
+        for attempt in command.attempts():
+            with attempt, command.locked(doing) as session:
+                plan = planning.prepare(session, request, progress=command.report.say)
+                command.carry_out(session, plan)
 
 
 def repair(
@@ -104,17 +108,23 @@ def repair(
     an operator. 5: too many workers are NotReady. 9: a replacement failed.
     """
     with changing("repair", flags) as command:
-        from scaler.jobs import limits
-        from scaler.maintenance.reboot.repair import RepairOptions, limit, next_plan
-        from scaler.model.durations import of_option
-
         limit(max_unhealthy, 0)
         drain = drain_flags.to_drain()
         how = RepairOptions(
             pool or None, of_option("--after", after), max_unhealthy, of_option("--boot-timeout", boot_timeout), drain
         )
-        prepare = partial(next_plan, how=how, must_allow=limits.must_allow, progress=command.report.say)
-        command.change_in_rounds("repair", prepare, how._asdict())
+        command.change.later_options = how._asdict()
+        rounds = WorkerRounds(command.report.say, command.report.warn)
+        while rounds.begin_next():
+            for attempt in command.attempts():
+                with rounds, attempt, command.locked("repair") as session:
+                    plan = next_plan(
+                        session, rounds.plans, how=how, must_allow=limits.must_allow, progress=command.report.say
+                    )
+                    rounds.must_be_new(plan)
+                    run = command.perform(session, plan)
+                    rounds.add(plan, run)
+        command.report_rounds(rounds)
 
 
 def register(app: typer.Typer) -> None:

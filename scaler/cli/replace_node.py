@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Annotated
 
 import typer
@@ -10,8 +9,13 @@ import typer
 from scaler.cli import names
 from scaler.cli.flag_groups import Without
 from scaler.cli.options import ChangeFlags, Dead, DrainFlags, KeepAutoscaler, VerifyFirst
-from scaler.cli.run_change import changing
+from scaler.cli.run_change import ChangeCommand, changing
 from scaler.errors import InputError
+lazy from scaler.app import inventories
+lazy from scaler.app.workers import replace
+lazy from scaler.app.workers.rounds import SpareRounds, WorkerRounds
+lazy from scaler.cloud.replace import runs as replacements
+lazy from scaler.cloud.replace.recipe import ReplaceOptions
 
 _EXAMPLES = """Examples:
 
@@ -60,30 +64,21 @@ def replace_node(
     failed. 13 to 21: errors of the cloud.
     """
     with changing("replace-node", flags) as command:
-        from scaler.app.inventories import read_managed
-        from scaler.cloud.replace import runs as use_case
-        from scaler.cloud.replace.recipe import ReplaceOptions
-
         drain = drain_flags.to_drain()
-        known = read_managed(flags.cluster)
+        known = inventories.read_managed(flags.cluster)
         if bool(old) == outdated or (pool and old) or (dead and outdated):
             raise InputError("specify either OLD [NEW] [--dead], or --outdated [--pool POOL]", hint="see --help")
         if known is None:
-            from scaler.app.workers import replace
-
             if autoscaler:
                 raise InputError("--autoscaler is for managed clusters", hint="leave it out")
             # Accept a label or taint as the plan prints it, too.
             keys = tuple(word.partition("=")[0].partition(":")[0] for word in no_inherit)
             request = replace.WorkerReplacement(old, new, drain, dead, keys, all_taints=True)
+            command.change.later_options = request._asdict()
             if outdated:
-                prepare = partial(
-                    replace.next_outdated, pool=pool or None, request=request, progress=command.report.say
-                )
-                command.change_in_rounds("replace-node --outdated", prepare, request._asdict())
-                return
-            attempt = partial(replace.next_attempt, request=request, progress=command.report.say)
-            command.change_with_spares(f"replace-node {old}", attempt, request._asdict())
+                _replace_outdated(command, pool or None, request)
+            else:
+                _replace_worker(command, request)
             return
         if new or dead or outdated:
             raise InputError(
@@ -91,7 +86,39 @@ def replace_node(
                 hint="the cloud creates the new machine; for another version, use pool replace",
             )
         how = ReplaceOptions(drain, verify=verify, autoscaler=autoscaler or "")
-        command.change_pools(known, f"replace-node {old}", lambda session: use_case.replace_node(session, old, how))
+        for attempt in command.attempts():
+            with attempt, command.locked_managed(f"replace-node {old}", known) as session:
+                plan = replacements.replace_node(session, old, how)
+                command.carry_out_managed(session, plan)
+
+
+def _replace_worker(command: ChangeCommand, request: replace.WorkerReplacement) -> None:
+    """Replace a worker, and try the next host on standby if one fails to join; report all runs as one."""
+    rounds = SpareRounds(command.report.say, command.report.warn)
+    while rounds.begin_next():
+        for attempt in command.attempts():
+            with rounds, attempt, command.locked(f"replace-node {request.old}") as session:
+                cluster = session.cluster
+                plan = replace.next_attempt(session, rounds.plans, request=request, progress=command.report.say)
+                run = command.perform(session, plan)
+                rounds.add(plan, run)
+    last_plan = rounds.plans[-1].model_copy(update={"candidates": rounds.plans[0].candidates})
+    command.report_run(cluster, last_plan, rounds.outcome, {})
+
+
+def _replace_outdated(command: ChangeCommand, pool: str | None, request: replace.WorkerReplacement) -> None:
+    """Replace the outdated workers, one in each round."""
+    rounds = WorkerRounds(command.report.say, command.report.warn)
+    while rounds.begin_next():
+        for attempt in command.attempts():
+            with rounds, attempt, command.locked("replace-node --outdated") as session:
+                plan = replace.next_outdated(
+                    session, rounds.plans, pool=pool, request=request, progress=command.report.say
+                )
+                rounds.must_be_new(plan)
+                run = command.perform(session, plan)
+                rounds.add(plan, run)
+    command.report_rounds(rounds)
 
 
 def register(app: typer.Typer) -> None:

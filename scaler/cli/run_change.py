@@ -1,11 +1,12 @@
-"""Connect a change to the terminal: print its plan, prompt for confirmation, and print its result."""
+"""Provide the stages of a command that changes a cluster: lock, check, show, confirm, run, and print the result."""
 
 from __future__ import annotations
 
 import sys
 from contextlib import contextmanager
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from collections.abc import Iterator, Mapping, Sequence
 
 import typer
 
@@ -13,20 +14,29 @@ from scaler.cli.output import streams
 from scaler.cli.output.report import Output, Report, reporting
 from scaler.errors import AbortedError, GuardError, InputError, PartialError, PreflightError
 from scaler.model.findings import Finding
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
-    from scaler.app.change import Change, Proposal, Round
-    from scaler.app.session import Session
-    from scaler.cli.options import ChangeFlags
-    from scaler.cloud.session import CloudSession
-    from scaler.engine.run import Outcome
-    from scaler.engine.runner import Runner
-    from scaler.model.clouds import CloudCluster
-    from scaler.model.inventory import Cluster
-    from scaler.plan.plan import Plan
-    from scaler.plan.pool_plan import PoolPlan
+lazy from scaler.adopt import recheck
+lazy from scaler.app import inventories, locking, trust
+lazy from scaler.app import session as sessions
+lazy from scaler.app.change import Change, ChangeOptions, Proposal, user_must_be_able_to_run
+lazy from scaler.app.locking import PlanAttempt
+lazy from scaler.app.session import Session
+lazy from scaler.app.workers import next_spare
+lazy from scaler.app.workers.next_spare import Round
+lazy from scaler.app.workers.rounds import WorkerRounds
+lazy from scaler.cli import host_keys
+lazy from scaler.cli.options import ChangeFlags
+lazy from scaler.cli.output import outcome, plan_view, pool_outcome, renewal_notice
+lazy from scaler.cli.output.progress import ProgressPrinter
+lazy from scaler.cloud.session import CloudSession
+lazy from scaler.engine.run import Outcome
+lazy from scaler.engine.runner import Runner
+lazy from scaler.jobs import limits
+lazy from scaler.model.clouds import CloudCluster
+lazy from scaler.model.inventory import Cluster, Host
+lazy from scaler.plan.changes import find_change
+lazy from scaler.plan.plan import AnyPlan, Plan
+lazy from scaler.plan.pool_plan import PoolPlan
+lazy from scaler.plan.standby import FAILED_JOINS
 
 
 @contextmanager
@@ -37,16 +47,15 @@ def changing(name: str, flags: ChangeFlags) -> Iterator[ChangeCommand]:
         yield ChangeCommand(flags, report)
 
 
-def _current_refusal(session: Session, command: str, *, dead: bool) -> str | None:
-    from scaler.adopt.recheck import current_refusal
-
-    return current_refusal(session, command, dead=dead)
-
-
 class ChangeCommand:
     """A running command that changes a cluster: its options, its output, and its change.
 
-    ``doing`` is always the command as other users see it in the cluster's lock.
+    ``doing`` is always the command as other users see it in the cluster's lock. A command reads::
+
+        for attempt in command.attempts():
+            with attempt, command.locked(doing) as session:
+                plan = prepare(session)
+                command.carry_out(session, plan)
     """
 
     def __init__(self, flags: ChangeFlags, report: Report) -> None:
@@ -55,12 +64,7 @@ class ChangeCommand:
 
     @cached_property
     def change(self) -> Change:
-        """Return the object that locks, checks and runs plans, set up with this command's options and output."""
-        from scaler.app.change import Change, ChangeOptions
-        from scaler.cli import host_keys
-        from scaler.cli.output.progress import ProgressPrinter
-        from scaler.jobs import limits
-
+        """Return the object that checks and runs plans, set up with this command's options and output."""
         options = ChangeOptions(
             plan_only=self.flags.plan,
             expect=self.flags.expect,
@@ -69,93 +73,103 @@ class ChangeCommand:
             allow_untested=self.flags.allow_untested,
             yes=self.flags.yes,
         )
-        return Change(
-            options,
-            self.report,
-            show=self._print_plan,
-            confirm=partial(confirm, self.report, yes=self.flags.yes),
-            new_observer=partial(ProgressPrinter, self.report),
-            # If a scheduled job runs the command, this refuses a plan that exceeds the job's limits.
-            must_allow=limits.must_allow,
-            current_refusal=_current_refusal,
-            accept_host_keys=None if self.flags.yes else host_keys.prompt_for(self.report),
-        )
+        return Change(options, self.report)
 
-    def change_hosts(self, doing: str, prepare: Callable[[Session], Plan]) -> None:
-        """Plan a change of a self-managed cluster with ``prepare``, and carry it out."""
-        self.change.on_hosts(self.flags.cluster, doing, lambda session: self.carry_out(session, prepare(session)))
+    def attempts(self) -> Iterator[PlanAttempt]:
+        """Return the attempts to plan and run: another one follows if a run has changed the cluster in between."""
+        return locking.attempts(self.report)
 
-    def change_pools(self, cluster: CloudCluster, doing: str, prepare: Callable[[CloudSession], PoolPlan]) -> None:
-        """Plan a change of a managed cluster with ``prepare``, and carry it out."""
-        from scaler.cli.output import outcome, pool_outcome
+    def read_cluster(self) -> Cluster:
+        """Read the inventory of a self-managed cluster; nothing is contacted."""
+        self.report.say(f"reading the inventory of {self.flags.cluster}")
+        return sessions.read_cluster(self.flags.cluster)
 
-        def plan_and_run(session: CloudSession) -> None:
-            plan = prepare(session)
-            run = self.change.perform(session, plan)
-            error = None if self.flags.plan else pool_outcome.error_of(plan, run)
-            data = pool_outcome.data(plan, run)
-            data["cloud"] = cluster.settings.model_dump(include={"kind", "region", "cluster_id"})
-            self.report.result(data, partial(outcome.show, run, verbose=self.flags.verbose), error)
+    def offer_host_keys(self, cluster: Cluster, hosts: Sequence[Host]) -> None:
+        """Prompt for the SSH host keys of those ``hosts`` that have none yet, if somebody can answer."""
+        if not self.flags.yes and (prompt := host_keys.prompt_for(self.report)):
+            trust.offer_new_keys(cluster, hosts, prompt)
 
-        self.change.in_cloud(cluster, doing, plan_and_run)
+    @contextmanager
+    def locked(self, doing: str, cluster: Cluster | None = None, *, is_about_runs: bool = False) -> Iterator[Session]:
+        """Lock a self-managed cluster, and provide its session; without ``cluster``, read the inventory first."""
+        with locking.self_managed(self.change, cluster or self.read_cluster(), doing) as session:
+            if session.cluster.settings.refused_commands:
+                session.recheck_refusals_with(recheck.current_refusal)
+            self._warn_of_other_runs(session, is_about_runs=is_about_runs)
+            yield session
 
-    def change_in_rounds(self, doing: str, prepare: Callable[[Session, Sequence[Plan]], Plan], options: object) -> None:
-        """Carry out the plans of ``prepare``, which plans with ``options``, and report all runs as one result."""
-        from scaler.cli.output import outcome
+    @contextmanager
+    def locked_managed(
+        self, doing: str, cluster: CloudCluster, *, is_about_runs: bool = False
+    ) -> Iterator[CloudSession]:
+        """Lock a managed cluster, and provide its session."""
+        with locking.managed(self.change, cluster, doing) as session:
+            self._warn_of_other_runs(session, is_about_runs=is_about_runs)
+            yield session
 
-        rounds, error = self.change.in_rounds(self.flags.cluster, doing, prepare, options)
-        _, last_run = rounds[-1]
-        error = error or outcome.error(last_run, {})
-        data = _combine_rounds(rounds)
-        for name in data["removed"]:
-            if why := data["failed"].pop(name, ""):
-                self.report.warn(Finding.note("host-replaced", f"{name} is replaced: {why}"))
-        has_run = any(run for _, run in rounds)
-        # The exit code of a refusal would say that nothing was changed.
-        is_refused_late = has_run and isinstance(error, PreflightError | GuardError | InputError)
-        if error and (data["removed"] or data["rebooted"] or is_refused_late) and not isinstance(error, AbortedError):
-            error = error.recast(PartialError)
-
-        def show() -> None:
-            for _, run in rounds:
-                outcome.show(run, verbose=self.flags.verbose)
-            if not data["plan"]["steps"] and not data["plan"]["warnings"]:
-                typer.echo("no worker needs it: nothing to do")
-
-        self.report.result(data, show, error)
-
-    def change_with_spares(
-        self, doing: str, prepare: Callable[[Session, Sequence[Round]], Plan], options: object
-    ) -> None:
-        """Carry out the plan of ``prepare``, and its next plan if a host fails to join; report all runs as one."""
-        inventories: list[Cluster] = []
-
-        def next_plan(session: Session, rounds: Sequence[Round]) -> Plan:
-            inventories.append(session.cluster)
-            return prepare(session, rounds)
-
-        plans, run = self.change.with_spares(self.flags.cluster, doing, next_plan, options)
-        last_plan = plans[-1].model_copy(update={"candidates": plans[0].candidates})
-        self._report_run(inventories[-1], last_plan, run, {})
+    def _warn_of_other_runs(self, session: Runner, *, is_about_runs: bool) -> None:
+        """Warn of the runs of other machines, and of unfinished runs unless these are the command's subject."""
+        if not is_about_runs:
+            self.change.warn_of_unfinished(session.name)
+        locking.warn_of_other_machines(self.change, session)
 
     def carry_out(self, session: Session, plan: Plan, refused: Mapping[str, str] | None = None) -> None:
         """Perform ``plan``, and report the outcome; ``refused`` has the reason for each host that is left out."""
-        run = self.change.perform(session, plan)
-        self._report_run(session.cluster, plan, run, dict(refused or {}))
+        run = self.perform(session, plan)
+        self.report_run(session.cluster, plan, run, dict(refused or {}))
+
+    def carry_out_managed(self, session: CloudSession, plan: PoolPlan) -> None:
+        """Perform the ``plan`` of a managed cluster, and report the outcome."""
+        run = self.perform(session, plan)
+        error = None if self.flags.plan else pool_outcome.error_of(plan, run)
+        data = pool_outcome.data(plan, run)
+        data["cloud"] = session.cluster.settings.model_dump(include={"kind", "region", "cluster_id"})
+        self.report.result(data, partial(outcome.show, run, verbose=self.flags.verbose), error)
+
+    def perform(self, session: Runner, plan: AnyPlan) -> Outcome | None:
+        """Check, show, confirm and run a new ``plan``; return None for an empty plan or --plan."""
+        plan = self.change.limit(plan)
+        # If a scheduled job runs the command, this refuses a plan that exceeds the job's limits.
+        limits.must_allow(session, plan)
+        proposal = self.change.check(session, plan)
+        self.show(session, proposal)
+        if not self.confirm(session, proposal):
+            return None
+        return self.change.run(session, proposal, self.progress_printer())
+
+    def must_show(self, proposal: Proposal) -> bool:
+        """Return whether the output is for people, and they have not confirmed ``proposal`` already."""
+        return self.flags.output is Output.text and not self.change.is_confirmed(proposal)
+
+    def show(self, session: Runner, proposal: Proposal) -> None:
+        """Print the steps of the plan for people."""
+        if self.must_show(proposal):
+            plan_view.show(proposal.plan, session.cluster, verbose=self.flags.verbose)
+
+    def confirm(self, session: Runner, proposal: Proposal) -> bool:
+        """Raise an error unless --expect and the user accept the plan that was shown; return False with --plan."""
+        self.change.must_be_expected(session, proposal)
+        if self.change.needs_confirmation(proposal):
+            user_must_be_able_to_run(proposal.plan)
+            confirm(self.report, self.change.findings_of(proposal), yes=self.flags.yes)
+            self.change.set_confirmed(proposal)
+        self.change.report_plan(proposal)
+        return not self.flags.plan
+
+    def progress_printer(self) -> ProgressPrinter:
+        """Return the observer that prints the progress of one run."""
+        return ProgressPrinter(self.report)
 
     def recover_api(self, session: Session, change: str) -> bool:
         """Bring the API back if an interrupted run of ``change`` has left it down; return whether to continue.
 
         Otherwise the recovery is reported as the command's result.
         """
-        from scaler.cli.output import outcome
-        from scaler.plan.changes import find_change
-
         find_recovery = find_change(change, of_pools=False).recovers_api
         plan = find_recovery()(session, progress=self.report.say) if find_recovery else None
         if plan is None:
             return True
-        run = self.change.perform(session, plan)
+        run = self.perform(session, plan)
         if run is None or run.failed:
             self.report.result(outcome.data(plan, run, {}), lambda: outcome.show(run), outcome.error(run, {}))
             return False
@@ -164,26 +178,33 @@ class ChangeCommand:
         session.begin_planning()
         return True
 
-    def _print_plan(self, session: Runner, proposal: Proposal) -> None:
-        """Print the plan for people."""
-        from scaler.cli.output import plan_view
+    def report_rounds(self, rounds: WorkerRounds) -> None:
+        """Print the runs of all ``rounds`` as the command's result."""
+        _, last_run = rounds.done[-1]
+        error = rounds.error or outcome.error(last_run, {})
+        data = _combine_rounds(rounds.done)
+        for name in data["removed"]:
+            if why := data["failed"].pop(name, ""):
+                self.report.warn(Finding.note("host-replaced", f"{name} is replaced: {why}"))
+        has_run = any(run for _, run in rounds.done)
+        # The exit code of a refusal would say that nothing was changed.
+        is_refused_late = has_run and isinstance(error, PreflightError | GuardError | InputError)
+        if error and (data["removed"] or data["rebooted"] or is_refused_late) and not isinstance(error, AbortedError):
+            error = error.recast(PartialError)
 
-        if self.flags.output is not Output.text:
-            return
-        # A plan without steps of its own, like a rollback, cannot use the default view.
-        custom_printer = proposal.custom_printer
-        if custom_printer:
-            custom_printer()
-        else:
-            plan_view.show(proposal.plan, session.cluster, verbose=self.flags.verbose)
+        def show() -> None:
+            for _, run in rounds.done:
+                outcome.show(run, verbose=self.flags.verbose)
+            if not data["plan"]["steps"] and not data["plan"]["warnings"]:
+                typer.echo("no worker needs it: nothing to do")
 
-    def _report_run(self, cluster: Cluster, plan: Plan, run: Outcome | None, refused: dict[str, str]) -> None:
+        self.report.result(data, show, error)
+
+    def report_run(self, cluster: Cluster, plan: Plan, run: Outcome | None, refused: dict[str, str]) -> None:
         """Print the command's result, and the date by which certificates must be renewed, if there is one.
 
         ``run`` is None if nothing was run. ``refused`` has the reason for each host that the plan leaves out.
         """
-        from scaler.cli.output import outcome, renewal_notice
-
         plan_only = self.flags.plan
         error = None if plan_only else outcome.error(run, refused)
         earliest_expiry = renewal_notice.earliest_expiry(cluster, run)
@@ -205,12 +226,9 @@ def hosts_lost_in_maintenance(plan: Plan) -> list[str]:
 
 def require_managed(cluster: str) -> CloudCluster:
     """Return the managed cluster of that name; raises InputError where it is a self-managed one."""
-    from scaler.app.inventories import read_managed
-    from scaler.app.session import read_cluster
-
-    if managed := read_managed(cluster):
+    if managed := inventories.read_managed(cluster):
         return managed
-    known = read_cluster(cluster)
+    known = sessions.read_cluster(cluster)
     raise InputError(
         f"cluster {known.name} is of kind binary: its pools are defined in its inventory",
         hint=f"write 'pools' in {known.directory}/group_vars/all.yml; set the size of one: "
@@ -233,10 +251,6 @@ def confirm(report: Report, planned: Sequence[Finding] = (), *, yes: bool) -> No
 
 def _combine_rounds(rounds: Sequence[Round]) -> dict[str, Any]:
     """Return one result for programs: that of the last run, with the hosts of all runs."""
-    from scaler.app.workers import next_spare
-    from scaler.cli.output import outcome
-    from scaler.plan.standby import FAILED_JOINS
-
     first_plan, _ = rounds[0]
     results = [outcome.data(plan, run, {}) for plan, run in rounds if run]
     data = _merge_results(results or [outcome.data(first_plan, None, {})])

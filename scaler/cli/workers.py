@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import shlex
 from functools import partial
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+lazy from collections.abc import Mapping, Sequence
 
 import typer
 
@@ -26,16 +27,19 @@ from scaler.cli.run_change import ChangeCommand, changing
 from scaler.cli.server_flags import ServerFlags
 from scaler.errors import InputError, PartialError
 from scaler.model.sizes import SizeRange
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from scaler.app.session import Session
-    from scaler.cloud.scale import ScaleOptions
-    from scaler.model.clouds import CloudCluster
-    from scaler.model.inventory import Cluster, Host
-    from scaler.model.machine_pools import Carried
-
+lazy from scaler.app import inventories
+lazy from scaler.app.new_hosts import format_names
+lazy from scaler.app.workers import add, named_hosts, remove
+lazy from scaler.app.workers import prefetch as prefetching
+lazy from scaler.app.workers import scale as worker_scale
+lazy from scaler.app.workers.rounds import SpareRounds
+lazy from scaler.cli.output import outcome
+lazy from scaler.cloud import remove_nodes
+lazy from scaler.cloud import scale as cloud_scale
+lazy from scaler.cloud.servers.planning import add_workers
+lazy from scaler.model.clouds import CloudCluster
+lazy from scaler.model.inventory import Host
+lazy from scaler.model.machine_pools import Carried
 
 _ADD_NODE = """Examples:
 
@@ -112,16 +116,12 @@ def add_node(
     Exit code 0: all nodes joined. 2: some did. 4: a host failed preflight, nothing was changed.
     """
     with changing("add-node", flags) as command:
-        from scaler.app.inventories import read_managed
-
-        managed = read_managed(flags.cluster)
+        managed = inventories.read_managed(flags.cluster)
         if managed is None or not hosts:
             server_flags.must_be_unset()
         if managed is None:
-            from scaler.app.workers.named_hosts import parse_marks
-
             _require_hosts(hosts, pool)
-            marks = parse_marks(label, taint)
+            marks = named_hosts.parse_marks(label, taint)
             _add_hosts(command, host_flags.parse_hosts(hosts), pool or None, marks, keep_going=keep_going)
         elif label or taint:
             raise InputError(
@@ -134,18 +134,17 @@ def add_node(
                 hint="list the pools: scaler pool list; for a new machine: scaler scale --pool POOL --to +1",
             )
         elif hosts:
-            from scaler.cloud.servers.planning import add_workers
-
             for_sizes = {"--count": count != 1, "--autoscaler": autoscaler, "--rollback": rollback}
             _refuse(for_sizes, "this command adds existing servers")
             how = server_flags.to_options(hosts)._replace(keep_going=keep_going, verify=verify)
             doing = f"add-node {' '.join(hosts)} --pool {pool}"
-            command.change_pools(managed, doing, lambda session: add_workers(session, pool, hosts, how))
+            for attempt in command.attempts():
+                with attempt, command.locked_managed(doing, managed) as session:
+                    plan = add_workers(session, pool, hosts, how)
+                    command.carry_out_managed(session, plan)
         else:
-            from scaler.cloud.scale import ScaleOptions
-
-            options = ScaleOptions(autoscaler=autoscaler or "", rollback=rollback, verify=verify)
-            _grow_pool(command, managed, pool, count, options)
+            options = cloud_scale.ScaleOptions(autoscaler=autoscaler or "", rollback=rollback, verify=verify)
+            _scale_pool(command, managed, f"add-node --pool {pool} --count {count}", pool, f"+{count}", options)
 
 
 def _require_hosts(hosts: Sequence[str], pool: str) -> None:
@@ -162,30 +161,13 @@ def _add_hosts(
     command: ChangeCommand, given: Sequence[str | Host], pool: str | None, marks: Carried | None, *, keep_going: bool
 ) -> None:
     """Add workers to a self-managed cluster; each of ``given`` is a name in the inventory, or a new host."""
-    from scaler.app.new_hosts import format_names
-    from scaler.app.workers import add, named_hosts
-
-    def choose_hosts(cluster: Cluster) -> Sequence[Host]:
-        return named_hosts.choose(cluster, given, pool, marks)
-
-    def plan_and_run(session: Session, chosen_hosts: Sequence[Host]) -> None:
-        prepared = add.prepare(session, chosen_hosts, keep_going=keep_going, progress=command.report.say)
-        command.carry_out(session, prepared.plan, prepared.refused)
-
-    # Read the inventory, choose the hosts, then plan and run under the cluster's lock.
-    lock_description = f"add-node {format_names(given)}"
-    command.change.on_chosen_hosts(command.flags.cluster, lock_description, choose_hosts, plan_and_run)
-
-
-def _grow_pool(command: ChangeCommand, cluster: CloudCluster, pool: str, count: int, options: ScaleOptions) -> None:
-    """Add ``count`` nodes to a pool of a managed cluster."""
-    from scaler.cloud.scale import prepare
-
-    command.change_pools(
-        cluster,
-        f"add-node --pool {pool} --count {count}",
-        lambda session: prepare(session, pool, f"+{count}", options, progress=command.report.say),
-    )
+    for attempt in command.attempts():
+        cluster = command.read_cluster()
+        chosen = named_hosts.choose(cluster, given, pool, marks)
+        command.offer_host_keys(cluster, chosen)
+        with attempt, command.locked(f"add-node {format_names(given)}", cluster) as session:
+            prepared = add.prepare(session, chosen, keep_going=keep_going, progress=command.report.say)
+            command.carry_out(session, prepared.plan, prepared.refused)
 
 
 def remove_node(
@@ -218,45 +200,40 @@ def remove_node(
 
     Exit code 0: all are removed. 2: some are. 4: a check failed, nothing was changed.
     """
-    from scaler.app.inventories import read_managed
-
     with changing("remove-node", flags) as command:
         drain = drain_flags.to_drain()
-        known = read_managed(flags.cluster)
+        known = inventories.read_managed(flags.cluster)
         if known is not None:
             hosts_only = [option for option, given in (("--keep-binaries", to_standby), ("--dead", dead)) if given]
             if hosts_only:
                 raise InputError(f"{hosts_only[0]} is for hosts of self-managed clusters", hint="leave it out")
-            from scaler.cloud import remove_nodes
-
-            command.change_pools(
-                known,
-                f"remove-node {' '.join(nodes)}",
-                lambda session: remove_nodes.prepare(
-                    session,
-                    nodes,
-                    remove_nodes.RemovalOptions(drain, max_unavailable, autoscaler or "", keep=keep),
-                    progress=command.report.say,
-                ),
-            )
+            options = remove_nodes.RemovalOptions(drain, max_unavailable, autoscaler or "", keep=keep)
+            _remove_from_pools(command, known, nodes, options)
             return
         clouds = {"--keep-instances": keep, "--terminate-instances": keep is False}
         _refuse(clouds, f"{flags.cluster} is a self-managed cluster")
-        # Code that connects to hosts is only imported if the cluster has hosts of its own.
-        from scaler.app.workers import remove as use_case
+        for attempt in command.attempts():
+            with attempt, command.locked(f"remove-node {' '.join(nodes)}") as session:
+                plan = remove.prepare(
+                    session,
+                    nodes,
+                    drain=drain,
+                    max_unavailable=max_unavailable,
+                    dead=dead,
+                    to_standby=to_standby,
+                    progress=command.report.say,
+                )
+                command.carry_out(session, plan)
 
-        command.change_hosts(
-            f"remove-node {' '.join(nodes)}",
-            lambda session: use_case.prepare(
-                session,
-                nodes,
-                drain=drain,
-                max_unavailable=max_unavailable,
-                dead=dead,
-                to_standby=to_standby,
-                progress=command.report.say,
-            ),
-        )
+
+def _remove_from_pools(
+    command: ChangeCommand, cluster: CloudCluster, nodes: Sequence[str], options: remove_nodes.RemovalOptions
+) -> None:
+    """Remove ``nodes`` from a managed cluster."""
+    for attempt in command.attempts():
+        with attempt, command.locked_managed(f"remove-node {' '.join(nodes)}", cluster) as session:
+            plan = remove_nodes.prepare(session, nodes, options, progress=command.report.say)
+            command.carry_out_managed(session, plan)
 
 
 def scale(
@@ -313,28 +290,19 @@ def scale(
     too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
     """
     with changing("scale", flags) as command:
-        from scaler.app.inventories import read_managed
-        from scaler.app.workers import scale as use_case
-        from scaler.cli.output import outcome
-        from scaler.cloud import scale as cloud_scale
-
         drain = drain_flags.to_drain()
         allowed, limits = SizeRange(at_least, at_most), SizeRange(least, most)
         _check_ranges(to or workers, allowed, limits)
         size = to or workers or allowed
-        known = read_managed(flags.cluster)
+        known = inventories.read_managed(flags.cluster)
         if known is None:
             clouds = {"--autoscaler": autoscaler, "--rollback": rollback, "--verify": verify}
             clouds |= {"--provider-picks": provider_picks, "--min": least is not None, "--max": most is not None}
             _refuse(clouds, f"{flags.cluster} is a self-managed cluster")
             if not allowed.is_set:
                 _require_one_size(pool, to, workers)
-            how = use_case.WorkerScaleOptions(partially, drain, max_unavailable, partial_shrink or partially)
-            wanted, run = use_case.scale_workers(command.change, flags.cluster, pool or None, size, how)
-            show = partial(outcome.show_sizing, wanted, run, verbose=flags.verbose)
-            command.report.result(
-                outcome.sizing_data(wanted, run), show, None if flags.plan else outcome.sizing_error(wanted, run)
-            )
+            how = worker_scale.WorkerScaleOptions(partially, drain, max_unavailable, partial_shrink or partially)
+            _scale_workers(command, pool or None, size, how)
             return
         _refuse(
             {"--workers": workers, "--partial": partially}, f"cluster {known.name} is of kind {known.settings.kind}"
@@ -356,11 +324,40 @@ def scale(
             partial_shrink=partial_shrink,
             limits=limits,
         )
-        command.change_pools(
-            known,
-            f"scale {pool} {to or allowed.within(limits)}",
-            lambda session: cloud_scale.prepare(session, pool, size, of_pool, progress=command.report.say),
-        )
+        _scale_pool(command, known, f"scale {pool} {to or allowed.within(limits)}", pool, size, of_pool)
+
+
+def _scale_pool(
+    command: ChangeCommand,
+    cluster: CloudCluster,
+    doing: str,
+    pool: str,
+    size: str | SizeRange,
+    options: cloud_scale.ScaleOptions,
+) -> None:
+    """Scale a pool of a managed cluster."""
+    for attempt in command.attempts():
+        with attempt, command.locked_managed(doing, cluster) as session:
+            plan = cloud_scale.prepare(session, pool, size, options, progress=command.report.say)
+            command.carry_out_managed(session, plan)
+
+
+def _scale_workers(
+    command: ChangeCommand, pool: str | None, size: str | SizeRange, how: worker_scale.WorkerScaleOptions
+) -> None:
+    """Scale a self-managed cluster, and replace hosts that fail to join in further rounds; report all as one run."""
+    rounds = SpareRounds(command.report.say, command.report.warn)
+    while rounds.begin_next():
+        for attempt in command.attempts():
+            with rounds, attempt, command.locked(f"scale {pool or 'workers'} {size}") as session:
+                plan = worker_scale.next_plan(session, rounds, pool, size, how, progress=command.report.say)
+                run = command.perform(session, plan)
+                rounds.add(plan, run)
+    plan = worker_scale.combine(rounds)
+    run = rounds.outcome
+    error = None if command.flags.plan else outcome.sizing_error(plan, run)
+    show = partial(outcome.show_sizing, plan, run, verbose=command.flags.verbose)
+    command.report.result(outcome.sizing_data(plan, run), show, error)
 
 
 def _check_ranges(size: str, allowed: SizeRange, limits: SizeRange) -> None:
@@ -406,25 +403,19 @@ def prefetch(
     Exit code 0: all hosts have them. 2: some do. 4: no host could be reached.
     """
     with changing("prefetch", flags) as command:
-        from scaler.app.workers import prefetch as use_case
-        from scaler.cli.output import outcome
-
-        def act(session: Session, chosen: Sequence[Host]) -> None:
-            ready = use_case.prepare(session, chosen, progress=command.report.say)
-            run = command.change.perform(session, ready.plan)
-            error = None if flags.plan else outcome.error(run, ready.refused)
-            if error is not None and ready.plan.present:
-                # Some hosts have everything already.
-                error = PartialError(error.message, hint=error.hint)
-            show = partial(outcome.show, run, verbose=flags.verbose)
-            command.report.result(outcome.data(ready.plan, run, ready.refused), show, error)
-
-        command.change.on_chosen_hosts(
-            flags.cluster,
-            " ".join(["prefetch", *hosts]),
-            lambda known: use_case.choose(known, hosts, pool or None),
-            act,
-        )
+        for attempt in command.attempts():
+            cluster = command.read_cluster()
+            chosen = prefetching.choose(cluster, hosts, pool or None)
+            command.offer_host_keys(cluster, chosen)
+            with attempt, command.locked(" ".join(["prefetch", *hosts]), cluster) as session:
+                ready = prefetching.prepare(session, chosen, progress=command.report.say)
+                run = command.perform(session, ready.plan)
+                error = None if flags.plan else outcome.error(run, ready.refused)
+                if error is not None and ready.plan.present:
+                    # Some hosts have everything already.
+                    error = PartialError(error.message, hint=error.hint)
+                show = partial(outcome.show, run, verbose=flags.verbose)
+                command.report.result(outcome.data(ready.plan, run, ready.refused), show, error)
 
 
 def register(app: typer.Typer) -> None:

@@ -48,7 +48,8 @@ def translate(error: Exception) -> ScalerError | None:
         return AmbiguousError(f"TKE's response is not JSON: {error}")
     if not isinstance(error, TencentCloudSDKException):
         return None
-    code, request = str(error.get_code() or ""), str(error.get_request_id() or "")
+    code = str(error.get_code() or "")
+    request = str(error.get_request_id() or "")
     message = f"TKE: {_text(error.get_message())}"
     if code == "ClientNetworkError":
         if _NEVER_SENT.search(message):
@@ -73,11 +74,9 @@ class Response(BaseModel):
     @model_validator(mode="before")
     @classmethod
     def _without_nulls(cls, response: Any) -> Any:  # noqa: ANN401 - whatever the API sent
-        return (
-            {name: value for name, value in response.items() if value is not None}
-            if isinstance(response, dict)
-            else response
-        )
+        if not isinstance(response, dict):
+            return response
+        return {name: value for name, value in response.items() if value is not None}
 
 
 class Counts(Response):
@@ -140,7 +139,6 @@ class NodePools(Response):
     """One page of pools."""
 
     node_pools: tuple[NodePool, ...] = ()
-    total_count: int = 0
 
 
 class NativeMachine(Response):
@@ -167,7 +165,6 @@ class Instances(Response):
     """One page of machines."""
 
     instance_set: tuple[ClusterInstance, ...] = ()
-    total_count: int = 0
     errors: tuple[str, ...] = ()
     request_id: str = ""
 
