@@ -14,7 +14,7 @@ from scaler.gateways.ansible import payload
 from scaler.gateways.local import files as local_files
 from scaler.gateways.local.places import CACHE_VARIABLE
 from scaler.host import programs
-from scaler.host.change import configuration, files, renewal, units
+from scaler.host.change import configuration, files, renewal, settings, units
 from scaler.host.change.kept_files import KeptFiles
 from scaler.host.change.node import kubelet
 from scaler.host.read.probe import has_data

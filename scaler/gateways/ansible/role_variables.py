@@ -40,16 +40,6 @@ class RoleVariables:
         self._defaults = defaults
         self._values = dict(given)
 
-    @classmethod
-    def of_component(cls, component: str, given: Mapping[str, Any]) -> RoleVariables:
-        """Return the variables that the role of ``component``, like kube-proxy, has with the ``given`` values.
-
-        Private defaults are left out: they need the inputs of a whole playbook, so the caller gives their values.
-        """
-        defaults = role_defaults("cluster") | role_defaults(component.replace("-", "_"))
-        public_defaults = {name: value for name, value in defaults.items() if not name.startswith("_")}
-        return cls(public_defaults, given)
-
     def __getitem__(self, name: str) -> Any:  # noqa: ANN401 - any YAML value
         """Return the value of a variable; raises KeyError if there is no such variable."""
         if name not in self._values:
