@@ -4,7 +4,7 @@ from scaler.plan.changes import ChangeKind, steps_of
 lazy from scaler.maintenance.rolling.recipe import AROUND_NODE
 lazy from scaler.maintenance.upgrade import inventory, planning, recipe, recovery, view
 lazy from scaler.maintenance.upgrade.steps import snapshot
-lazy from scaler.maintenance.upgrade.steps.control_plane import RECOVER_UPGRADE
+lazy from scaler.maintenance.upgrade.steps.services import RECOVER_UPGRADE
 lazy from scaler.steps.cluster.dns import SPREAD_DNS
 lazy from scaler.steps.cluster.hooks import UNDO_DRAIN
 lazy from scaler.steps.drain.drain_nodes import DRAIN_NODES

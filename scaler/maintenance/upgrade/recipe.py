@@ -11,15 +11,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.maintenance.rolling.recipe import begin_maintenance, end_maintenance, recovery_plan
-from scaler.maintenance.upgrade.steps.control_plane import (
+from scaler.maintenance.upgrade.steps.dns import UPGRADE_DNS
+from scaler.maintenance.upgrade.steps.files import FINISH_UPGRADE, STAGE_BINARIES, WRITE_ETCD_VERSION, WRITE_VERSIONS
+from scaler.maintenance.upgrade.steps.services import (
     RECOVER_UPGRADE,
     UPGRADE_API_SERVER,
     UPGRADE_CONTROLLERS,
     UPGRADE_MEMBER,
+    UPGRADE_NODE,
 )
-from scaler.maintenance.upgrade.steps.dns import UPGRADE_DNS
-from scaler.maintenance.upgrade.steps.files import FINISH_UPGRADE, STAGE_BINARIES, WRITE_ETCD_VERSION, WRITE_VERSIONS
-from scaler.maintenance.upgrade.steps.nodes import UPGRADE_NODE
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER, NODE
 from scaler.plan.recipes import only_if, together
 from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
