@@ -12,15 +12,15 @@ from ruamel.yaml import YAML
 
 from benchmarks.program import Scaler
 from benchmarks.samples import ROOT
-from scaler.app.session import read_cluster
+from scaler.clients.kube import Kube, resources
+from scaler.clients.local.store import Binary
 from scaler.errors import LabError
-from scaler.gateways.kube import Kube, resources
-from scaler.gateways.local.store import Binary
 from scaler.install import node_access
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.roles import WORKER, role_of
 from scaler.lab.tools import within
+from scaler.session.session import read_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

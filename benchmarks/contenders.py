@@ -19,8 +19,8 @@ from benchmarks import journals
 from benchmarks.bed import ssh
 from benchmarks.samples import Sample
 from scaler import assets
+from scaler.clients.local.process import run
 from scaler.errors import LabError
-from scaler.gateways.local.process import run
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

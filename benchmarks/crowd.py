@@ -19,19 +19,19 @@ from typing import TYPE_CHECKING
 from ruamel.yaml import YAML
 from ruamel.yaml.comments import CommentedMap
 
-from scaler.app.session import read_cluster
+from scaler.clients.kube import Kube, resources
+from scaler.clients.local.process import run
 from scaler.errors import LabError
-from scaler.gateways.kube import Kube, resources
-from scaler.gateways.local.process import run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.network import SUBNETS, machine_networks
 from scaler.lab.tools import wait_until
+from scaler.session.session import read_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from scaler.gateways.kube import JsonObject
+    from scaler.clients.kube import JsonObject
     from scaler.lab.machine import LabMachine
 
 ADDRESSES = list(SUBNETS.subnets(new_prefix=19))[-1]

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 
 from benchmarks.quiet import wait_until_idle
 from benchmarks.samples import KUBECTL, SCALER, Sample
+from scaler.clients.kube import pods, resources
+from scaler.clients.local.process import run
 from scaler.errors import LabError
-from scaler.gateways.kube import pods, resources
-from scaler.gateways.local.process import run
 from scaler.lab import lab
 from scaler.lab.tools import within
 from tests.lab.site import applications

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from benchmarks.contenders import with_scaler
 from benchmarks.crowd import LABEL, PREFIX, Crowd, fence
 from benchmarks.quiet import wait_until_idle
-from scaler.gateways.kube import resources
+from scaler.clients.kube import resources
 
 if TYPE_CHECKING:
     from benchmarks.bed import Bed

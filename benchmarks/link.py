@@ -19,7 +19,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab import lab, network
 from scaler.lab.layout import Lab
 from scaler.lab.tools import wait_until

@@ -15,8 +15,8 @@ from benchmarks.link import slow_link
 from benchmarks.program import Scaler
 from benchmarks.quiet import wait_until_idle
 from benchmarks.samples import DIRECT, SLOW
-from scaler.gateways.ansible.payload import compress
-from scaler.gateways.local.store import Store
+from scaler.clients.ansible.payload import compress
+from scaler.clients.local.store import Store
 from scaler.install.binaries import worker_binaries
 from scaler.lab import lab
 

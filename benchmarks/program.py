@@ -12,15 +12,15 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from benchmarks import journals
 from benchmarks.samples import ROOT, WORK, Sample
+from scaler.clients.local.process import run
 from scaler.errors import LabError
-from scaler.gateways.local.process import run
 from scaler.lab.layout import Lab
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-    from scaler.gateways.local.process import Completed
+    from scaler.clients.local.process import Completed
 
 # What the command "scaler" consists of.
 _MAIN = "from scaler.cli.main import main; main()"

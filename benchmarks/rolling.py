@@ -36,7 +36,7 @@ def measure_command(command: str, workers: int) -> Sample:
     """Run ``command`` on a new cluster; the seconds are the processor time without that of the fakes."""
     with tempfile.TemporaryDirectory() as directory, pytest.MonkeyPatch.context() as monkeypatch:
         # No Ansible runs here, so the processes of this machine are left alone.
-        monkeypatch.setattr("scaler.gateways.ansible.orphans.kill_orphans", list)
+        monkeypatch.setattr("scaler.clients.ansible.orphans.kill_orphans", list)
         cluster = LargeCluster(Path(directory), workers)
         Controllers(Path(directory), monkeypatch, cluster.session)
         arguments = cluster.prepare(command)

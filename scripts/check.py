@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.clients.local.process import run
 from scaler.errors import ScalerError
-from scaler.gateways.local.process import run
 from tests.kinds import may_have_quick_tests
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from scaler.gateways.local.places import cache_dir
+from scaler.clients.local.places import cache_dir
 from scaler.lab.components import conda, store, versions
 from scaler.lab.layout import Lab
 

@@ -6,8 +6,8 @@ import subprocess
 import sys
 from types import SimpleNamespace
 
-from scaler.app.session import kubectl_of, read_cluster
 from scaler.lab import lab
+from scaler.session.session import kubectl_of, read_cluster
 from tests.lab.site import applications, running_site
 from tests.lab.site.balancers import HAPROXY, INGRESS
 

@@ -7,8 +7,8 @@ import sys
 
 import typer
 
+from scaler.clients.local.places import cache_dir
 from scaler.errors import ScalerError
-from scaler.gateways.local.places import cache_dir
 from scaler.lab.components import store
 from tests.components import chosen_versions
 

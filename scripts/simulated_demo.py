@@ -12,8 +12,8 @@ import pytest
 import typer
 
 from scaler.cli.main import app
+from scaler.clients.clock import SystemClock
 from scaler.errors import StepError
-from scaler.gateways.clock import SystemClock
 from scaler.install import settings_record
 from tests.fakes.coredns import FakeCoreDns
 from tests.fakes.whole_cluster import WholeCluster

@@ -11,9 +11,9 @@ import pytest
 import typer.testing
 from hypothesis import settings
 
-from scaler.gateways.ansible_reader.client import READERS
-from scaler.gateways.local import user_files
-from scaler.gateways.ssh.typed_passwords import TYPED
+from scaler.clients.ansible_reader.client import READERS
+from scaler.clients.local import user_files
+from scaler.clients.ssh.typed_passwords import TYPED
 from scaler.model.redaction import SECRETS
 
 if TYPE_CHECKING:

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.engine.runner import Runner
-from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS
-from scaler.plan.changes import UNKNOWN
+from scaler.engine.shared.keys import LOCAL_KEYS, SHARED_KEYS
+from scaler.model.plans.changes import UNKNOWN
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from scaler.engine.events import Event
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
 
 # The steps of a plain add-node.
 ADD_NODE_STEPS = [

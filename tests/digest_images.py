@@ -7,8 +7,8 @@ import json
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from scaler.gateways.local import image_archives
-from scaler.gateways.local.process import run
+from scaler.clients.local import image_archives
+from scaler.clients.local.process import run
 from scaler.model.imported_images import ImportedImage
 
 # Docker's official images have these. An amd64 host can also run 386, and an arm64 host arm.

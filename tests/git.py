@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -21,7 +21,7 @@ _SYSTEM_IMPORTS = (
     "tests.servers",
     "tests.pythons",
     "subprocess",
-    "scaler.gateways.local.process.run",
+    "scaler.clients.local.process.run",
     "scaler.cli.main",
 )
 _SYSTEM_MARKERS = {"system", "ansible", "api_server", "cloud", "lab", "long", "sampled", "skipif"}

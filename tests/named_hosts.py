@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.change import Change
+from scaler.change.change import Change
 from scaler.cli.output import plan_view
-from scaler.drivers import power
+from scaler.clients import power
+from scaler.clients.kube import Kube, resources
 from scaler.engine.run import Engine
-from scaler.gateways.kube import Kube, resources
-from scaler.plan.plan import CombinedPlan, Plan
+from scaler.model.plans.plan import CombinedPlan, Plan
 from tests.fakes.etcd import FakeEtcd
 from tests.fakes.kube import FakeKube
 from tests.fakes.playbooks import FakePlaybooks

@@ -6,8 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from scaler.gateways.inventory import reading
-from scaler.install import role_files
+from scaler.inventory import reading, role_files
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -25,16 +25,17 @@ from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.utils.display import Display
 from jinja2 import UndefinedError
 
+from scaler.clients.ansible.host_modules import HostModule
+from scaler.clients.ansible.payload import SENT_AHEAD, pack, wait_until_sent
+from scaler.clients.ansible.templates import environment, variables_of
+from scaler.clients.ansible_reader.client import locked
+from scaler.clients.local import vault
+from scaler.clients.local.store import read_manifest
 from scaler.errors import IntegrityError, ScalerError
-from scaler.gateways.ansible.host_modules import HostModule
-from scaler.gateways.ansible.payload import SENT_AHEAD, pack, wait_until_sent
-from scaler.gateways.ansible.templates import environment, variables_of
-from scaler.gateways.ansible_reader.client import locked
-from scaler.gateways.inventory.variables import types
-from scaler.gateways.local import vault
-from scaler.gateways.local.store import read_manifest
+from scaler.inventory import role_values
+from scaler.inventory.variables import types
 from scaler.migrations import node_variables
-from scaler.model import edited_files, node_features, profiles, role_values
+from scaler.model import edited_files, node_features, profiles
 from scaler.model.redaction import SECRETS
 
 _KINDS = ("template", "src", "content", "binary", "link")

@@ -1,6 +1,6 @@
 """Run ``library/scaler_packages.py`` with the host's own Python."""
 
-from scaler.gateways.ansible.host_modules import HostModule
+from scaler.clients.ansible.host_modules import HostModule
 
 
 class ActionModule(HostModule):

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.adopt import hosts
 from scaler.adopt.variables import node_local_server
-from scaler.drivers.lb import in_place
 from scaler.errors import InputError, ScalerError
 from scaler.model.findings import Finding
 from scaler.model.names import canonical, is_address
+from scaler.network.load_balancers import in_place
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from scaler.adopt.hosts import Accept, Login
     from scaler.adopt.model import ClusterReading
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
 
 _OWN_NAME = re.compile(r"(?!localhost\b)[a-z0-9]([a-z0-9.-]*[a-z0-9])?")

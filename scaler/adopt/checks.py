@@ -7,30 +7,30 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.adopt.commands import NEW_MASTER
-from scaler.app import networks
-from scaler.app.control_plane import endpoint, parity
-from scaler.drivers import lb
-from scaler.drivers.lb import in_place
+from scaler.clients import kube
+from scaler.clients.local import user_files
+from scaler.clients.parallel import catch_error, run_each
+from scaler.control_plane import endpoint
+from scaler.control_plane.add import parity
 from scaler.errors import PreflightError, ScalerError
-from scaler.gateways import kube
-from scaler.gateways.local import user_files
-from scaler.gateways.parallel import catch_error, run_each
 from scaler.install.binaries import kubectl_binary
 from scaler.install.reference import master, master_credentials, node_signer, pod_files
 from scaler.install.reference.workers import with_pod_cidrs
-from scaler.model import backend_lines
+from scaler.model import backend_lines, etcd_versions
 from scaler.model.findings import Finding, as_error
-from scaler.plan import etcd_versions
-from scaler.plan.plan import FromModel
-from scaler.plan.refused import CONTROL_PLANE
+from scaler.model.plans.plan import FromModel
+from scaler.network import load_balancers
+from scaler.network.load_balancers import in_place
+from scaler.nodes import networks
+from scaler.session.refused_commands import CONTROL_PLANE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from scaler.adopt.commands import Command
     from scaler.adopt.workers import Workers
-    from scaler.app.session import Session
     from scaler.install.masters import Group
+    from scaler.session.session import Session
 
 
 class _Check(NamedTuple):
@@ -137,7 +137,7 @@ def _check_endpoint(session: Session) -> None:
 def _check_balancers(session: Session) -> None:
     """Check the group ``loadbalancers``, and the first of the load balancers on nodes."""
     cluster = session.cluster
-    first = map(lb.host_of, lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)[:1])
+    first = map(load_balancers.host_of, load_balancers.driver_for(cluster.settings.loadbalancer).balancers(cluster)[:1])
     known = {alias: host.address for host in cluster.masters for alias in host.aliases}
     for host in {each.name: each for each in (*first, *cluster.loadbalancers)}.values():
         for program, path in in_place.find(session.ssh, host, known):

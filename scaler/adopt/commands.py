@@ -12,7 +12,7 @@ from scaler.install.reference import node_signer
 from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback
 from scaler.model.findings import Finding
-from scaler.plan.refused import CONTROL_PLANE
+from scaler.session.refused_commands import CONTROL_PLANE
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

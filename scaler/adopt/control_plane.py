@@ -9,18 +9,18 @@ from scaler.adopt.commands import USE_INSTALLER
 from scaler.adopt.kubeconfigs import endpoint_of
 from scaler.adopt.model import Variable
 from scaler.adopt.variables import api_server_port, node_local_server
-from scaler.drivers.lb import in_place
+from scaler.clients.local import git_ignore
+from scaler.clients.local.files import write_atomically
+from scaler.clients.ssh import on_each
+from scaler.clients.ssh.addresses import interfaces
 from scaler.errors import ScalerError
-from scaler.gateways.local import git_ignore
-from scaler.gateways.local.files import write_atomically
-from scaler.gateways.ssh import on_each
-from scaler.gateways.ssh.addresses import interfaces
 from scaler.install.reference import master, master_credentials
 from scaler.install.reference.component_files import find
 from scaler.model import entry_lines
 from scaler.model.endpoints import is_loopback, join_host_port
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
+from scaler.network.load_balancers import in_place
 from scaler.pki.alike import key_of
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.adopt.model import ClusterReading, HostReading
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.worker_model import WorkerModel
 

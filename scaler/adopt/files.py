@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from scaler.adopt.model import Variable
+from scaler.clients.local.files import replace
+from scaler.clients.local.places import own_file, portable
+from scaler.clients.local.text import read_utf8
+from scaler.clients.ssh.hops import SSH_PORT
 from scaler.errors import InputError
-from scaler.gateways.inventory import layout
-from scaler.gateways.inventory.editing.literals import as_text
-from scaler.gateways.inventory.editing.yaml_file import YamlEntry, YamlFile
-from scaler.gateways.local.files import replace
-from scaler.gateways.local.places import own_file, portable
-from scaler.gateways.local.text import read_utf8
-from scaler.gateways.ssh.hops import SSH_PORT
+from scaler.inventory import layout
+from scaler.inventory.editing.literals import as_text
+from scaler.inventory.editing.yaml_file import YamlEntry, YamlFile
 from scaler.model.names import ARCHITECTURES
 
 if TYPE_CHECKING:

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pydantic import TypeAdapter, ValidationError
 
 from scaler.adopt.model import AdoptionFacts, HostReading
-from scaler.drivers.installer import MARKERS
+from scaler.clients import dns
+from scaler.clients.parallel import run_each
+from scaler.clients.probes.components.collect import SetUp
+from scaler.clients.ssh import HostKeyError, JumpHostError, LoginError, ParamikoSsh, fingerprint, host_script
+from scaler.clients.ssh.addresses import interfaces
+from scaler.clients.ssh.config import aliases
+from scaler.clients.ssh.hops import Hop, hop_of, real_address
+from scaler.clients.ssh.known_hosts import keys_of, revoked_keys
 from scaler.errors import UNREACHABLE_HINT, InputError, PreflightError, ScalerError, UnreachableError
-from scaler.facts.components.collect import SetUp
-from scaler.gateways import dns
-from scaler.gateways.parallel import run_each
-from scaler.gateways.ssh import HostKeyError, JumpHostError, LoginError, ParamikoSsh, fingerprint, host_script
-from scaler.gateways.ssh.addresses import interfaces
-from scaler.gateways.ssh.config import aliases
-from scaler.gateways.ssh.hops import Hop, hop_of, real_address
-from scaler.gateways.ssh.known_hosts import keys_of, revoked_keys
+from scaler.inventory.installers import MARKERS
 from scaler.model.base import Value, input_error
 from scaler.model.endpoints import is_loopback
 from scaler.model.inventory import Connection, Host
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     import paramiko
     from pydantic import SecretStr
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.state import Node
 
     # Raises an error unless the operator accepts these fingerprints, by host.

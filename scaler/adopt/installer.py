@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 from scaler.adopt import files
 from scaler.adopt.balancer_hosts import NamedBalancer
 from scaler.adopt.model import Variable
-from scaler.app.installer import read_tool_inventory
-from scaler.drivers import installer
-from scaler.drivers.installer import inventory
-from scaler.drivers.installer.compare import differences, summary, unknown_balancers
+from scaler.change.installer_tracker import read_tool_inventory
 from scaler.errors import InputError
+from scaler.inventory import installers
+from scaler.inventory.installers import inventory
+from scaler.inventory.installers.compare import differences, summary, unknown_balancers
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list
 
@@ -20,21 +20,21 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from scaler.adopt.model import ClusterReading
-    from scaler.drivers.installer.base import ClusterTool
+    from scaler.inventory.installers.base import ClusterTool
     from scaler.model.inventory import Cluster, Host
 
 
 def recognise(snapshot: ClusterReading) -> ClusterTool | None:
     """Return the installer by what it left on the hosts and in the API."""
     markers = {marker for host in snapshot.hosts for marker in host.facts.markers}
-    return installer.by_markers(markers, kubeadm=snapshot.api.kubeadm)
+    return installers.by_markers(markers, kubeadm=snapshot.api.kubeadm)
 
 
 def variables(snapshot: ClusterReading, path: Path | None) -> Iterator[Variable]:
     """Yield the installer, and its inventory ``path``, which also shows an installer that left nothing on hosts."""
     found = recognise(snapshot)
     if path and not (found and found.groups):
-        found = installer.by_groups(inventory.read(path).groups)
+        found = installers.by_groups(inventory.read(path).groups)
         if found is None or found.uses_kubeadm is not snapshot.api.kubeadm:
             raise InputError(
                 f"--installer-inventory {path}: neither the hosts nor its groups show that kubeasz or kubespray built "
@@ -52,7 +52,7 @@ def variables(snapshot: ClusterReading, path: Path | None) -> Iterator[Variable]
 
 def load_balancers(name: str, path: Path, members: Sequence[Host]) -> Iterator[NamedBalancer]:
     """Yield the load balancers in the file of the installer ``name``; raises InputError if it lacks ``members``."""
-    file = inventory.Inventory(installer.INSTALLERS[name], inventory.read(path))
+    file = inventory.Inventory(installers.INSTALLERS[name], inventory.read(path))
     file.must_be_of(members)
     for host in file.hosts("loadbalancers"):
         yield NamedBalancer(file.target(host), file.address(host), file.group("loadbalancers"))
@@ -60,8 +60,8 @@ def load_balancers(name: str, path: Path, members: Sequence[Host]) -> Iterator[N
 
 def warnings(cluster: Cluster) -> Iterator[Finding]:
     """Yield what to know about the installer's inventory; raises InputError if it is not that of ``cluster``."""
-    found = installer.tool_of(cluster)
-    if found is None or not found.groups or installer.is_shared(cluster, found):
+    found = installers.tool_of(cluster)
+    if found is None or not found.groups or installers.is_shared(cluster, found):
         return
     path = cluster.settings.installer_inventory
     if path is None:
@@ -93,7 +93,7 @@ def record(
         return cluster
     name = str(new["installer"].value)
     if path:
-        read_tool_inventory(cluster, installer.INSTALLERS[name], path)
+        read_tool_inventory(cluster, installers.INSTALLERS[name], path)
     if name == cluster.settings.installer:
         del new["installer"]
     values = " and ".join(f"{each.name}: {each.value}" for each in new.values())

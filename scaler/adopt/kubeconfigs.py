@@ -12,8 +12,8 @@ from cryptography.x509.oid import NameOID
 from pydantic import SecretStr
 
 from scaler.adopt.model import Administrator
+from scaler.clients.kube.kubeconfig_export import export
 from scaler.errors import InputError
-from scaler.gateways.kube.kubeconfig_export import export
 from scaler.model.endpoints import is_loopback
 from scaler.pki import names
 from scaler.pki.certificates import alternative_names

@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING
 
 from pydantic import Field, JsonValue, SecretStr
 
-from scaler.app.inventory.existing import ApiReading
-from scaler.facts.components.collect import SetUp
-from scaler.facts.components.read import of_unit
+from scaler.clients.probes.components.collect import SetUp
+from scaler.clients.probes.components.read import of_unit
 from scaler.model.base import Value
 from scaler.model.names import ARCHITECTURES
+from scaler.setup.existing import ApiReading
 
 if TYPE_CHECKING:
-    from scaler.facts.components.collect import Unit
-    from scaler.facts.components.model import Component
+    from scaler.clients.probes.components.collect import Unit
+    from scaler.clients.probes.components.model import Component
 
 
 class HostBinary(Value):

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING
 from scaler.adopt import commands, control_plane, hosts
 from scaler.adopt.model import ClusterReading
 from scaler.adopt.service import SAMPLE
-from scaler.app.inventory.existing import read_api
 from scaler.errors import UNREACHABLE_HINT, UnreachableError
 from scaler.install.reference import stored
 from scaler.model.findings import Finding
-from scaler.plan.refused import CONTROL_PLANE
+from scaler.session.refused_commands import CONTROL_PLANE
+from scaler.setup.existing import read_api
 
 if TYPE_CHECKING:
-    from scaler.app.session import Session
     from scaler.model.worker_model import WorkerModel
+    from scaler.session.session import Session
 
 
 def current_refusal(session: Session, command: str, *, dead: bool) -> str | None:

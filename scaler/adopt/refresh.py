@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import ValidationError
 
+from scaler import inventory
 from scaler.adopt import (
     files,
     hosts,
@@ -18,20 +19,19 @@ from scaler.adopt import (
 from scaler.adopt.compare import differences, of_workers
 from scaler.adopt.hosts import Login
 from scaler.adopt.service import NoApiServerError, copy_host_keys, fetch_keys, read_cluster, with_login
-from scaler.app.inventories import directory_of
+from scaler.clients.local import git_ignore
+from scaler.clients.local.files import private_directory
+from scaler.clients.silence import is_silent
+from scaler.clients.ssh.known_hosts import copy_other_hosts
 from scaler.engine import lock
 from scaler.errors import InputError, UnreachableError
-from scaler.gateways import inventory
-from scaler.gateways.inventory import connections
-from scaler.gateways.kube.endpoint import reporting_file_errors
-from scaler.gateways.local import git_ignore
-from scaler.gateways.local.files import private_directory
-from scaler.gateways.silence import is_silent
-from scaler.gateways.ssh.known_hosts import copy_other_hosts
 from scaler.install.reference import stored
+from scaler.inventory import connections
+from scaler.inventory.api_endpoint import reporting_file_errors
 from scaler.model.base import input_error
 from scaler.model.findings import Finding
 from scaler.model.inventory import Connection
+from scaler.session.inventories import directory_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import TypeAdapter, ValidationError
 
+from scaler import inventory
 from scaler.adopt import (
     balancer_hosts,
     checks,
@@ -26,34 +27,33 @@ from scaler.adopt import (
 from scaler.adopt.balancer_hosts import NamedBalancer
 from scaler.adopt.model import ClusterReading, Variable
 from scaler.adopt.workers import Workers
-from scaler.app.inventory.existing import ApiReading, read_api
-from scaler.app.session import opened
-from scaler.app.worker_backends.survey import SURVEY
-from scaler.drivers.installer.inventory import read as read_inventory
+from scaler.clients.kube import Kube, SilentServerError
+from scaler.clients.kube.errors import TunnelError
+from scaler.clients.local import git_ignore
+from scaler.clients.local.files import new_directory, sha256, write_atomically
+from scaler.clients.local.places import roots
+from scaler.clients.local.store import Binary, cache_dir
+from scaler.clients.meter import Meter
+from scaler.clients.parallel import catch_error
+from scaler.clients.routes import Routes
+from scaler.clients.ssh import LoginError, ParamikoSsh, SudoError
+from scaler.clients.ssh.addresses import interfaces
+from scaler.clients.ssh.known_hosts import copy_other_hosts
+from scaler.clients.timeouts import VARIABLE, factor, set_factor
+from scaler.clients.tunnel.choice import TunnelChoice
+from scaler.clients.tunnel.origins import SiteHosts
+from scaler.drain.worker_backends.survey import SURVEY
 from scaler.errors import UNREACHABLE_HINT, InputError, PreflightError, UnreachableError
-from scaler.gateways import inventory
-from scaler.gateways.inventory import connections
-from scaler.gateways.kube import Kube, SilentServerError
-from scaler.gateways.kube.errors import TunnelError
-from scaler.gateways.local import git_ignore
-from scaler.gateways.local.files import new_directory, sha256, write_atomically
-from scaler.gateways.local.places import roots
-from scaler.gateways.local.store import Binary, cache_dir
-from scaler.gateways.meter import Meter
-from scaler.gateways.parallel import catch_error
-from scaler.gateways.routes import Routes
-from scaler.gateways.ssh import LoginError, ParamikoSsh, SudoError
-from scaler.gateways.ssh.addresses import interfaces
-from scaler.gateways.ssh.known_hosts import copy_other_hosts
-from scaler.gateways.timeouts import VARIABLE, factor, set_factor
-from scaler.gateways.tunnel.choice import TunnelChoice
-from scaler.gateways.tunnel.origins import SiteHosts
 from scaler.install.reference import stored
+from scaler.inventory import connections
+from scaler.inventory.installers.inventory import read as read_inventory
 from scaler.model import versions
 from scaler.model.base import input_error
 from scaler.model.endpoints import is_loopback, join_host_port
 from scaler.model.findings import Finding
 from scaler.model.names import ARCHITECTURES, NodeName, canonical, is_address
+from scaler.session.session import opened
+from scaler.setup.existing import ApiReading, read_api
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

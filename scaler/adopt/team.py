@@ -9,21 +9,21 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from scaler import inventory
 from scaler.adopt import files, hosts, installer, service, team_groups
 from scaler.adopt.balancer_hosts import NamedBalancer
 from scaler.adopt.model import Variable
+from scaler.clients.ansible_reader.client import READERS, VaultError
+from scaler.clients.local import cloud_variables, git_ignore, places
+from scaler.clients.local.files import new_directory, write_atomically
+from scaler.clients.parallel import run_each
+from scaler.clients.ssh.hops import real_address
+from scaler.clients.timeouts import set_factor
 from scaler.errors import InputError
-from scaler.gateways import inventory
-from scaler.gateways.ansible_reader.client import READERS, VaultError
-from scaler.gateways.inventory import groups, selection
-from scaler.gateways.inventory.hosts import NAMES as HOST_NAMES
-from scaler.gateways.inventory.sources import files_of
-from scaler.gateways.local import cloud_variables, git_ignore, places
-from scaler.gateways.local.files import new_directory, write_atomically
-from scaler.gateways.parallel import run_each
-from scaler.gateways.ssh.hops import real_address
-from scaler.gateways.timeouts import set_factor
 from scaler.host import disk
+from scaler.inventory import groups, selection
+from scaler.inventory.hosts import NAMES as HOST_NAMES
+from scaler.inventory.sources import files_of
 from scaler.model.findings import Finding
 from scaler.model.names import MAX_NAME, canonical
 from scaler.model.summaries import host_list
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from scaler.adopt.hosts import Accept, Login
     from scaler.adopt.service import Adopted, Choices
-    from scaler.gateways.inventory import Inspected
+    from scaler.inventory import Inspected
     from scaler.model.inventory import Cluster, Host
 
 _GENERIC_NAMES = {"ansible", "hosts", "inventories", "inventory"}

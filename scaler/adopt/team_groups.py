@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.inventory import groups
+from scaler.inventory import groups
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence

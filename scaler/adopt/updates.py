@@ -5,17 +5,17 @@ from __future__ import annotations
 from itertools import count
 from typing import TYPE_CHECKING
 
+from scaler import inventory
 from scaler.adopt import files
 from scaler.adopt.model import Variable
+from scaler.clients.local import git_ignore
+from scaler.clients.local.files import replace, write_atomically
 from scaler.errors import InputError
-from scaler.gateways import inventory
-from scaler.gateways.inventory.editing.yaml_file import YamlFile
-from scaler.gateways.inventory.sources import SourceKind, Sources, kind_of
-from scaler.gateways.local import git_ignore
-from scaler.gateways.local.files import replace, write_atomically
 from scaler.host import disk
+from scaler.inventory.editing.yaml_file import YamlFile
+from scaler.inventory.sources import SourceKind, Sources, kind_of
 from scaler.model.summaries import host_list
-from scaler.plan.refused import CONTROL_PLANE
+from scaler.session.refused_commands import CONTROL_PLANE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence

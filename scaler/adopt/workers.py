@@ -5,8 +5,8 @@ from __future__ import annotations
 from statistics import mode
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.parallel import run_each
 from scaler.errors import PreflightError, ScalerError
-from scaler.gateways.parallel import run_each
 from scaler.install.reference import pod_files, route_unit, worker
 from scaler.install.reference.build import build
 from scaler.install.reference.control_plane import from_flags
@@ -17,8 +17,8 @@ from scaler.model.findings import Finding
 if TYPE_CHECKING:
     from scaler.adopt.hosts import Login
     from scaler.adopt.model import ClusterReading
-    from scaler.gateways.kube import Kube
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.kube import Kube
+    from scaler.clients.ssh import Ssh
     from scaler.install.reference.worker import RunningWorker
     from scaler.model.worker_model import ControlPlane, WorkerModel
 

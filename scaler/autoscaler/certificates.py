@@ -5,9 +5,9 @@ from __future__ import annotations
 import ipaddress
 from typing import TYPE_CHECKING
 
+from scaler.clients.local import git_ignore
+from scaler.clients.local.files import write_atomically
 from scaler.errors import InputError
-from scaler.gateways.local import git_ignore
-from scaler.gateways.local.files import write_atomically
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, check_ca, issue, new_ca
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from scaler.autoscaler.model import GroupSnapshot, NodeReference, RunResult, State
     from scaler.autoscaler.state_file import StateFile
-    from scaler.gateways.clock import Clock
+    from scaler.clients.clock import Clock
 
 # The cluster is polled every few seconds. A snapshot that is older than this is not used for changes.
 STALE = timedelta(minutes=2)

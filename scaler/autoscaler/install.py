@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.service_user import find_user
+from scaler.access.service_user import find_user
 from scaler.autoscaler.server import must_have_pools
+from scaler.clients.ansible.templates import render
+from scaler.clients.local import scaler_process, units
+from scaler.clients.local.process import run
 from scaler.errors import InputError
-from scaler.gateways.ansible.templates import render
-from scaler.gateways.local import scaler_process, units
-from scaler.gateways.local.process import run
 from scaler.pki.names import names_in
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from scaler.app.service_user import ServiceUser
+    from scaler.access.service_user import ServiceUser
     from scaler.autoscaler.server import Endpoint, ServerOptions
     from scaler.model.inventory import Cluster
 

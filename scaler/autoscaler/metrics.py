@@ -10,8 +10,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.autoscaler import node_groups
+from scaler.clients.local.prometheus import Metrics
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.local.prometheus import Metrics
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping

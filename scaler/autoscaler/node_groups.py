@@ -15,9 +15,9 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from scaler.autoscaler.model import SCHEME, Batch, Failure, GroupInstance, MachineRequest, State
+from scaler.drain.forecast.annotations import node_protections
 from scaler.errors import GuardError
-from scaler.plan.drain.annotations import node_protections
-from scaler.plan.standby import MAX_FAILED_JOINS, StandbyCandidate, pick
+from scaler.model.plans.standby import MAX_FAILED_JOINS, StandbyCandidate, pick
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

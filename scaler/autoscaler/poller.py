@@ -5,27 +5,27 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane import failover
-from scaler.app.session import read_cluster
-from scaler.app.workers import failed_joins
 from scaler.autoscaler import node_groups
 from scaler.autoscaler.model import GroupSnapshot
+from scaler.clients import kube, pins
+from scaler.clients.kube import JsonObject, Kube, resources
+from scaler.clients.routes import Routes
+from scaler.clients.tunnel.choice import TunnelChoice
+from scaler.engine.host_identity import LEAVING_ANNOTATION
 from scaler.errors import UnreachableError
-from scaler.gateways import kube, pins
-from scaler.gateways.inventory import preview
-from scaler.gateways.kube import JsonObject, Kube, endpoint, resources
-from scaler.gateways.routes import Routes
-from scaler.gateways.tunnel.choice import TunnelChoice
+from scaler.inventory import api_endpoint, preview
 from scaler.model import traffic_signal
 from scaler.model.state import Node
-from scaler.steps.host_identity import LEAVING_ANNOTATION
+from scaler.session import failover
+from scaler.session.session import read_cluster
+from scaler.workers.scale import failed_joins
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from datetime import datetime
     from pathlib import Path
 
-    from scaler.gateways.clock import Clock
+    from scaler.clients.clock import Clock
     from scaler.model.inventory import Cluster
 
 # The autoscaler adds this taint to a Node that it is about to delete. It removes the taint itself only when it starts.
@@ -51,7 +51,7 @@ class Poller:
         self._cordoned: dict[str, bool] = {}
 
     def _connect(self) -> Kube:
-        endpoint.pin_cluster(self._cluster)
+        api_endpoint.pin_cluster(self._cluster)
         self._routes.use(self._cluster)
         return Kube.connect(self._cluster.settings.admin_kubeconfig, routes=self._routes)
 

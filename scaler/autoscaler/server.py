@@ -15,9 +15,9 @@ from scaler.autoscaler.metrics import Counters, pages, serve_pages
 from scaler.autoscaler.poller import Poller
 from scaler.autoscaler.state_file import StateFile, lock_server
 from scaler.autoscaler.worker import RequestWorker, WorkerClients
+from scaler.clients.clock import SystemClock
+from scaler.clients.local.scaler_process import ScalerProcess
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.clock import SystemClock
-from scaler.gateways.local.scaler_process import ScalerProcess
 from scaler.model.drain import Drain
 from scaler.model.endpoints import join_host_port
 

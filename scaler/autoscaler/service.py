@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from scaler.autoscaler.groups import Groups
     from scaler.autoscaler.model import GroupInstance, GroupSnapshot, State
-    from scaler.gateways.clock import Clock
+    from scaler.clients.clock import Clock
 
 _STATES = {"running": 1, "creating": 2, "deleting": 3}
 _OUT_OF_RESOURCES, _OTHER = 1, 99

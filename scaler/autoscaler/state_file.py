@@ -10,9 +10,9 @@ from filelock import FileLock, Timeout
 from pydantic import ValidationError
 
 from scaler.autoscaler.model import State
+from scaler.clients.local.files import write_atomically
 from scaler.engine.journal import make_writable_dir, state_dir
 from scaler.errors import InputError, LockedError, ScalerError
-from scaler.gateways.local.files import write_atomically
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -7,19 +7,19 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.autoscaler.model import RunResult
 from scaler.autoscaler.node_groups import INTERRUPTED
+from scaler.clients.local.scaler_process import CommandResult, Envelope
 from scaler.engine import lock
 from scaler.errors import ScalerError
-from scaler.gateways.local.scaler_process import CommandResult, Envelope
 from scaler.model.findings import FindingKind
-from scaler.plan.standby import FAILED_JOINS
+from scaler.model.plans.standby import FAILED_JOINS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.autoscaler.groups import Groups
     from scaler.autoscaler.model import Batch, GroupSnapshot
-    from scaler.gateways.clock import Clock
-    from scaler.gateways.local.scaler_process import ChildProcess
+    from scaler.clients.clock import Clock
+    from scaler.clients.local.scaler_process import ChildProcess
     from scaler.model.drain import Drain
 
 _IDLE_SECONDS = 10.0

@@ -15,17 +15,17 @@ from scaler.cli import host_keys, names
 from scaler.cli.options import ClusterFlags, Format, JumpHosts, JumpKey, SshConfig
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError, PreflightError
+lazy from scaler.access import kubeconfig as app_kubeconfig
+lazy from scaler.access import trust as trusting
 lazy from scaler.adopt import files, kubeconfigs, service, team
 lazy from scaler.adopt import refresh as refreshing
 lazy from scaler.adopt.hosts import Accept, Login
 lazy from scaler.adopt.service import Adopted, Choices
-lazy from scaler.app import kubeconfig as app_kubeconfig
-lazy from scaler.app import session as sessions
-lazy from scaler.app import trust as trusting
 lazy from scaler.cli.output import adopt_view
 lazy from scaler.cli.output.report import Report
-lazy from scaler.gateways.inventory.connections import way_fields
-lazy from scaler.gateways.local.ssh_arguments import way_of_options
+lazy from scaler.clients.local.ssh_arguments import way_of_options
+lazy from scaler.inventory.connections import way_fields
+lazy from scaler.session import session as sessions
 
 _TRUST = """Examples:
 

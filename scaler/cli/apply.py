@@ -10,15 +10,15 @@ import typer
 from scaler.cli.options import AllowEven, BasicDrainFlags, ChangeFlags
 from scaler.cli.run_change import ChangeCommand, changing
 from scaler.errors import InputError, ScalerError
-lazy from scaler.app.change import CombinedResult
-lazy from scaler.app.session import Session
+lazy from scaler.change.change import CombinedResult
 lazy from scaler.cli.output import apply_view
 lazy from scaler.jobs import limits
 lazy from scaler.maintenance.apply.check import compare
 lazy from scaler.maintenance.apply.inventory import must_have_cluster
 lazy from scaler.maintenance.apply.planning import ApplyOptions, RoundPlanner
 lazy from scaler.maintenance.apply.rounds import Applier, left_out_of
-lazy from scaler.plan.plan import CombinedPlan
+lazy from scaler.model.plans.plan import CombinedPlan
+lazy from scaler.session.session import Session
 
 _EXAMPLES = """Examples:
 

@@ -13,12 +13,12 @@ from scaler.cli.flag_groups import Without
 from scaler.cli.options import AllowUntested, BasicDrainFlags, ClusterFlags, DrainFlags, Format, PlanOnly, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
-lazy from scaler.app import session as sessions
 lazy from scaler.autoscaler import certificates as autoscaler_certificates
 lazy from scaler.autoscaler import install as autoscaler_install
 lazy from scaler.autoscaler import server
 lazy from scaler.autoscaler.server import ServerOptions
 lazy from scaler.extras import install_command
+lazy from scaler.session import session as sessions
 
 # The Cluster Autoscaler has drained a node before it is removed, so no pod is left that has to fit elsewhere.
 _DrainFlags = Annotated[BasicDrainFlags, Without("allow_pending", "no_outage", "surge_for_budgets", "ignore_budgets")]

@@ -16,13 +16,12 @@ from scaler.cli.options import BasicChangeFlags, ClusterFlags, command_group
 from scaler.cli.output.report import reporting
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
-lazy from scaler.app import session as sessions
-lazy from scaler.app.certs import listing, serving
-lazy from scaler.app.change import Proposal
+lazy from scaler.change.change import Proposal
 lazy from scaler.cli.output import certs_view, requests_view
-lazy from scaler.maintenance.certs import planning
+lazy from scaler.maintenance.certs import listing, planning, serving
 lazy from scaler.model.durations import of_option
-lazy from scaler.plan.plan import AnyPlan
+lazy from scaler.model.plans.plan import AnyPlan
+lazy from scaler.session import session as sessions
 
 Hosts = Annotated[
     list[str] | None,

@@ -11,12 +11,12 @@ from scaler.cli import names
 from scaler.cli.options import ClusterFlags, Format, duration_parser
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
-lazy from scaler.app import any_session
-lazy from scaler.app import session as sessions
-lazy from scaler.app import verify as verification
+lazy from scaler.access import any_session
 lazy from scaler.cli.output import lint_view, verify_view
-lazy from scaler.gateways.timeouts import Exact
+lazy from scaler.clients.timeouts import Exact
 lazy from scaler.lint import service
+lazy from scaler.session import session as sessions
+lazy from scaler.verify import service as verification
 
 _VERIFY = """Examples:
 

@@ -25,19 +25,22 @@ from scaler.cli.options import (
 from scaler.cli.output.report import reporting
 from scaler.cli.run_change import ChangeCommand, changing
 from scaler.cli.server_flags import ServerFlags
-lazy from scaler.app import init as first_master
-lazy from scaler.app import inventories, locking
-lazy from scaler.app import session as sessions
-lazy from scaler.app import snapshot as snapshots
-lazy from scaler.app.change import Proposal
-lazy from scaler.app.control_plane import add, remove, replace
-lazy from scaler.app.init import later_hosts
-lazy from scaler.app.new_hosts import choose, format_names
+lazy from scaler.change import locking
+lazy from scaler.change.change import Proposal
 lazy from scaler.cli.output import outcome
 lazy from scaler.cli.output.console import out, paragraph
 lazy from scaler.cloud.servers.planning import add_masters
+lazy from scaler.control_plane.add import planning as add
+lazy from scaler.control_plane.remove import planning as remove
+lazy from scaler.control_plane.replace import planning as replace
 lazy from scaler.engine.run import Outcome
+lazy from scaler.init import planning as first_master
+lazy from scaler.init.planning import later_hosts
+lazy from scaler.maintenance.restore import snapshot as snapshots
 lazy from scaler.model.inventory import Cluster
+lazy from scaler.nodes.join.new_hosts import choose, format_names
+lazy from scaler.session import inventories
+lazy from scaler.session import session as sessions
 
 _ADD_MASTER = """Examples:
 

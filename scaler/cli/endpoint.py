@@ -15,7 +15,7 @@ lazy from scaler.cli.output import outcome
 lazy from scaler.engine.run import Outcome
 lazy from scaler.maintenance.endpoint import planning, target
 lazy from scaler.model.inventory import Cluster
-lazy from scaler.plan.plan import Plan
+lazy from scaler.model.plans.plan import Plan
 
 _EXAMPLES = """Examples:
 

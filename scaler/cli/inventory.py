@@ -26,23 +26,23 @@ from scaler.cli.run_change import confirm
 from scaler.errors import InputError, all_mistakes
 from scaler.model.findings import Finding, FindingKind, of_kind
 from scaler.model.summaries import shown
-lazy from scaler.app import inventories
-lazy from scaler.app import session as sessions
-lazy from scaler.app.inventory import check as inventory_check
-lazy from scaler.app.inventory import digests as inventory_digests
-lazy from scaler.app.inventory import existing, managed
-lazy from scaler.app.inventory import new as inventory_new
-lazy from scaler.app.inventory import show as inventory_show
 lazy from scaler.cli.output import hints, inventory_view
 lazy from scaler.cli.output.report import Report
-lazy from scaler.gateways import clock as clocks
-lazy from scaler.gateways.local import releases, safe_yaml
+lazy from scaler.clients import clock as clocks
+lazy from scaler.clients.local import releases, safe_yaml
 lazy from scaler.jobs import check as jobs
 lazy from scaler.jobs import config_file, readiness
 lazy from scaler.model.clouds import CloudCluster
 lazy from scaler.model.component_versions import DISTRIBUTION, VARIABLES, choose
 lazy from scaler.model.inventory import Cluster as SelfManaged
 lazy from scaler.model.versions import facts, newest_row
+lazy from scaler.offline import digests as inventory_digests
+lazy from scaler.session import inventories
+lazy from scaler.session import session as sessions
+lazy from scaler.setup import check as inventory_check
+lazy from scaler.setup import existing, managed
+lazy from scaler.setup import new as inventory_new
+lazy from scaler.setup import show as inventory_show
 
 commands = command_group("inventory", "Create, show and check the inventory of a cluster.")
 

@@ -16,15 +16,13 @@ from scaler.cli.options import ClusterFlags, Commit, PlanOnly, Verbose, command_
 from scaler.cli.output.report import reporting
 from scaler.errors import InputError, ScalerError, UnreachableError
 from scaler.model.findings import Finding, FindingKind
-lazy from scaler.app import session as sessions
-lazy from scaler.app.inventories import directory_of
-lazy from scaler.app.service_user import ServiceUser, find_user
+lazy from scaler.access.service_user import ServiceUser, find_user
 lazy from scaler.cli.output import jobs_view, week_view
 lazy from scaler.cli.output.report import Report
-lazy from scaler.gateways import clock as clocks
-lazy from scaler.gateways.local import units
-lazy from scaler.gateways.local.scaler_process import Commands
-lazy from scaler.gateways.local.units import SystemdManager
+lazy from scaler.clients import clock as clocks
+lazy from scaler.clients.local import units
+lazy from scaler.clients.local.scaler_process import Commands
+lazy from scaler.clients.local.units import SystemdManager
 lazy from scaler.jobs import cronjob, due, readiness, service, week
 lazy from scaler.jobs import history as job_history
 lazy from scaler.jobs.cronjob import CronJobOptions
@@ -34,6 +32,8 @@ lazy from scaler.jobs.running import preview
 lazy from scaler.jobs.service import ClusterJobs
 lazy from scaler.jobs.timers import calendars, compare, installed, probe
 lazy from scaler.jobs.timers import install as job_install
+lazy from scaler.session import session as sessions
+lazy from scaler.session.inventories import directory_of
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the job in jobs.yaml.", autocompletion=names.jobs)]
 OneOrAll = Annotated[

@@ -9,10 +9,10 @@ import typer
 
 from scaler.cli.options import Cluster
 from scaler.cli.output.report import Output, reporting
-lazy from scaler.app import kubectl as kubectl_process
-lazy from scaler.app import session as sessions
-lazy from scaler.app.kubeconfig import path_of
-lazy from scaler.gateways.kube import kubeconfig
+lazy from scaler.access import kubectl as kubectl_process
+lazy from scaler.access.kubeconfig import path_of
+lazy from scaler.clients.kube import kubeconfig
+lazy from scaler.session import session as sessions
 
 
 def kubectl(context: typer.Context, cluster: Cluster) -> None:

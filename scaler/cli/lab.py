@@ -16,8 +16,8 @@ from scaler.lab.layouts import LabChoices, LabLayout, LabProxyMode, LabRuntime
 from scaler.lab.networks import LabNetwork
 from scaler.lab.roles import LabBalancer
 lazy from scaler.cli.output.report import Report
+lazy from scaler.clients.local.store import cache_dir
 lazy from scaler.errors import InputError
-lazy from scaler.gateways.local.store import cache_dir
 lazy from scaler.lab import inventory, kinds, lab, pythons, record, roles
 lazy from scaler.lab.components import store as component_store
 lazy from scaler.lab.components.versions import table

@@ -10,8 +10,8 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import Hosts, InventoryChangeFlags, NewHostFlags
 from scaler.cli.run_change import changing
-lazy from scaler.app.load_balancers import add, checks, remove
-lazy from scaler.app.new_hosts import format_names
+lazy from scaler.control_plane.load_balancers import add, checks, remove
+lazy from scaler.nodes.join.new_hosts import format_names
 
 _ADD = """Examples:
 

@@ -15,8 +15,8 @@ lazy from collections.abc import Callable, Iterable, Iterator
 
 import typer
 
+lazy from scaler.clients.local import safe_yaml, text
 lazy from scaler.engine.journal import journal_paths
-lazy from scaler.gateways.local import safe_yaml, text
 
 _HOSTS = "hosts.yml"
 _VARIABLES = "group_vars/all.yml"

@@ -12,11 +12,11 @@ import typer
 from scaler import assets
 from scaler.cli.options import ClusterFlags, command_group
 from scaler.cli.output.report import reporting
-lazy from scaler.app import session as sessions
-lazy from scaler.app.offline import exporting, importing, needs, without_vault
 lazy from scaler.maintenance.upgrade.offline import predict
 lazy from scaler.model import imported_images
 lazy from scaler.model.component_versions import parse_requested
+lazy from scaler.offline import exporting, importing, needs, without_vault
+lazy from scaler.session import session as sessions
 
 commands = command_group("offline", "Carry binaries and images to a site without internet.")
 

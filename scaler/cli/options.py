@@ -17,13 +17,13 @@ from scaler.cli.flag_groups import Without
 from scaler.cli.output.report import Output
 from scaler.errors import InputError
 from scaler.model import drain
-lazy from scaler.gateways.ansible_reader.client import READERS
-lazy from scaler.gateways.inventory.hosts import validate
-lazy from scaler.gateways.local.ssh_arguments import way_of_options
+lazy from scaler.change.digest import LENGTH
+lazy from scaler.clients.ansible_reader.client import READERS
+lazy from scaler.clients.local.ssh_arguments import way_of_options
+lazy from scaler.inventory.hosts import validate
 lazy from scaler.model import durations
 lazy from scaler.model.inventory import Host
 lazy from scaler.model.names import canonical, is_address
-lazy from scaler.plan.digest import LENGTH
 
 
 def _parse_digest(text: str) -> str:

@@ -25,12 +25,10 @@ from scaler.cli.output.report import reporting
 from scaler.cli.run_change import changing, require_managed
 from scaler.errors import InputError, ScalerError
 from scaler.model.findings import Finding
-lazy from scaler.app import inventories
-lazy from scaler.app import session as sessions
-lazy from scaler.app.status import pools
 lazy from scaler.cli.output import machine_pools_view, pool_check_view, pool_outcome
 lazy from scaler.cli.output.pool_check_view import of_job
 lazy from scaler.cli.output.report import Report
+lazy from scaler.clients import kube
 lazy from scaler.cloud import check as cloud_check
 lazy from scaler.cloud import cluster_autoscaler
 lazy from scaler.cloud import pools as cloud_pools
@@ -40,7 +38,6 @@ lazy from scaler.cloud.pools import spec_of
 lazy from scaler.cloud.replace import runs as replacements
 lazy from scaler.cloud.replace.recipe import ReplaceOptions
 lazy from scaler.cloud.session import CloudSession
-lazy from scaler.gateways import kube
 lazy from scaler.jobs import config_file, readiness, service
 lazy from scaler.jobs.actions import Scale
 lazy from scaler.jobs.readiness import files
@@ -48,8 +45,11 @@ lazy from scaler.jobs.readiness.pools import ManagedPools
 lazy from scaler.jobs.timers import probe
 lazy from scaler.model.clouds import CloudCluster
 lazy from scaler.model.machine_pools import PoolStatus
+lazy from scaler.model.plans.pool_plan import PoolPlan
 lazy from scaler.model.pools import Pool as CloudPool
-lazy from scaler.plan.pool_plan import PoolPlan
+lazy from scaler.session import inventories
+lazy from scaler.session import session as sessions
+lazy from scaler.status import pools
 
 Pool = Annotated[str, typer.Argument(metavar="POOL", help="The pool: its name or ID.", autocompletion=names.pools)]
 Machine = Annotated[str, typer.Option(metavar="TYPE", help="Another machine type, as the cloud names it.")]

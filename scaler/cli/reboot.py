@@ -11,14 +11,14 @@ from scaler.cli.flag_groups import Without
 from scaler.cli.options import BasicDrainFlags, ChangeFlags
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
-lazy from scaler.app.workers.rounds import WorkerRounds
 lazy from scaler.jobs import limits
 lazy from scaler.maintenance.reboot import checks, planning
 lazy from scaler.maintenance.reboot.repair import RepairOptions, limit, next_plan
 lazy from scaler.model.durations import of_option
+lazy from scaler.model.plans.plan import Reboots
 lazy from scaler.model.redaction import SECRETS
 lazy from scaler.model.redaction.commands import words_of
-lazy from scaler.plan.plan import Reboots
+lazy from scaler.workers.scale.rounds import WorkerRounds
 
 _REBOOT = """Examples:
 

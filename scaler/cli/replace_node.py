@@ -11,11 +11,11 @@ from scaler.cli.flag_groups import Without
 from scaler.cli.options import ChangeFlags, Dead, DrainFlags, KeepAutoscaler, VerifyFirst
 from scaler.cli.run_change import ChangeCommand, changing
 from scaler.errors import InputError
-lazy from scaler.app import inventories
-lazy from scaler.app.workers import replace
-lazy from scaler.app.workers.rounds import SpareRounds, WorkerRounds
 lazy from scaler.cloud.replace import runs as replacements
 lazy from scaler.cloud.replace.recipe import ReplaceOptions
+lazy from scaler.session import inventories
+lazy from scaler.workers.replace import planning as replace
+lazy from scaler.workers.scale.rounds import SpareRounds, WorkerRounds
 
 _EXAMPLES = """Examples:
 

@@ -14,15 +14,11 @@ from scaler.cli.output import streams
 from scaler.cli.output.report import Output, Report, reporting
 from scaler.errors import AbortedError, GuardError, InputError, PartialError, PreflightError
 from scaler.model.findings import Finding
+lazy from scaler.access import trust
 lazy from scaler.adopt import recheck
-lazy from scaler.app import inventories, locking, trust
-lazy from scaler.app import session as sessions
-lazy from scaler.app.change import Change, ChangeOptions, Proposal, user_must_be_able_to_run
-lazy from scaler.app.locking import PlanAttempt
-lazy from scaler.app.session import Session
-lazy from scaler.app.workers import next_spare
-lazy from scaler.app.workers.next_spare import Round
-lazy from scaler.app.workers.rounds import WorkerRounds
+lazy from scaler.change import locking
+lazy from scaler.change.change import Change, ChangeOptions, Proposal, user_must_be_able_to_run
+lazy from scaler.change.locking import PlanAttempt
 lazy from scaler.cli import host_keys
 lazy from scaler.cli.options import ChangeFlags
 lazy from scaler.cli.output import outcome, plan_view, pool_outcome, renewal_notice
@@ -33,10 +29,16 @@ lazy from scaler.engine.runner import Runner
 lazy from scaler.jobs import limits
 lazy from scaler.model.clouds import CloudCluster
 lazy from scaler.model.inventory import Cluster, Host
-lazy from scaler.plan.changes import find_change
-lazy from scaler.plan.plan import AnyPlan, Plan
-lazy from scaler.plan.pool_plan import PoolPlan
-lazy from scaler.plan.standby import FAILED_JOINS
+lazy from scaler.model.plans.changes import find_change
+lazy from scaler.model.plans.plan import AnyPlan, Plan
+lazy from scaler.model.plans.pool_plan import PoolPlan
+lazy from scaler.model.plans.standby import FAILED_JOINS
+lazy from scaler.session import inventories
+lazy from scaler.session import session as sessions
+lazy from scaler.session.session import Session
+lazy from scaler.workers.scale import next_spare
+lazy from scaler.workers.scale.next_spare import Round
+lazy from scaler.workers.scale.rounds import WorkerRounds
 
 
 @contextmanager

@@ -25,16 +25,9 @@ from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import ChangeCommand, changing, confirm, hosts_lost_in_maintenance
 from scaler.errors import InputError
 from scaler.model.findings import Finding
-lazy from scaler.app import any_session, inventories
-lazy from scaler.app import session as sessions
-lazy from scaler.app.change import Proposal
-lazy from scaler.app.locking import read_runs
-lazy from scaler.app.runs import abandon as abandoning
-lazy from scaler.app.runs import resume as host_runs
-lazy from scaler.app.runs import rollback as host_rollback
-lazy from scaler.app.runs import stop as stopping
-lazy from scaler.app.runs import unlock as unlocking
-lazy from scaler.app.session import Session
+lazy from scaler.access import any_session
+lazy from scaler.change.change import Proposal
+lazy from scaler.change.locking import read_runs
 lazy from scaler.cli.output import hints, outcome, plan_view, pool_outcome, run_report, runs_view
 lazy from scaler.cli.output.report import Report
 lazy from scaler.cloud import resume as cloud_runs
@@ -48,8 +41,16 @@ lazy from scaler.engine.run import Outcome
 lazy from scaler.engine.run_summary import Run
 lazy from scaler.model import durations
 lazy from scaler.model.clouds import CloudCluster
-lazy from scaler.plan.plan import Plan
-lazy from scaler.plan.pool_plan import PoolPlan
+lazy from scaler.model.plans.plan import Plan
+lazy from scaler.model.plans.pool_plan import PoolPlan
+lazy from scaler.runs import abandon as abandoning
+lazy from scaler.runs import resume as host_runs
+lazy from scaler.runs import rollback as host_rollback
+lazy from scaler.runs import stop as stopping
+lazy from scaler.runs import unlock as unlocking
+lazy from scaler.session import inventories
+lazy from scaler.session import session as sessions
+lazy from scaler.session.session import Session
 
 RunName = Annotated[
     str, typer.Argument(metavar="RUN", help="A run's name, or a unique prefix of it.", autocompletion=names.runs)

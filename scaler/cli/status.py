@@ -18,21 +18,21 @@ from scaler.cli.output import streams
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 from scaler.model.findings import Finding, FindingKind, of_kind
-lazy from scaler.app import inventories
-lazy from scaler.app import session as sessions
-lazy from scaler.app import status as host_status
+lazy from scaler import status as host_status
 lazy from scaler.cli.output import pool_outcome, status_view
 lazy from scaler.cli.output.console import out, text
 lazy from scaler.cli.output.report import Report
+lazy from scaler.clients.clock import Clock, wait_while
+lazy from scaler.clients.timeouts import Exact
 lazy from scaler.cloud import session as cloud_sessions
 lazy from scaler.cloud import status as cloud_status
 lazy from scaler.errors import ScalerError
-lazy from scaler.gateways.clock import Clock, wait_while
-lazy from scaler.gateways.timeouts import Exact
 lazy from scaler.model.base import Value
 lazy from scaler.model.clouds import CloudCluster
 lazy from scaler.model.durations import as_text, of_option
-lazy from scaler.plan import health
+lazy from scaler.session import inventories
+lazy from scaler.session import session as sessions
+lazy from scaler.status import health
 
 _EPILOG = """Examples:
 

@@ -12,7 +12,7 @@ lazy from typer._click import Context
 
 from scaler.errors import InputError
 from scaler.model.findings import Finding
-lazy from scaler.gateways.inventory import host_lists
+lazy from scaler.inventory import host_lists
 
 # The key in Context.meta for the words after the command's name.
 COMMAND_LINE_KEY = "scaler.words"

@@ -9,7 +9,7 @@ lazy from typer._click import Context
 
 from scaler.model import drain
 from scaler.model.findings import Finding
-lazy from scaler.app import inventories
+lazy from scaler.session import inventories
 
 # Counts as an option if the command line describes a new host, also with --name.
 _NEW_HOST = "NAME=ADDRESS"

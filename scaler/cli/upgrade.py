@@ -12,10 +12,10 @@ from scaler.cli.flag_groups import Without
 from scaler.cli.options import BasicDrainFlags, ChangeFlags
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
-lazy from scaler.app import inventories
 lazy from scaler.maintenance.upgrade import checks, planning
 lazy from scaler.maintenance.upgrade.versions import parse_dns_request, parse_request
 lazy from scaler.model.component_versions import parse_requested, table
+lazy from scaler.session import inventories
 
 _EXAMPLES = f"""Examples:
 

@@ -27,12 +27,6 @@ from scaler.cli.run_change import ChangeCommand, changing
 from scaler.cli.server_flags import ServerFlags
 from scaler.errors import InputError, PartialError
 from scaler.model.sizes import SizeRange
-lazy from scaler.app import inventories
-lazy from scaler.app.new_hosts import format_names
-lazy from scaler.app.workers import add, named_hosts, remove
-lazy from scaler.app.workers import prefetch as prefetching
-lazy from scaler.app.workers import scale as worker_scale
-lazy from scaler.app.workers.rounds import SpareRounds
 lazy from scaler.cli.output import outcome
 lazy from scaler.cloud import remove_nodes
 lazy from scaler.cloud import scale as cloud_scale
@@ -40,6 +34,14 @@ lazy from scaler.cloud.servers.planning import add_workers
 lazy from scaler.model.clouds import CloudCluster
 lazy from scaler.model.inventory import Host
 lazy from scaler.model.machine_pools import Carried
+lazy from scaler.nodes.join.new_hosts import format_names
+lazy from scaler.session import inventories
+lazy from scaler.workers.add import named_hosts
+lazy from scaler.workers.add import planning as add
+lazy from scaler.workers.prefetch import planning as prefetching
+lazy from scaler.workers.remove import planning as remove
+lazy from scaler.workers.scale import planning as worker_scale
+lazy from scaler.workers.scale.rounds import SpareRounds
 
 _ADD_NODE = """Examples:
 

@@ -3,19 +3,19 @@
 No step on a pool is undone by a later run: terminated machines cannot be restored, and new ones may run workloads.
 """
 
-from scaler.plan.changes import ROLLBACK, ChangeKind, steps_of
+from scaler.model.plans.changes import ROLLBACK, ChangeKind, steps_of
 lazy from scaler.cloud import resume
 lazy from scaler.cloud.recipes import extra_steps, masters, pools, removal, resize
 lazy from scaler.cloud.replace import recipe as replacement
 lazy from scaler.cloud.servers import planning as servers
 lazy from scaler.cloud.servers import recipe as servers_recipe
-lazy from scaler.plan.recipes import service
-lazy from scaler.plan.step import Step
-lazy from scaler.steps.service.end_daemons import END_DAEMON_PODS
+lazy from scaler.drain import recipe as drain_recipe
+lazy from scaler.drain.traffic.end_daemons import END_DAEMON_PODS
+lazy from scaler.model.plans.step import Step
 
 
 def _drain_steps() -> list[Step]:
-    return [*steps_of(extra_steps), *service.DRAIN, END_DAEMON_PODS]
+    return [*steps_of(extra_steps), *drain_recipe.DRAIN, END_DAEMON_PODS]
 
 
 def _replacement_steps() -> list[Step]:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
+from scaler.clients import kube
+from scaler.clients.kube import resources
+from scaler.clients.parallel import catch_error, run_each
 from scaler.cloud import cluster_autoscaler
 from scaler.cloud.machines import has_label_of, members, nodes_of
 from scaler.errors import PreflightError, ScalerError
-from scaler.gateways import kube
-from scaler.gateways.kube import resources
-from scaler.gateways.parallel import catch_error, run_each
 from scaler.model.base import Value
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.pools import PoolSpec
@@ -19,9 +19,9 @@ from scaler.model.summaries import host_list
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
+    from scaler.clients.kube.resources import Resource
     from scaler.cloud.providers import Offer
     from scaler.cloud.session import CloudSession
-    from scaler.gateways.kube.resources import Resource
     from scaler.model.pools import Instance, Permission, Pool
     from scaler.model.state import Node
 

@@ -9,18 +9,18 @@ import re
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.kube import KubeError, resources
 from scaler.cloud.pool_rules import AutoscaledError
 from scaler.errors import InputError, NotOfferedError, ScalerError
-from scaler.gateways.kube import KubeError, resources
 from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+    from scaler.clients.kube import JsonObject
     from scaler.cloud.session import CloudSession
-    from scaler.gateways.kube import JsonObject
+    from scaler.model.plans.pool_plan import Autoscaler, PoolPlan
     from scaler.model.pools import Pool
-    from scaler.plan.pool_plan import Autoscaler, PoolPlan
 
 STATUS = "cluster-autoscaler-status"
 # The Cluster Autoscaler writes its status every 10 seconds. It may be without a leader for up to this long.

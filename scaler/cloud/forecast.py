@@ -5,18 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud import cluster_autoscaler, pool_rules, recipes, sizes
+from scaler.cloud import cluster_autoscaler, pool_rules, recipes, sizes, zones
 from scaler.cloud.machines import alive
+from scaler.model.plans.pool_plan import NodeMachine
 from scaler.model.pools import Instance
-from scaler.plan import zones
-from scaler.plan.pool_plan import NodeMachine
 
 if TYPE_CHECKING:
     from scaler.cloud.scale import ScaleOptions
     from scaler.cloud.session import CloudSession
+    from scaler.model.plans.pool_plan import PoolPlan
     from scaler.model.pools import Autoscaling, Pool
     from scaler.model.sizes import SizeRange
-    from scaler.plan.pool_plan import PoolPlan
 
 
 # The other clouds forget the limits of a pool whose autoscaler is disabled.

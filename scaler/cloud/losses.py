@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.gateways.kube import nodes, pods
+from scaler.clients.kube import nodes, pods
+from scaler.drain.forecast.forecast import forecast
 from scaler.model.drain import Drain
 from scaler.model.findings import FindingKind, of_kind
-from scaler.plan.drain.forecast import forecast
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.gateways.kube import Kube
+    from scaler.clients.kube import Kube
     from scaler.model.findings import Finding
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.cloud import zones
 from scaler.errors import GuardError, InputError
 from scaler.model.findings import Finding
-from scaler.plan import zones
-from scaler.plan.pool_plan import NodeMachine
+from scaler.model.plans.pool_plan import NodeMachine
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.cloud.machines import nodes_of, not_leaving
 from scaler.engine import history
 from scaler.model.findings import Finding
-from scaler.plan.pool_plan import PoolPlan
+from scaler.model.plans.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+    from scaler.model.plans.pool_plan import Wants
     from scaler.model.pools import Instance, Pool
     from scaler.model.state import Node
-    from scaler.plan.pool_plan import Wants
 
 
 class OldMachines(NamedTuple):

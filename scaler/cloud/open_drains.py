@@ -9,7 +9,7 @@ from scaler.engine.open_runs import open_runs_by_host
 from scaler.model.journal_facts import DrainBegun, DrainedNode, DrainEnded
 
 if TYPE_CHECKING:
-    from scaler.plan.pool_plan import PoolPlan
+    from scaler.model.plans.pool_plan import PoolPlan
 
 
 def read(plan: PoolPlan) -> dict[str, DrainedNode]:

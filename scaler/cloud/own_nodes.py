@@ -5,9 +5,9 @@ from __future__ import annotations
 import shlex
 from typing import TYPE_CHECKING
 
+from scaler.clients import pins
 from scaler.cloud.machines import Machines, nodes_of
 from scaler.errors import GuardError
-from scaler.gateways import pins
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -9,8 +9,8 @@ from scaler.errors import ConflictError, GuardError, NotOfferedError
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from scaler.model.plans.pool_plan import Autoscaler
     from scaler.model.pools import Autoscaling, Pool
-    from scaler.plan.pool_plan import Autoscaler
 
 
 class AutoscaledError(GuardError):

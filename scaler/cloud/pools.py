@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING
 
 from pydantic import ValidationError
 
+from scaler.clients.kube import nodes_with_label
 from scaler.cloud import pool_rules, recipes
 from scaler.cloud.machines import members, nodes_of, prepaid_impact
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.providers import copy_warnings
 from scaler.cloud.remove_nodes import node_uids, read_state
 from scaler.cloud.servers.kept import with_kept_servers
-from scaler.engine.pod_evictions import check_drain
+from scaler.drain.check import check_drain
 from scaler.errors import GuardError, InputError
-from scaler.gateways.kube import nodes_with_label
 from scaler.model.base import input_error
 from scaler.model.findings import Finding
 from scaler.model.pools import Autoscaling, PoolSpec
@@ -22,8 +22,8 @@ from scaler.model.pools import Autoscaling, PoolSpec
 if TYPE_CHECKING:
     from scaler.cloud.session import CloudSession
     from scaler.model.drain import Drain
+    from scaler.model.plans.pool_plan import PoolPlan
     from scaler.model.pools import Instance, Pool
-    from scaler.plan.pool_plan import PoolPlan
 
 
 def spec_of(name: str, size: int, **settings: str) -> PoolSpec:

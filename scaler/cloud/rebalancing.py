@@ -10,17 +10,17 @@ from scaler.cloud.providers import Rebalancing
 from scaler.engine import history
 from scaler.migrations.rebalancing import read_changes
 from scaler.model.findings import Finding
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list
-from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from scaler.clients.kube import Kube
     from scaler.cloud.providers import Cloud
-    from scaler.gateways.kube import Kube
     from scaler.model.drain import Drain
+    from scaler.model.plans.pool_plan import PoolPlan
     from scaler.model.pools import Pool
-    from scaler.plan.pool_plan import PoolPlan
 
 
 class _Session(Protocol):

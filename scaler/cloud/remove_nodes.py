@@ -5,19 +5,19 @@ from __future__ import annotations
 import shlex
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients import kube
 from scaler.cloud import cluster_autoscaler, pool_rules, rebalancing, recipes
 from scaler.cloud.machines import Machines, failed_beyond_size, holding_a_place, prepaid_impact
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.recipes import MachineRemoval
 from scaler.cloud.servers.kept import with_kept_servers
 from scaler.cloud.session import api_version
+from scaler.drain.check import check_drain
 from scaler.engine import unknown_names
-from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError, NotOfferedError
-from scaler.gateways import kube
+from scaler.model.plans.plan import RecordedIdentity
+from scaler.model.plans.pool_plan import NodeMachine
 from scaler.model.state import ClusterState
-from scaler.plan.plan import RecordedIdentity
-from scaler.plan.pool_plan import NodeMachine
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -25,9 +25,9 @@ if TYPE_CHECKING:
     from scaler.cloud.session import CloudSession
     from scaler.model.drain import Drain
     from scaler.model.findings import Finding
+    from scaler.model.plans.pool_plan import Autoscaler, PoolPlan
     from scaler.model.pools import Autoscaling, Instance, Pool
     from scaler.model.workload import Workload
-    from scaler.plan.pool_plan import Autoscaler, PoolPlan
 
 
 class RemovalOptions(NamedTuple):

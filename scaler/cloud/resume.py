@@ -14,18 +14,18 @@ from scaler.errors import ConflictError, InputError
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import NodesReported, OperationStarted, facts_of_type
+from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.pool_plan import PoolPlan
+from scaler.model.plans.step import Tag
 from scaler.model.sizes import SizeRange
-from scaler.plan.known_steps import step_matches
-from scaler.plan.pool_plan import PoolPlan
-from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Sequence
 
     from scaler.cloud.session import CloudSession
     from scaler.engine.run_summary import Run
+    from scaler.model.plans.pool_plan import NodeMachine, Wants
     from scaler.model.pools import Autoscaling, Change, Operation, Pool
-    from scaler.plan.pool_plan import NodeMachine, Wants
 
 
 class ResumedRun(NamedTuple):

@@ -15,6 +15,8 @@ from datetime import UTC
 from email.utils import parsedate_to_datetime
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import SystemClock, retry
+from scaler.clients.timeouts import factor
 from scaler.cloud.secrets import learn_quoted_tokens
 from scaler.errors import (
     AmbiguousError,
@@ -27,14 +29,12 @@ from scaler.errors import (
     ThrottledError,
     UnreachableError,
 )
-from scaler.gateways.clock import SystemClock, retry
-from scaler.gateways.timeouts import factor
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from datetime import datetime
 
-    from scaler.gateways.clock import Clock
+    from scaler.clients.clock import Clock
     from scaler.model.pools import Cause
 
 Translate = Callable[[Exception], ScalerError | None]

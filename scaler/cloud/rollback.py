@@ -8,7 +8,7 @@ from scaler.cloud import rebalancing, recipes
 from scaler.cloud.replace import runs as replacements
 from scaler.engine import history
 from scaler.errors import InputError
-from scaler.plan.pool_plan import PoolPlan
+from scaler.model.plans.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from scaler.cloud.session import CloudSession

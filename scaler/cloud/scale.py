@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud import cluster_autoscaler, losses, old_machines, pool_rules, recipes, remove_nodes, sizes
+from scaler.clients.kube import nodes_with_label
+from scaler.cloud import cluster_autoscaler, losses, old_machines, pool_rules, recipes, remove_nodes, sizes, zones
 from scaler.cloud.machines import (
     alive,
     counted,
@@ -19,29 +20,27 @@ from scaler.cloud.machines import (
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.servers import kept
 from scaler.cloud.steps import count_nodes
-from scaler.engine.last_endpoints import EndpointReader
-from scaler.engine.pod_evictions import check_drain, read_workload
+from scaler.drain.check import check_drain, read_workload
+from scaler.drain.forecast import cordons
+from scaler.drain.last_endpoints import EndpointReader
+from scaler.drain.node_choice.choose import Candidate, ChoiceRules, apply_choice, choose, with_choice
 from scaler.errors import GuardError, InputError
-from scaler.gateways.kube import nodes_with_label
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding, refuse
+from scaler.model.plans.pool_plan import NodesToVerify
+from scaler.model.plans.standby import Sizing
 from scaler.model.sizes import SizeRange
-from scaler.plan import zones
-from scaler.plan.drain import cordons
-from scaler.plan.node_choice.choose import Candidate, ChoiceRules, apply_choice, choose, with_choice
-from scaler.plan.pool_plan import NodesToVerify
-from scaler.plan.standby import Sizing
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
 
     from scaler.cloud.old_machines import OldMachines
     from scaler.cloud.session import CloudSession
+    from scaler.drain.node_choice.choose import Choice
+    from scaler.model.plans.pool_plan import Autoscaler, PoolPlan
     from scaler.model.pools import Autoscaling, Instance, Operation, Pool
     from scaler.model.state import ClusterState, Node
     from scaler.model.workload import Workload
-    from scaler.plan.node_choice.choose import Choice
-    from scaler.plan.pool_plan import Autoscaler, PoolPlan
 
 
 class ScaleOptions(NamedTuple):

@@ -9,6 +9,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from scaler.clients import pins
+from scaler.clients.clock import SystemClock
+from scaler.clients.kube import Kube
 from scaler.cloud import open_drains, providers, rebalancing, secrets
 from scaler.cloud.providers import DriverContext
 from scaler.cloud.replace import reorder
@@ -18,23 +21,20 @@ from scaler.cloud.steps.base import CloudContext
 from scaler.cloud.steps.suspend_rebalancing import SUSPENDED_GROUPS
 from scaler.engine.runner import Runner
 from scaler.errors import InputError, NotOfferedError
-from scaler.gateways import pins
-from scaler.gateways.clock import SystemClock
-from scaler.gateways.kube import Kube
-from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
-from scaler.plan.pool_plan import PoolPlan
-from scaler.steps.cluster import hooks
+from scaler.inventory.cloud_inventory import must_have_kubeconfig
+from scaler.model.plans.pool_plan import PoolPlan
+from scaler.nodes.hooks import steps as hooks
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from scaler.cloud.providers import Cloud, Offer
+    from scaler.engine.context import RunContext
     from scaler.engine.events import Observer
     from scaler.engine.run import Outcome
     from scaler.model.clouds import CloudCluster
+    from scaler.model.plans.plan import AnyPlan
     from scaler.model.pools import Pool
-    from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import RunContext
 
 POLL_VARIABLE = "SCALER_POLL_SECONDS"
 

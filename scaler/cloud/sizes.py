@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud import pool_rules
+from scaler.cloud import pool_rules, zones
 from scaler.errors import InputError
 from scaler.model.pools import Autoscaling
 from scaler.model.sizes import SizeRange
-from scaler.plan import zones
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -5,23 +5,23 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
+from scaler.clients.kube import lease, nodes, resources
+from scaler.clients.parallel import run_each
 from scaler.cloud.machines import has_label_of, nodes_of, pool_of_node
 from scaler.cloud.providers import AcceptsServers
 from scaler.cloud.servers import kept
 from scaler.cloud.session import api_version
+from scaler.drain.forecast import cordons
+from scaler.drain.released_pods import released_pods
 from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
-from scaler.gateways.kube import lease, nodes, resources
-from scaler.gateways.parallel import run_each
 from scaler.model import traffic_signal
 from scaler.model.cloud_status import CloudStatus, PoolSnapshot
 from scaler.model.findings import Finding, FindingKind, as_error, of_kind
 from scaler.model.pods import released_on
 from scaler.model.pools import Operation
 from scaler.model.status import Unknown
-from scaler.plan.drain import cordons
-from scaler.plan.drain.released_pods import released_pods
-from scaler.verify import dns_placement
+from scaler.smoke_tests import dns_placement
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING
 
 from scaler.engine.open_runs import open_runs_by_host, with_same_goal
 from scaler.errors import InputError
-from scaler.plan import known_steps
-from scaler.plan.known_steps import step_matches
-from scaler.plan.step import Tag
+from scaler.model.plans import known_steps
+from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
+    from scaler.engine.context import RunContext
     from scaler.engine.run_summary import Run
-    from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import RunContext
+    from scaler.model.plans.plan import AnyPlan
 
 
 @dataclass(frozen=True)

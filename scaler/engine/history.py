@@ -6,6 +6,7 @@ import os
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
+from scaler.clients.local.scaler_process import JOB_VARIABLE
 from scaler.engine import run_clusters
 from scaler.engine.earlier_runs import EarlierRuns
 from scaler.engine.journal import Reader, copies_dir, is_open, journal_paths
@@ -16,12 +17,11 @@ from scaler.engine.shared import index
 from scaler.engine.shared.copies import merge_copies
 from scaler.engine.undo import commit_reason
 from scaler.errors import InputError
-from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.migrations.journals import add_continued_runs
 from scaler.model.findings import Finding
+from scaler.model.plans.plan import AnyPlan, Plan
 from scaler.model.status import RunSnapshot, RunTraces
 from scaler.model.summaries import host_list, shown
-from scaler.plan.plan import AnyPlan, Plan
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import platformdirs
 
+from scaler.clients.local.files import writing
+from scaler.clients.local.scaler_process import JOB_VARIABLE
 from scaler.engine.events import ANNOUNCED, Event
 from scaler.engine.redacted_events import without_secrets
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.local.files import writing
-from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.host import disk
 from scaler.migrations.journals import migrate_plan
 

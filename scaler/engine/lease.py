@@ -12,19 +12,19 @@ import threading
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import retry
+from scaler.clients.kube import lease
+from scaler.clients.kube.errors import EtcdFullError
+from scaler.clients.kube.lease import LeaseChangedError
 from scaler.errors import LockedError, ScalerError, UnreachableError
-from scaler.gateways.clock import retry
-from scaler.gateways.kube import lease
-from scaler.gateways.kube.errors import EtcdFullError
-from scaler.gateways.kube.lease import LeaseChangedError
 from scaler.model.holder import Reservation
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
 
-    from scaler.gateways.clock import Clock
-    from scaler.gateways.kube import Kube
-    from scaler.gateways.kube.lease import Held, LeaseNotes, LeaseState
+    from scaler.clients.clock import Clock
+    from scaler.clients.kube import Kube
+    from scaler.clients.kube.lease import Held, LeaseNotes, LeaseState
     from scaler.model.holder import Holder
 
     Admit = Callable[[tuple[Reservation, ...]], tuple[Reservation, ...]]

@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING
 from filelock import BaseFileLock, FileLock, Timeout
 from pydantic import ValidationError
 
+from scaler.clients.ansible import orphans
+from scaler.clients.local.files import write_atomically
+from scaler.clients.local.scaler_process import JOB_VARIABLE
+from scaler.clients.timeouts import scaled
 from scaler.engine.journal import is_open, make_writable_dir, state_dir
 from scaler.errors import InputError, LockedError
-from scaler.gateways.ansible import orphans
-from scaler.gateways.local.files import write_atomically
-from scaler.gateways.local.scaler_process import JOB_VARIABLE
-from scaler.gateways.timeouts import scaled
 from scaler.model.holder import Holder
 
 if TYPE_CHECKING:

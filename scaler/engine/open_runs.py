@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.plan.pool_plan import PoolPlan
+from scaler.model.plans.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from scaler.engine.run_summary import Run
-    from scaler.plan.changes import ChangeKind
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.changes import ChangeKind
+    from scaler.model.plans.plan import AnyPlan
 
 
 class OpenRunTracker:

@@ -9,7 +9,7 @@ from scaler.errors import ScalerError
 from scaler.model.journal_facts import AddLearnerIntent, MemberAdded, PromoteIntent
 
 if TYPE_CHECKING:
-    from scaler.gateways.etcd import Etcd
+    from scaler.clients.etcd import Etcd
 
 
 def member_ids_added_by_scaler(cluster: str, etcd: Etcd) -> set[int]:

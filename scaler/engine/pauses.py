@@ -6,24 +6,24 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import retry, wait_while
+from scaler.clients.timeouts import Exact
 from scaler.engine import lock
 from scaler.engine.interrupts import EndOfRun
 from scaler.engine.lease import LeaseLostError
 from scaler.errors import AbortedError, LockedError, ScalerError
-from scaler.gateways.clock import retry, wait_while
-from scaler.gateways.timeouts import Exact
-from scaler.plan.known_steps import step_matches
-from scaler.plan.step import Tag
+from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from scaler.engine.context import RunContext
     from scaler.engine.events import Event
     from scaler.engine.interrupts import Interrupts
     from scaler.engine.lease import Lease
     from scaler.model.holder import Holder
-    from scaler.plan.pool_plan import PoolPlan
-    from scaler.steps.context import RunContext
+    from scaler.model.plans.pool_plan import PoolPlan
 
 _RETRY_SECONDS = 2.0
 

@@ -4,25 +4,31 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Protocol
 
+from scaler.clients.kube import KubeError
+from scaler.clients.local.scaler_process import runs_as_job
 from scaler.errors import PreflightError
-from scaler.gateways.kube import KubeError
-from scaler.gateways.local.scaler_process import runs_as_job
 from scaler.model.findings import Finding
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.pool_plan import PoolPlan
+from scaler.model.plans.step import Tag
 from scaler.model.state import Taint
-from scaler.plan.plan import Plan
-from scaler.plan.pool_plan import PoolPlan
-from scaler.plan.step import Tag
-from scaler.steps.workers import startup_taint
-from scaler.verify import admission
-from scaler.verify.manifests import CORDON
-from scaler.verify.namespace import PODS, NotAllowedError, RefusedError, ScratchNamespace, blocks_joins, refused_pods
+from scaler.smoke_tests import admission, startup_taint
+from scaler.smoke_tests.manifests import CORDON
+from scaler.smoke_tests.namespace import (
+    PODS,
+    NotAllowedError,
+    RefusedError,
+    ScratchNamespace,
+    blocks_joins,
+    refused_pods,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from scaler.gateways.clock import Clock
-    from scaler.gateways.kube import Kube
-    from scaler.plan.plan import AnyPlan
+    from scaler.clients.clock import Clock
+    from scaler.clients.kube import Kube
+    from scaler.model.plans.plan import AnyPlan
 
     # Submits test pods to the cluster's admission, and returns a warning.
     _SubmitPods = Callable[[admission.Needed], str]

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from scaler.engine.shared.redacted import CHANGED_LINES, SHELL_LINES
 from scaler.model.redaction import SECRETS
 from scaler.model.redaction.known import USER_VARIABLES
-from scaler.plan.catalog.redacted import CHANGED_LINES, SHELL_LINES
 
 if TYPE_CHECKING:
     from scaler.engine.events import Event
@@ -16,7 +16,7 @@ HIDDEN_COMMAND = "exit 1 # redacted: "
 
 
 def without_secrets(event: Event) -> Event:
-    """Return ``event`` for a journal; ``app/runs/real_values.py`` puts back what a later run needs."""
+    """Return ``event`` for a journal; ``runs/real_values.py`` puts back what a later run needs."""
     if event.kind == "run-started":
         return event.model_copy(update={"data": _plan_without_secrets(event.data)})
     data = _hide_key(event.data, "notes")

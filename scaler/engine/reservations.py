@@ -10,14 +10,14 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from scaler.errors import LockedError
-from scaler.plan.pool_plan import PoolPlan
+from scaler.model.plans.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable
     from datetime import datetime
 
     from scaler.model.holder import Holder, Reservation
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
 
 # An expired reservation that is in no plan's way stays for this long, in case that the clocks disagree.
 _KEPT_SECONDS = 86400

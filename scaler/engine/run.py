@@ -7,27 +7,27 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from scaler.engine import roster
+from scaler.engine.context import UntestedError
 from scaler.engine.earlier_runs import EarlierRuns, merge_steps
 from scaler.engine.events import ANNOUNCED, CHANGED, Event
 from scaler.engine.interrupts import EndOfRun, Interrupts
 from scaler.engine.journal import VERSION
 from scaler.engine.undo import commit_reason, has_undo, undo
 from scaler.errors import AbortedError, ScalerError
-from scaler.model import roster
 from scaler.model.findings import Finding, later_of
-from scaler.plan import known_steps
-from scaler.plan.plan import StepSpec
-from scaler.plan.step import DrainStep, Tag
-from scaler.steps.context import UntestedError
+from scaler.model.plans import known_steps
+from scaler.model.plans.plan import StepSpec
+from scaler.model.plans.step import DrainStep, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
+    from scaler.engine.context import RunContext
     from scaler.engine.events import Kind, Observer
     from scaler.model.inventory import Subject
-    from scaler.plan.plan import AnyPlan
-    from scaler.plan.step import Failures
-    from scaler.steps.context import RunContext
+    from scaler.model.plans.plan import AnyPlan
+    from scaler.model.plans.step import Failures
 
 # The same limit as for hosts in preflight; an NTP client that slews the clock stays far below it.
 JUMP_SECONDS = 2.0

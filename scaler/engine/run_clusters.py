@@ -6,9 +6,9 @@ import json
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from scaler.clients import pins
+from scaler.clients.local.files import write_atomically
 from scaler.engine.journal import state_dir
-from scaler.gateways import pins
-from scaler.gateways.local.files import write_atomically
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -11,15 +11,15 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
 
+from scaler.clients.kube import journals
 from scaler.engine.journal import VERSION, Reader, facts_in
 from scaler.engine.undo import has_undo
 from scaler.errors import InputError
-from scaler.gateways.kube import journals
-from scaler.plan import known_steps
-from scaler.plan.changes import UNKNOWN, ChangeKind, find_change
-from scaler.plan.known_steps import step_matches
-from scaler.plan.pool_plan import read_plan
-from scaler.plan.step import Tag
+from scaler.model.plans import known_steps
+from scaler.model.plans.changes import UNKNOWN, ChangeKind, find_change
+from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.pool_plan import read_plan
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     from scaler.engine.events import Event
     from scaler.model.journal_facts import Fact
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
 
 RUN_AGAIN = "run the original command again: it continues from the cluster's state"
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.step import Tag
 from scaler.model.status import RunTraces
-from scaler.plan.known_steps import step_matches
-from scaler.plan.plan import Plan
-from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

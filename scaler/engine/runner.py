@@ -10,6 +10,8 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
+from scaler.clients.kube import lease as leases
+from scaler.clients.local.process import alive
 from scaler.engine import history, lock, pod_admission, run_clusters
 from scaler.engine.earlier_runs import earlier_runs
 from scaler.engine.events import Event
@@ -22,23 +24,21 @@ from scaler.engine.run import Engine, Outcome
 from scaler.engine.shared import download
 from scaler.engine.shared.upload import Uploader
 from scaler.errors import ScalerError
-from scaler.gateways.kube import lease as leases
-from scaler.gateways.local.process import alive
-from scaler.plan.pool_plan import PoolPlan
+from scaler.model.plans.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
+    from scaler.clients.clock import Clock
+    from scaler.clients.kube import Kube
+    from scaler.clients.kube.lease import Held
+    from scaler.engine.context import RunContext
     from scaler.engine.earlier_runs import EarlierRuns
     from scaler.engine.events import Kind, Observer
     from scaler.engine.run_summary import Run
     from scaler.engine.shared.download import SharedJournals
-    from scaler.gateways.clock import Clock
-    from scaler.gateways.kube import Kube
-    from scaler.gateways.kube.lease import Held
     from scaler.model.holder import Holder, Reservation
-    from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import RunContext
+    from scaler.model.plans.plan import AnyPlan
 
 
 # A version that no Lease has.

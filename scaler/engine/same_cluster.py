@@ -5,16 +5,16 @@ from __future__ import annotations
 import shlex
 from typing import TYPE_CHECKING
 
+from scaler.clients import pins
 from scaler.engine import history, run_clusters
 from scaler.errors import InputError
-from scaler.gateways import pins
-from scaler.plan.plan import Plan
+from scaler.model.plans.plan import Plan
 
 if TYPE_CHECKING:
     from scaler.engine.run_summary import Run
     from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
 
 
 def must_match(cluster: Cluster | CloudCluster, plan: AnyPlan) -> None:

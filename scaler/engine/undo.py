@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
-from scaler.plan import known_steps
-from scaler.plan.step import NoUndo
+from scaler.model.plans import known_steps
+from scaler.model.plans.step import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from scaler.engine.context import RunContext
     from scaler.model.inventory import Subject
-    from scaler.plan.plan import AnyPlan
-    from scaler.steps.context import RunContext
+    from scaler.model.plans.plan import AnyPlan
 
 
 def has_undo(begun: Sequence[str]) -> bool:

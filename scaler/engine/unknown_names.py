@@ -6,9 +6,9 @@ import difflib
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import applied
 from scaler.engine import history
 from scaler.errors import ScalerError
-from scaler.gateways.kube import applied
 from scaler.model.findings import Finding, refuse
 
 if TYPE_CHECKING:

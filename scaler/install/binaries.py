@@ -5,10 +5,10 @@ from __future__ import annotations
 import platform
 from typing import TYPE_CHECKING
 
-from scaler.drivers import cni
-from scaler.gateways.local.store import Binary
+from scaler.clients.local.store import Binary
+from scaler.model import etcd_versions
 from scaler.model.names import ARCHITECTURES
-from scaler.plan import etcd_versions
+from scaler.network import cni
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 lazy from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
-    from scaler.plan.plan import FromMaster, FromModel, NodeEntries
+    from scaler.model.plans.plan import FromMaster, FromModel, NodeEntries
 
 
 class NodeBuild(NamedTuple):

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.probes import certificates as facts
+from scaler.clients.ssh import on_each
 from scaler.errors import ScalerError
-from scaler.facts import certificates as facts
-from scaler.gateways.ssh import on_each
 from scaler.host.read.certificates import text_of
 from scaler.model.certificates import HERE
 from scaler.pki import bundles
@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 
     from cryptography import x509
 
-    from scaler.facts.certificates import FoundCertificate, HostCertificates
-    from scaler.gateways.clock import Clock
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.clock import Clock
+    from scaler.clients.probes.certificates import FoundCertificate, HostCertificates
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
 
 

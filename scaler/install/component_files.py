@@ -9,7 +9,7 @@ from scaler.install.binaries import CONTAINERD, etcd_binaries, master_binaries, 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.gateways.local.store import Binary
+    from scaler.clients.local.store import Binary
     from scaler.model.inventory import Settings
 
 _CONFIGURATIONS = {

@@ -7,10 +7,10 @@ import ipaddress
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import kubeconfig
+from scaler.clients.local import user_files
+from scaler.clients.local.files import write_atomically
 from scaler.errors import InputError
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.local import user_files
-from scaler.gateways.local.files import write_atomically
 from scaler.model.names import is_address
 from scaler.pki import bundles
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, check_ca, issue, signing_certificate

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.ssh import host_files, host_script, on_each
 from scaler.errors import ScalerError, UnreachableError
-from scaler.gateways.ssh import host_files, host_script, on_each
 from scaler.model import entry_lines
 from scaler.model.base import Value
 from scaler.model.findings import Finding
@@ -13,9 +13,9 @@ from scaler.model.findings import Finding
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.plan import NodeEntries
+    from scaler.model.plans.plan import NodeEntries
 
 PATH = "/etc/hosts"
 # The block for a name of the site, which a preparation has added, is that of the "node" with this prefix.

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal
 
+from scaler.clients.ssh import host_files, host_script
 from scaler.errors import PreflightError, StepError
-from scaler.gateways.ssh import host_files, host_script
 from scaler.install.reference.component_files import find
 from scaler.model import setting_lines
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
 
 UNIT = "kube-apiserver.service"

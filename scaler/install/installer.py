@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scaler.install.masters import MasterInstaller
     from scaler.install.workers import NodeInstaller, WorkerInstaller
     from scaler.model.inventory import Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
 
 
 @dataclass(frozen=True)

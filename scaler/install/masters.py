@@ -8,17 +8,18 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal, NamedTuple
 
 from cryptography import x509
 
+from scaler.clients.etcd import PKI
+from scaler.clients.kube import node_metadata
+from scaler.clients.local import user_files
+from scaler.clients.probes import running
+from scaler.clients.ssh import on_each
 from scaler.errors import PreflightError
-from scaler.facts import running
-from scaler.gateways.etcd import PKI
-from scaler.gateways.kube import node_metadata
-from scaler.gateways.local import user_files
-from scaler.gateways.ssh import on_each
-from scaler.install import credentials, etcd_servers, role_files
+from scaler.install import credentials, etcd_servers
 from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
 from scaler.install.builds import MasterBuild
 from scaler.install.transfer import HostFile, from_store
 from scaler.install.workers import node_ca
+from scaler.inventory import role_files
 from scaler.model import edited_files, setting_lines
 from scaler.model.findings import Finding
 from scaler.pki import bundles
@@ -30,14 +31,14 @@ if TYPE_CHECKING:
     from datetime import datetime
     from pathlib import Path
 
-    from scaler.gateways.kube import Kube
-    from scaler.gateways.local.store import Binary
-    from scaler.gateways.ssh import Ssh, https
+    from scaler.clients.kube import Kube
+    from scaler.clients.local.store import Binary
+    from scaler.clients.ssh import Ssh, https
     from scaler.install.credentials import Names
     from scaler.install.workers import JoinContext, PlanningSession, Progress
     from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.plans.plan import Plan
     from scaler.model.state import ClusterState
-    from scaler.plan.plan import Plan
     from scaler.preflight.parity.setups import Setup
 
     # Runs a playbook on one master, with more variables; raises StepError if it fails.

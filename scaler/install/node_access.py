@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import ConfigDict, ValidationError
 
-from scaler.gateways.kube import KubeError, UnknownResourceError, node_metadata, resources
-from scaler.gateways.kube.resources import ADMISSION_POLICIES, ADMISSION_POLICY_BINDINGS, WEBHOOKS
+from scaler.clients.kube import KubeError, UnknownResourceError, node_metadata, resources
+from scaler.clients.kube.resources import ADMISSION_POLICIES, ADMISSION_POLICY_BINDINGS, WEBHOOKS
 from scaler.model import versions
 from scaler.model.base import Value
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
     from datetime import datetime
 
-    from scaler.gateways.kube import JsonObject, Kube
+    from scaler.clients.kube import JsonObject, Kube
 
 RENEWAL_BINDING = "scaler:node-certificate-renewal"
 # Only `scaler init` creates this binding, so it marks a cluster that scaler built. On any other cluster, another

@@ -11,7 +11,7 @@ import json
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
-from scaler.install import role_files
+from scaler.inventory import role_files
 from scaler.model import node_features, redaction
 
 if TYPE_CHECKING:

@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import Field
 
+from scaler.clients.ansible import payload
+from scaler.clients.local.places import cache_dir
+from scaler.clients.meter import Meter
+from scaler.clients.parallel import Threads
+from scaler.clients.ssh import host_script, on_each
 from scaler.errors import ScalerError, StepError
-from scaler.gateways.ansible import payload
-from scaler.gateways.local.places import cache_dir
-from scaler.gateways.meter import Meter
-from scaler.gateways.parallel import Threads
-from scaler.gateways.ssh import host_script, on_each
 from scaler.host.digests import digest_of
 from scaler.model.base import Value
 from scaler.model.endpoints import join_host_port
@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
     from pathlib import Path
 
-    from scaler.gateways.local.store import Binary, Store
-    from scaler.gateways.ssh import StreamingSsh
+    from scaler.clients.local.store import Binary, Store
+    from scaler.clients.ssh import StreamingSsh
     from scaler.model.inventory import Host, Settings
 
 # How many hosts download from one host at a time.

@@ -9,26 +9,24 @@ from abc import ABC, abstractmethod
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Protocol
 
+from scaler.clients.ansible.payload import CACHE
+from scaler.clients.ansible_reader.client import VaultError
+from scaler.clients.clock import retry
+from scaler.clients.kube import kubeconfig, nodes, resources
+from scaler.clients.kube.watch import Watcher
+from scaler.clients.local import user_files
+from scaler.clients.local.files import write_atomically
+from scaler.clients.local.process import run
+from scaler.clients.ssh import host_script
+from scaler.clients.ssh.addresses import accept_ra_sysctls, node_ip6
+from scaler.clients.timeouts import Exact, limit_text, scaled_int
 from scaler.discovery import find_modules
-from scaler.drivers import cni
 from scaler.errors import IntegrityError, PreflightError, ScalerError, StepError
-from scaler.gateways.ansible.payload import CACHE
-from scaler.gateways.ansible_reader.client import VaultError
-from scaler.gateways.clock import retry
-from scaler.gateways.inventory import node_inputs
-from scaler.gateways.kube import kubeconfig, nodes, resources
-from scaler.gateways.kube.watch import Watcher
-from scaler.gateways.local import user_files
-from scaler.gateways.local.files import write_atomically
-from scaler.gateways.local.process import run
-from scaler.gateways.ssh import host_script
-from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
-from scaler.gateways.timeouts import Exact, limit_text, scaled_int
-from scaler.install import role_files
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
 from scaler.install.builds import NodeBuild
 from scaler.install.node_access import role_binding
 from scaler.install.transfer import HostFile, from_store
+from scaler.inventory import node_inputs, role_files
 from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.endpoints import first_ipv6
@@ -37,6 +35,7 @@ from scaler.model.journal_facts import BootstrapTokens, Fact, facts_of_type
 from scaler.model.node_marks import Marks
 from scaler.model.run_state import RunState
 from scaler.model.state import Csr, Taint
+from scaler.network import cni
 from scaler.pki import bundles
 from scaler.pki.certificates import CertificateSubject, new_key, pem, request
 
@@ -44,14 +43,14 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
     from pathlib import Path
 
-    from scaler.gateways.clock import Clock, SystemClock
-    from scaler.gateways.kube import JsonObject, Kube
-    from scaler.gateways.local.store import Store
-    from scaler.gateways.ssh import ParamikoSsh, RetryingSsh, Ssh
+    from scaler.clients.clock import Clock, SystemClock
+    from scaler.clients.kube import JsonObject, Kube
+    from scaler.clients.local.store import Store
+    from scaler.clients.ssh import ParamikoSsh, RetryingSsh, Ssh
     from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.plans.plan import NodeEntries, Plan
     from scaler.model.state import ClusterState, Node
     from scaler.model.worker_model import WorkerModel
-    from scaler.plan.plan import NodeEntries, Plan
 
     Progress = Callable[[str], None]
 
@@ -366,7 +365,7 @@ class TemplateNodes(NodeInstaller):
 
     def describe_files(self, settings: Settings) -> list[str]:
         """List the binaries, and the roles that apply with these settings."""
-        cni_roles = {role for driver in find_modules("scaler.drivers.cni", "DRIVER").values() for role in driver.roles}
+        cni_roles = {role for driver in find_modules("scaler.network.cni", "DRIVER").values() for role in driver.roles}
         unused = dict.fromkeys(cni_roles - set(cni.driver_for(settings.cni).roles), True)
         idle = {
             "bird": settings.cni_routing == "static",

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 
 from pydantic import BeforeValidator, Field, create_model, model_validator
 
+from scaler.jobs.paths import AbsolutePath
 from scaler.model.base import WrittenValue
 from scaler.model.drain import OPTIONS, Drain
 from scaler.model.durations import Seconds
 from scaler.model.names import NUMBER_OR_SHARE, NodeName, Word
-from scaler.model.paths import AbsolutePath
 from scaler.model.sizes import SizeRange
 
 

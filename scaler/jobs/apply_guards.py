@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError
+from scaler.model.plans.plan import CombinedPlan, Plan
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list, shown
-from scaler.plan.plan import CombinedPlan, Plan
-from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from scaler.jobs.model import Guards
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
 
 _CONTROL_PLANE = {"masters", "etcd", "loadbalancers"}
 

@@ -10,10 +10,9 @@ from zoneinfo import ZoneInfo
 
 from oncalendar import BaseIterator
 
-from scaler.app.workers.scale import find_pool
+from scaler import inventory
 from scaler.errors import InputError
-from scaler.gateways import inventory
-from scaler.gateways.inventory.editing.moves import CannotEditError
+from scaler.inventory.editing.moves import CannotEditError
 from scaler.jobs import config_file, due, secrets
 from scaler.jobs.actions import AddNode, Reboot, RemoveNode, Scale, VerifyNodes
 from scaler.jobs.schedule import formats
@@ -21,8 +20,9 @@ from scaler.jobs.targets import Mail
 from scaler.model.clouds import BINARY
 from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster
+from scaler.model.plans.standby import pool_title
 from scaler.model.sizes import SizeRange
-from scaler.plan.standby import pool_title
+from scaler.workers.scale.planning import find_pool
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator

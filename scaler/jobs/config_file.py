@@ -14,9 +14,9 @@ from ruamel.yaml.constructor import SafeConstructor
 from ruamel.yaml.nodes import ScalarNode
 
 from scaler import assets
+from scaler.clients.local import safe_yaml, text
+from scaler.clients.local.places import OWN_DIRECTORY
 from scaler.errors import InputError
-from scaler.gateways.local import safe_yaml, text
-from scaler.gateways.local.places import OWN_DIRECTORY
 from scaler.jobs import actions, model, targets
 from scaler.jobs.model import Jobs
 from scaler.model.base import message_of

@@ -7,12 +7,12 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple
 from zoneinfo import ZoneInfo
 
+from scaler.clients.local.process import ProcessError, run
+from scaler.clients.timeouts import Exact
 from scaler.errors import GuardError
-from scaler.gateways.local.process import ProcessError, run
-from scaler.gateways.timeouts import Exact
 from scaler.jobs.model import DAYS
-from scaler.plan.known_steps import step_matches
-from scaler.plan.step import Tag
+from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

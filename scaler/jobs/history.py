@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any, Literal
 from filelock import FileLock, Timeout
 from pydantic import Field, field_serializer
 
+from scaler.clients.local.files import write_atomically
+from scaler.clients.timeouts import scaled
 from scaler.engine.journal import is_open, make_writable_dir, state_dir
 from scaler.errors import AbortedError, BusyError, GuardError, NotNowError, ScalerError, UnmetError
-from scaler.gateways.local.files import write_atomically
-from scaler.gateways.timeouts import scaled
 from scaler.migrations import job_records
 from scaler.model.base import AliasedValue, Value
 from scaler.model.findings import Finding, FindingKind, of_kind

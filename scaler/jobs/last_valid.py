@@ -10,16 +10,16 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import ValidationError
 
+from scaler.clients.local import units
+from scaler.clients.local.files import write_atomically
 from scaler.engine.journal import state_dir
-from scaler.gateways.local import units
-from scaler.gateways.local.files import write_atomically
 from scaler.jobs.targets import Target
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.app.service_user import ServiceUser
+    from scaler.access.service_user import ServiceUser
     from scaler.jobs.model import Jobs
 
 _KEPT_SCHEDULES = 10

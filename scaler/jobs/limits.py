@@ -6,8 +6,8 @@ import os
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import nodes
 from scaler.errors import GuardError
-from scaler.gateways.kube import nodes
 from scaler.jobs import apply_guards, guards
 from scaler.jobs.actions import Apply
 from scaler.jobs.history import Health
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from scaler.engine.runner import Runner
     from scaler.jobs.actions import Action
     from scaler.jobs.history import JobRecord
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
 
 VARIABLE = "SCALER_JOB_LIMITS"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, get_args
 
-from scaler.gateways.local.prometheus import Metrics
+from scaler.clients.local.prometheus import Metrics
 from scaler.jobs.history import Result
 
 if TYPE_CHECKING:

@@ -12,11 +12,11 @@ from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, mod
 from scaler.jobs.actions import Action, Apply, Scale
 from scaler.jobs.cluster_kind import why_unsupported
 from scaler.jobs.dates import Dates
+from scaler.jobs.paths import AbsolutePath
 from scaler.jobs.schedule.time_zones import zones
 from scaler.jobs.targets import Target
 from scaler.model.base import Value, WrittenValue
 from scaler.model.durations import Seconds
-from scaler.model.paths import AbsolutePath
 
 Day = Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
 DAYS: tuple[Day, ...] = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import Field, ValidationError
 
-from scaler.gateways.local.files import write_atomically
+from scaler.clients.local.files import write_atomically
 from scaler.jobs import history
 from scaler.model.base import Value
 from scaler.model.findings import Finding

@@ -12,17 +12,17 @@ from urllib.parse import urlsplit
 
 import httpx2 as httpx
 
+from scaler.clients.clock import retry
+from scaler.clients.local.process import run
+from scaler.clients.timeouts import scaled
 from scaler.errors import InputError, ScalerError, UnreachableError
-from scaler.gateways.clock import retry
-from scaler.gateways.local.process import run
-from scaler.gateways.timeouts import scaled
 from scaler.jobs import messages, secrets
 from scaler.jobs.targets import Mail
 
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from scaler.gateways.clock import Clock
+    from scaler.clients.clock import Clock
     from scaler.jobs.history import JobRecord
     from scaler.jobs.targets import Target, Webhook
 

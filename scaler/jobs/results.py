@@ -6,8 +6,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from scaler.clients.local.files import write_atomically
 from scaler.errors import BusyError, ScalerError
-from scaler.gateways.local.files import write_atomically
 from scaler.jobs import history, messages, metrics, notified
 from scaler.model.findings import Finding
 from scaler.model.redaction import SECRETS
@@ -15,7 +15,7 @@ from scaler.model.redaction import SECRETS
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from scaler.gateways.clock import Clock
+    from scaler.clients.clock import Clock
     from scaler.jobs.history import JobRecord
     from scaler.jobs.last_valid import Reporting
     from scaler.jobs.targets import Target

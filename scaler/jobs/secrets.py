@@ -7,8 +7,8 @@ import stat
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from scaler.clients.local.text import encoding_of
 from scaler.errors import InputError
-from scaler.gateways.local.text import encoding_of
 from scaler.jobs.actions import Reboot
 from scaler.model.redaction import SECRETS
 from scaler.model.redaction.commands import words_of

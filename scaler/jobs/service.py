@@ -10,9 +10,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import errors
-from scaler.app.any_session import any_opened
-from scaler.app.inventories import directory_of
-from scaler.app.session import read_any
+from scaler.access.any_session import any_opened
 from scaler.errors import BusyError, InputError, ScalerError, UnmetError
 from scaler.jobs import config_file, due, last_valid, notify, secrets
 from scaler.jobs import history as job_history
@@ -23,12 +21,14 @@ from scaler.jobs.results import Reporter
 from scaler.jobs.running import runner, tries
 from scaler.model.clouds import BINARY, CloudCluster
 from scaler.model.findings import Finding
+from scaler.session.inventories import directory_of
+from scaler.session.session import read_any
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
-    from scaler.gateways.clock import Clock
-    from scaler.gateways.local.scaler_process import Commands
+    from scaler.clients.clock import Clock
+    from scaler.clients.local.scaler_process import Commands
     from scaler.jobs.history import JobRecord
     from scaler.jobs.model import Jobs, NamedJob
     from scaler.jobs.results import Send

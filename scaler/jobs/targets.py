@@ -11,8 +11,8 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Discriminator, Field, Tag, model_validator
 
+from scaler.jobs.paths import UnitPath
 from scaler.model.base import Value
-from scaler.model.paths import UnitPath
 
 When = Literal["failure", "change", "always"]
 _CREDENTIAL = re.compile(r"[A-Za-z0-9][-._A-Za-z0-9]{0,63}")

@@ -10,8 +10,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.local.process import Completed, ProcessError, run
 from scaler.errors import LabError
-from scaler.gateways.local.process import Completed, ProcessError, run
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

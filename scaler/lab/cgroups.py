@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local import process
+from scaler.clients.local import process
 from scaler.lab.tools import wait_until
 
 if TYPE_CHECKING:

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from scaler.clients.timeouts import scaled
 from scaler.errors import LabError
-from scaler.gateways.timeouts import scaled
 from scaler.lab.mounts import holders, read_mounts
 from scaler.lab.tools import do, within
 

@@ -7,8 +7,8 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.local.process import ProcessError, run
 from scaler.errors import LabError
-from scaler.gateways.local.process import ProcessError, run
 from scaler.lab.streaming import stream
 
 if TYPE_CHECKING:

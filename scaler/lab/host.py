@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from ipaddress import IPv4Address
 
-    from scaler.gateways.local.process import Completed
+    from scaler.clients.local.process import Completed
 
 _NSPAWN_RUNTIME = Path("/run/systemd/nspawn")
 # The signals to process 1 for "power off" and "reboot", as defined by systemd.

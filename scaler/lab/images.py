@@ -11,7 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab import go
 from scaler.lab.apt import RELEASE
 from scaler.lab.base import bootstrap

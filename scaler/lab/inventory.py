@@ -13,8 +13,8 @@ import jinja2
 from ruamel.yaml import YAML
 
 from scaler import assets
+from scaler.clients.local.files import write_atomically
 from scaler.errors import InputError
-from scaler.gateways.local.files import write_atomically
 from scaler.lab import cgroups
 from scaler.lab.components.store import IMAGES_VERSION
 from scaler.lab.components.versions import choose, newest

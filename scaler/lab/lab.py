@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from filelock import FileLock, Timeout
 
+from scaler.clients.parallel import Threads
 from scaler.errors import LabError
-from scaler.gateways.parallel import Threads
 from scaler.lab import cgroups, network, privileges, record, runs
 from scaler.lab.base import RELEASES, ensure_base
 from scaler.lab.disk import Disk, mounts_below, release_disk, share, unmount_below, wait_for_loops

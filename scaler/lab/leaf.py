@@ -8,7 +8,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local.files import sha256
+from scaler.clients.local.files import sha256
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping

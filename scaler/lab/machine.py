@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from ipaddress import IPv4Address, IPv4Network
     from pathlib import Path
 
-    from scaler.gateways.local.process import Completed
+    from scaler.clients.local.process import Completed
     from scaler.lab.disk import Disk
     from scaler.lab.layout import Lab, LabHost
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.engine import history, prune
 from scaler.engine.journal import state_dir
-from scaler.plan.plan import Plan
+from scaler.model.plans.plan import Plan
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

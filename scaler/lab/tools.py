@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.local.process import Completed, ProcessError, run
+from scaler.clients.timeouts import scaled
 from scaler.errors import LabError
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.local.process import Completed, ProcessError, run
-from scaler.gateways.timeouts import scaled
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

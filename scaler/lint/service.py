@@ -9,26 +9,25 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from cryptography import x509
 
+from scaler.clients import kube as api
+from scaler.clients.clock import SystemClock
+from scaler.clients.kube import kubeconfig
+from scaler.clients.local import safe_yaml
+from scaler.clients.local.text import read as read_text
+from scaler.clients.probes import running as running_facts
+from scaler.clients.probes.components import collect, read
+from scaler.clients.probes.components.model import Component, HostProperties, Location, Setting, Text
+from scaler.clients.ssh import on_each
+from scaler.control_plane.api_clients.departure import masters_by_alias
 from scaler.errors import InputError, PartialError, PreflightError, ScalerError, UnreachableError
-from scaler.facts import running as running_facts
-from scaler.facts.components import collect, read
-from scaler.facts.components.model import Component, HostProperties, Location, Setting, Text
-from scaler.gateways import kube as api
-from scaler.gateways.clock import SystemClock
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.local import safe_yaml
-from scaler.gateways.local.text import read as read_text
-from scaler.gateways.ssh import on_each
 from scaler.install.reference.master import CONTROL_PLANE
 from scaler.lint import rules
 from scaler.lint.rules import LintFinding, LintSubject
-from scaler.model import versions
+from scaler.model import skew, versions
 from scaler.model.certificates import WARN
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.versions import facts
 from scaler.pki.approval import waiting
-from scaler.plan import skew
-from scaler.plan.departure import masters_by_alias
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.compare import Comparison
 
@@ -37,8 +36,8 @@ if TYPE_CHECKING:
     from datetime import datetime
     from pathlib import Path
 
-    from scaler.gateways.kube import Kube
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.kube import Kube
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
 
 _API_SECONDS = 5

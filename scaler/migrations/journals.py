@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Protocol
 
+from scaler.model.plans.pods import Fate
 from scaler.model.redaction import SECRETS
-from scaler.plan.pods import Fate
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import ConfigDict, Field
 
+from scaler.clients.ssh import host_script, on_each
 from scaler.errors import ScalerError
-from scaler.gateways.ssh import host_script, on_each
 from scaler.model import node_features, profiles, reservations
 from scaler.model.base import Value
 from scaler.model.resources import amount
@@ -15,7 +15,7 @@ from scaler.model.resources import amount
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import Node
 

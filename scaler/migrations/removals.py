@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.plan.known_steps import step_matches
-from scaler.plan.plan import Plan
-from scaler.plan.step import Tag
+from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
 
 
 def has_removed(plan: AnyPlan | None, completed: Mapping[str, Sequence[str]], machine_id: str) -> bool:

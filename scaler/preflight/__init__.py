@@ -17,10 +17,10 @@ from scaler.model.findings import Finding, FindingKind
 from scaler.model.inventory import Cluster, Host
 from scaler.model.network import Network
 from scaler.model.preparation import Preparation
-from scaler.model.proxy import ExistingProxy
 from scaler.model.state import ClusterState
 from scaler.model.summaries import by_host, without_name
 from scaler.model.worker_model import WorkerModel
+from scaler.preflight.proxy import ExistingProxy
 
 # The hint of an error whose lines each have their own remedy.
 NEXT_STEP = "fix the listed problems, then repeat the command; nothing was changed"

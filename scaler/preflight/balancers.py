@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.drivers import lb
 from scaler.model import backend_lines
 from scaler.model.findings import Finding
 from scaler.model.iptables import VRRP, Packet, dropped_by
+from scaler.network import load_balancers
 from scaler.preflight import components, firewall
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.facts.balancer_host import BalancerFacts
     from scaler.model.inventory import Cluster, Host
+    from scaler.network.balancer_host import BalancerFacts
 
 BY_HAND = "set up or stop the load balancer by hand, then change the group 'loadbalancers' in the inventory"
 # The default of the role haproxy. Each connection takes two files, and health checks take some more.
@@ -25,7 +25,7 @@ _OTHER_HOST = "choose another host for the load balancer (--loadbalancers in set
 
 def why_foreign(cluster: Cluster, host: Host, facts: BalancerFacts) -> str:
     """Return why a load balancer or Keepalived on ``host`` is not scaler's for ``cluster``; empty if it is."""
-    program, keepalived = lb.own_program(cluster.settings), facts.files.get("keepalived", "")
+    program, keepalived = load_balancers.own_program(cluster.settings), facts.files.get("keepalived", "")
     serves = host in cluster.loadbalancers and cluster.settings.api_port in facts.ports
     if not facts.installed and (serves or facts.ports_of(program)):
         return (
@@ -48,7 +48,11 @@ def default_maxconn(cluster: Cluster, facts: BalancerFacts) -> int:
 
 def violations(cluster: Cluster, target: Cluster, host: Host, facts: BalancerFacts) -> Iterator[Finding]:
     """Yield each reason why ``host`` cannot be a load balancer of ``target``, which is ``cluster`` after the change."""
-    settings, program, member = target.settings, lb.own_program(target.settings), host in cluster.loadbalancers
+    settings, program, member = (
+        target.settings,
+        load_balancers.own_program(target.settings),
+        host in cluster.loadbalancers,
+    )
     port, own_ports = settings.api_port, facts.ports_of(program)
     if why := why_foreign(target.model_copy(update={"loadbalancers": cluster.loadbalancers}), host, facts):
         same_endpoint = member and settings.api_endpoint == cluster.settings.api_endpoint

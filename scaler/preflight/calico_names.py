@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.drivers.cni.calico.objects import Calico
 from scaler.model.findings import Finding
+from scaler.network.cni.calico.objects import Calico
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.drivers import cni
 from scaler.model import systems
 from scaler.model.findings import Finding, FindingKind
+from scaler.network import cni
 from scaler.preflight import Check, HostFinding, NewHost
 
 if TYPE_CHECKING:

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.model import systems, versions
+from scaler.model import skew, systems, versions
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.preparation import Preparation
 from scaler.model.worker_model import NodeValues
-from scaler.plan import skew
 from scaler.preflight import Check, HostFinding, NewHost
 
 if TYPE_CHECKING:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.iptables import Packet, dropped_by
-from scaler.model.proxy import DEFAULT_MODE
 from scaler.preflight import Check, NewHost, unmet_unless
+from scaler.preflight.proxy import DEFAULT_MODE
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence

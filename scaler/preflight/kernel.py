@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 from scaler.host.read.boot import parse_sysctl
 from scaler.host.unit_files import parse_unit
-from scaler.model import kernel_packages, versions
+from scaler.model import versions
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.preparation import Preparation
-from scaler.preflight import Check, HostFinding, NewHost, resolv_conf, unmet_unless
+from scaler.preflight import Check, HostFinding, NewHost, kernel_packages, resolv_conf, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator

@@ -7,11 +7,11 @@ from dataclasses import replace
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
-from scaler.drivers import cni
-from scaler.model import proxy, versions
+from scaler.model import versions
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.network import ExpectedNetwork, on_one_subnet, overlapping
-from scaler.preflight import Check, HostFinding, NewHost, calico_names, kernel, unmet_unless
+from scaler.network import cni
+from scaler.preflight import Check, HostFinding, NewHost, calico_names, kernel, proxy, unmet_unless
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

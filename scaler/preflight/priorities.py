@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.drivers.lb.on_hosts import FIRST_PRIORITY, MAX_PRIORITY
 from scaler.model.findings import Finding, FindingKind
+from scaler.network.load_balancers.on_hosts import FIRST_PRIORITY, MAX_PRIORITY
 from scaler.preflight import HostFinding, on_host, unmet_unless
 
 if TYPE_CHECKING:

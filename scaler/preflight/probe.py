@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import ValidationError
 
+from scaler.clients.ansible.containerd_files import encode_logins
+from scaler.clients.kube import kubeconfig
+from scaler.clients.ssh import host_script
 from scaler.errors import InputError, PreflightError
-from scaler.gateways.ansible.containerd_files import encode_logins
-from scaler.gateways.inventory import node_inputs
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.ssh import host_script
+from scaler.inventory import node_inputs
 from scaler.model import containerd_config, entry_lines, imported_images
 from scaler.model.endpoints import is_loopback
 from scaler.model.facts import HostFacts
@@ -27,7 +27,7 @@ from scaler.preflight.leftovers import OF_WORKERS
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.worker_model import WorkerModel
 

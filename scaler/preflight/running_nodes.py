@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from scaler.errors import InputError
-from scaler.install import role_files
+from scaler.inventory import role_files
 from scaler.model.findings import Finding
 from scaler.model.redaction import redact
 from scaler.model.registries import PASSWORDS_PATH

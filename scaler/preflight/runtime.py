@@ -6,7 +6,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.install import role_files
+from scaler.inventory import role_files
 from scaler.model import versions
 from scaler.model.docker import DAEMON_JSON, Docker, docker_of
 from scaler.model.findings import Finding, FindingKind

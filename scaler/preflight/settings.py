@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from scaler.drivers import cni
 from scaler.model.endpoints import join_host_port
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.profiles import KUBELET_KUBECONFIGS
+from scaler.network import cni
 from scaler.preflight import Check, NewHost, unmet_unless
 
 if TYPE_CHECKING:

@@ -1,1 +1,1 @@
-"""Verify that workloads run on nodes: checks in pods, and the objects that they need."""
+"""The command scaler verify; its checks are in smoke_tests/."""

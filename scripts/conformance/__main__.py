@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from filelock import FileLock, Timeout
 
+from scaler.clients.local.places import cache_dir
 from scaler.errors import ScalerError
-from scaler.gateways.local.places import cache_dir
 from scaler.lab import lab
 from scripts.conformance import cluster, images, outcomes, programs, selection, suite
 from scripts.long import results

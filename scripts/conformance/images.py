@@ -12,8 +12,8 @@ import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.gateways.local.files import new_directory
-from scaler.gateways.local.process import run
+from scaler.clients.local.files import new_directory
+from scaler.clients.local.process import run
 from scaler.lab import images
 from scaler.lab.apt import private_apt
 from scaler.lab.components.store import architecture_here

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from filelock import FileLock
 
-from scaler.gateways.local.places import cache_dir
-from scaler.gateways.local.process import run
+from scaler.clients.local.places import cache_dir
+from scaler.clients.local.process import run
 from scaler.lab import go
 from scaler.lab.components import COMPONENTS, go_modules, store, versions
 from scaler.lab.leaf import is_complete, publish

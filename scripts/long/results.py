@@ -8,8 +8,8 @@ import subprocess
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.gateways.local.files import write_atomically
-from scaler.gateways.local.places import cache_dir
+from scaler.clients.local.files import write_atomically
+from scaler.clients.local.places import cache_dir
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -3,9 +3,9 @@
 from collections import defaultdict
 
 from scaler.jobs.cronjob.rbac import rights_of
-from scaler.plan import known_steps
-from scaler.plan.changes import changes_of
-from scaler.plan.step import NoUndo
+from scaler.model.plans import known_steps
+from scaler.model.plans.changes import changes_of
+from scaler.model.plans.step import NoUndo
 from scripts.reference.markdown import code, from_text, table
 
 _ROLLBACKS = {"undo": "undoes its steps", "plan": "runs a plan of its own", None: "no"}

@@ -1,10 +1,11 @@
 """The steps of add-node and add-master, each with a link to its code."""
 
-from scaler.plan import known_steps
-from scaler.plan.recipes import add_master, add_node
+from scaler.control_plane.add import recipe as add_master
+from scaler.model.plans import known_steps
+from scaler.workers.add import recipe as add_node
 from scripts.reference.markdown import code, from_text, table
 from tests.unit import examples
-lazy from scaler.plan.plan import Plan
+lazy from scaler.model.plans.plan import Plan
 
 
 def blocks() -> dict[str, str]:

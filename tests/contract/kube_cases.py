@@ -11,9 +11,9 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-from scaler.gateways import kube as api
-from scaler.gateways.clock import SystemClock, retry
-from scaler.gateways.kube import (
+from scaler.clients import kube as api
+from scaler.clients.clock import SystemClock, retry
+from scaler.clients.kube import (
     AlreadyExistsError,
     ForbiddenError,
     InvalidError,
@@ -29,7 +29,7 @@ from scaler.gateways.kube import (
     pods,
     resources,
 )
-from scaler.gateways.kube.resources import CONFIG_MAPS, CSRS, NODES, PODS, Resource
+from scaler.clients.kube.resources import CONFIG_MAPS, CSRS, NODES, PODS, Resource
 from scaler.model.pods import Pod
 from scaler.model.state import STARTUP_TAINT
 from scaler.pki.certificates import new_key

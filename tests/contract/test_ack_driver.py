@@ -15,6 +15,7 @@ from alibabacloud_credentials.utils import auth_util
 from alibabacloud_cs20151215 import models
 from alibabacloud_tea_openapi.exceptions import AlibabaCloudException
 
+from scaler.clients.clock import SystemClock, wait_while
 from scaler.cloud import providers
 from scaler.cloud.providers import DriverContext
 from scaler.cloud.providers.ack.errors import kind_of
@@ -30,7 +31,6 @@ from scaler.errors import (
     ThrottledError,
     UnreachableError,
 )
-from scaler.gateways.clock import SystemClock, wait_while
 from scaler.model.clouds import Ack as Settings
 from scaler.model.pools import Autoscaling, Instance, Operation, PoolSpec
 from tests.fakes.clock import FakeClock
@@ -42,8 +42,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
 
+    from scaler.clients.clock import Clock
     from scaler.cloud.providers import Cloud
-    from scaler.gateways.clock import Clock
     from scaler.model.pools import Pool
     from tests.servers.base import FakePool, Request
 

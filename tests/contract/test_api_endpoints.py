@@ -7,11 +7,11 @@ from dataclasses import replace
 
 import pytest
 
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.etcd import Etcdctl
-from scaler.gateways.kube import Kube, resources
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.etcd import Etcdctl
+from scaler.clients.kube import Kube, resources
 from scaler.model.inventory import EtcdClient
-from scaler.steps.control_plane import api_endpoints
+from scaler.session.units import api_endpoints
 from tests.components import chosen_versions
 from tests.fakes.api_service import FakeApiService
 from tests.fakes.control_plane import FakeControlPlane

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from scaler.clients.local.process import run
 from scaler.errors import InputError
-from scaler.gateways.local.process import run
 from scaler.jobs.schedule import formats, systemd
 
 COUNT = 6

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.drivers.cni import CniClients, calico
-from scaler.drivers.cni.calico.objects import ADDRESS, CLUSTER_ID, Calico
-from scaler.gateways.clock import SystemClock, retry
-from scaler.gateways.kube import Kube, nodes, resources
-from scaler.gateways.kube.resources import Resource
+from scaler.clients.clock import SystemClock, retry
+from scaler.clients.kube import Kube, nodes, resources
+from scaler.clients.kube.resources import Resource
 from scaler.model.inventory import Cluster, Connection, Host
+from scaler.network.cni import CniClients, calico
+from scaler.network.cni.calico.objects import ADDRESS, CLUSTER_ID, Calico
 from tests.messages import naming
 from tests.servers.kubernetes import running
 from tests.unit import calico as manifests

@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 import pytest
 
-from scaler.gateways.kube import Kube, resources
+from scaler.clients.kube import Kube, resources
 from tests.contract.eks_templates import use_template
 from tests.contract.existing_servers import BOTH, cloud, ids
 from tests.servers import aks, aks_entra, eks, gke, gke_wire, kubernetes, tke

@@ -12,12 +12,12 @@ from unittest.mock import patch
 
 import pytest
 
+from scaler.clients.kube import ForbiddenError, Kube, resources
+from scaler.clients.kube import lease as leases
 from scaler.cloud.servers import record
 from scaler.errors import StepError
-from scaler.gateways.kube import ForbiddenError, Kube, resources
-from scaler.gateways.kube import lease as leases
 from scaler.model.pools import Instance
-from scaler.steps.workers import smoke_tests
+from scaler.nodes.join.steps import smoke_tests
 from tests.contract.existing_servers import ACK, BOTH, TKE, add_in_console, cloud, ids
 from tests.servers.rig import run_here
 from tests.servers.tke import NATIVE

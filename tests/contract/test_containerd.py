@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import grpc
 import pytest
 
-from scaler.gateways.local.places import cache_dir
-from scaler.gateways.local.process import run
-from scaler.gateways.ssh import host_script
+from scaler.clients.local.places import cache_dir
+from scaler.clients.local.process import run
+from scaler.clients.ssh import host_script
 from scaler.host.common import Process
 from scaler.host.read import adopt, services
 from scaler.lab.components.store import architecture_here

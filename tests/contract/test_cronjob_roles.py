@@ -13,14 +13,14 @@ import pytest
 from pydantic import TypeAdapter
 
 from scaler import assets
-from scaler.app.session import read_any
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.kube import Kube, kubeconfig, resources
+from scaler.clients.local.process import run
 from scaler.cloud.session import CloudSession
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.kube import Kube, kubeconfig, resources
-from scaler.gateways.local.process import run
 from scaler.jobs.actions import Action
 from scaler.jobs.cronjob import own_rights
 from scaler.model.clouds import CloudCluster
+from scaler.session.session import read_any
 from tests.messages import naming
 
 if TYPE_CHECKING:

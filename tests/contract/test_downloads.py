@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.local.store import read_manifest
+from scaler.clients.local.store import read_manifest
 from scaler.lab.components import CNI, CONTAINERD, KUBERNETES, store
 from scaler.lab.leaf import publish
 from tests.unit.releases import archive, serve
@@ -29,14 +29,14 @@ SIGNED = "-----BEGIN PGP SIGNED MESSAGE-----\nHash: SHA256\n\n{}-----BEGIN PGP S
 SCALER = str(Path(sysconfig.get_path("scripts"), "scaler"))
 # What the plan of a change does before it sends binaries to hosts.
 VERIFY = """
-from scaler.app.session import read_cluster
-from scaler.gateways.local.store import Store
+from scaler.session.session import read_cluster
+from scaler.clients.local.store import Store
 from scaler.install.binaries import needed_binaries
 cluster = read_cluster("prod")
 Store(cluster.settings).verify(needed_binaries(cluster), print)
 """
 FILL = f"""
-from scaler.gateways.local.places import cache_dir
+from scaler.clients.local.places import cache_dir
 from scaler.lab.components.store import fill
 fill(cache_dir() / "store", {VERSIONS | {"coredns": "1.14.7"}}, progress=print)
 """

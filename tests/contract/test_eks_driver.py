@@ -13,6 +13,7 @@ from urllib.parse import parse_qsl
 import httpx2 as httpx
 import pytest
 
+from scaler.clients.clock import SystemClock
 from scaler.cloud.providers import DriverContext, driver_for
 from scaler.cloud.retry import ATTEMPTS, Calls
 from scaler.errors import (
@@ -26,7 +27,6 @@ from scaler.errors import (
     ThrottledError,
     UnreachableError,
 )
-from scaler.gateways.clock import SystemClock
 from scaler.model.clouds import Eks
 from scaler.model.pools import Autoscaling, Operation, PoolSpec
 from tests.fakes.clock import FakeClock
@@ -36,8 +36,8 @@ from tests.servers.eks import LABEL, VERSION, EksServer
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from scaler.clients.clock import Clock
     from scaler.cloud.providers import Cloud
-    from scaler.gateways.clock import Clock
     from scaler.model.pools import Pool
     from tests.servers.base import Request
 

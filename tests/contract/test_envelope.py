@@ -9,9 +9,9 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler import errors
-from scaler.app import session as sessions
 from scaler.cli.main import app
 from scaler.cli.output.report import Output, reporting
+from scaler.session import session as sessions
 from tests.fakes.context import hosts
 from tests.fakes.session import FakeSession, Opened, facts, session
 

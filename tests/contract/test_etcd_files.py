@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.facts import snapshots
-from scaler.gateways.local.store import cache_dir
+from scaler.clients.local.store import cache_dir
+from scaler.control_plane.etcd import snapshot_files
 from scaler.host.change.etcd import restore
 from scaler.host.change.etcd.data_files import commit_all, raise_revision
 from scaler.host.read.etcd.database import summarize
@@ -62,7 +62,7 @@ def test_the_files_of_a_member_show_what_it_reports(programs: Path, tmp_path: Pa
         etcdctl("del", "/registry/minions/w0")
         (status,) = (each["Status"] for each in etcdctl("endpoint", "status"))
         etcdctl("snapshot", "save", str(saved))
-    log, header, snapshot = read_log(str(data / "member/wal")), status["header"], snapshots.verify(saved)
+    log, header, snapshot = read_log(str(data / "member/wal")), status["header"], snapshot_files.verify(saved)
     assert log[:4] == (header["cluster_id"], header["member_id"], status["raftTerm"], status["raftIndex"])
     assert (snapshot.has_digest, snapshot.data.revision) == (True, header["revision"])
     assert set(snapshot.data.nodes) == {f"w{number}" for number in range(1, 12)}

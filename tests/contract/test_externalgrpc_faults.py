@@ -13,7 +13,7 @@ from unittest.mock import patch
 import grpc
 import pytest
 
-from scaler.gateways.parallel import Threads
+from scaler.clients.parallel import Threads
 from tests.clients.externalgrpc import Autoscaler, KubeNode
 from tests.servers.autoscaled import POOLS, Served
 from tests.servers.autoscaler import free_port

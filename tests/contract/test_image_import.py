@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.ansible.templates import render
-from scaler.gateways.local.process import run
+from scaler.clients.ansible.templates import render
+from scaler.clients.local.process import run
 from scaler.install.reference.images import import_command
 from scaler.lab.components.store import architecture_here
 from scaler.lab.images import TarEntry, docker_archive

@@ -7,9 +7,9 @@ import ssl
 import pytest
 from pytest_httpserver import HTTPServer
 
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.kube import Kube
-from scaler.steps.control_plane.abilities import why_not_loaded
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.kube import Kube
+from scaler.control_plane.steps.abilities import why_not_loaded
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 from tests.servers import kubernetes

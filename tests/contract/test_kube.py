@@ -6,14 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.clock import SystemClock
-from scaler.gateways.kube import (
-    Kube,
-    KubeError,
-    manifests,
-)
-from scaler.gateways.kube.resources import CONFIG_MAPS
-from scaler.gateways.kube.watch import Watcher
+from scaler.clients.clock import SystemClock
+from scaler.clients.kube import Kube, KubeError, manifests
+from scaler.clients.kube.resources import CONFIG_MAPS
+from scaler.clients.kube.watch import Watcher
 from tests.contract.kube_cases import Contract, document, names
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
@@ -41,7 +37,7 @@ class TestServer(Contract):
     def test_a_watcher_follows_changes_without_reading_again(
         self, kube: Kube, namespace: str, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr("scaler.gateways.kube.watch.RELIST_SECONDS", 30)
+        monkeypatch.setattr("scaler.clients.kube.watch.RELIST_SECONDS", 30)
         watcher, writer = Watcher(kube, SystemClock()), kube.within(20)
 
         def found() -> list[str]:

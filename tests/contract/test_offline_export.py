@@ -14,13 +14,13 @@ import httpx2 as httpx
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app.session import read_cluster
 from scaler.cli.main import app
-from scaler.gateways.ansible.templates import render
-from scaler.gateways.local.process import run
+from scaler.clients.ansible.templates import render
+from scaler.clients.local.process import run
 from scaler.lab.components.store import architecture_here
 from scaler.lab.images import TarEntry, docker_archive
 from scaler.model.imported_images import among
+from scaler.session.session import read_cluster
 from tests.interface.shape import assert_keeps
 from tests.servers import containerd, publishers, registry
 from tests.unit.releases import stand_in

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
-from scaler.gateways.ssh import host_script
+from scaler.clients.ssh import host_script
 from scaler.model.facts import Firewall
 from scaler.preflight import HostFinding, examine
 from tests.namespaces import NEEDS_NAMESPACES, Namespace, namespace

@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.kube import Kube, nodes, pods, resources
-from scaler.steps.service import placeholders
-from scaler.verify import daemonsets
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.kube import Kube, nodes, pods, resources
+from scaler.drain.traffic import placeholders
+from scaler.smoke_tests import daemonsets
 from tests.fakes.clock import FakeClock
 from tests.fakes.daemonsets import FakeDaemonSets, daemonset, node_of
 from tests.fakes.kube import FakeKube

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler.gateways.kube import connection
+from scaler.clients.kube import connection
 from tests.servers.kubernetes import TOKEN
 from tests.servers.rig import ROOT
 
@@ -55,7 +55,7 @@ def test_a_person_answers_the_prompt_of_a_login_that_expires_during_a_run(rig: R
     rig.provider.fleet.seconds = 3600
     ours, theirs = pty.openpty()
     # The time for a plugin without a terminal does not apply.
-    setup = "import os, scaler.gateways.kube.connection as c; os.login_tty(0); c.PLUGIN_SECONDS = 0"
+    setup = "import os, scaler.clients.kube.connection as c; os.login_tty(0); c.PLUGIN_SECONDS = 0"
     program = [sys.executable, "-c", f"{setup}; from scaler.cli.main import main; main()", *SCALE, "--cluster", "prod"]
     environment = {**rig.environment, "PYTHONPATH": str(ROOT), "TERM": "xterm", "COLUMNS": "200"}
     with subprocess.Popen(

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.ssh import host_files, host_script
+from scaler.clients.timeouts import set_factor
 from scaler.errors import StepError
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.ssh import host_files, host_script
-from scaler.gateways.timeouts import set_factor
 from tests.messages import naming
 from tests.servers.balancers import HAPROXIES, RealBalancer
 from tests.unit.host.sandbox import HOST

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.facts import snapshots
+from scaler.control_plane.etcd import snapshot_files
 from scaler.host.read.etcd import restore
 from scaler.lab.components.versions import choose
 from scaler.pki.encryption import EncryptionConfiguration
@@ -245,7 +245,7 @@ def test_the_keys_are_recognized_in_what_an_api_server_has_stored(tmp_path: Path
     with kubernetes.running(tmp_path, f"--encryption-provider-config={path}") as server:
         for what in ("secret generic shop", "configmap shop", "service clusterip shop --tcp=80"):
             subprocess.run([server.kubectl, f"--kubeconfig={server.kubeconfig}", "create", *what.split()], check=True)
-    stored = snapshots.verify(tmp_path / "etcd/member/snap/db").data.encryptions
+    stored = snapshot_files.verify(tmp_path / "etcd/member/snap/db").data.encryptions
 
     def readable(name: str, secret: bytes) -> set[str]:
         configuration = EncryptionConfiguration.model_validate(encryption(name, secret))

@@ -10,12 +10,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.ansible.playbooks import RunnerPlaybooks
-from scaler.gateways.inventory import node_inputs
-from scaler.gateways.local.files import private_directory
-from scaler.install import role_files
+from scaler.clients.ansible.playbooks import RunnerPlaybooks
+from scaler.clients.local.files import private_directory
+from scaler.engine.host_context import run_playbook
+from scaler.inventory import node_inputs, role_files
 from scaler.model.inventory import Connection, Host
-from scaler.steps.base import run_playbook
 from tests.certificates import create_ca, saved_on_windows
 from tests.fakes.context import Fakes
 from tests.vault import encrypt, give_password

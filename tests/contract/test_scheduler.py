@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import httpx2 as httpx
 import pytest
 
-from scaler.gateways import kube
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.kube import pods
+from scaler.clients import kube
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.kube import pods
+from scaler.drain.forecast.forecast import forecast
+from scaler.drain.forecast.obstacles import Cause
 from scaler.model.drain import Drain
-from scaler.plan.drain.forecast import forecast
-from scaler.plan.drain.obstacles import Cause
 from tests.servers import kubernetes
 from tests.unit.workloads import HOSTNAME, REQUIRED, claimed, terms
 

@@ -1,4 +1,4 @@
-"""kubectl accepts and refuses the same certificates as scaler does in tests/unit/gateways/test_trust.py."""
+"""kubectl accepts and refuses the same certificates as scaler does in tests/unit/clients/test_trust.py."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from tests.servers.certificates import CONTROLLER_CASES, LENIENT_CASES, Case, Presenter
 
 if TYPE_CHECKING:

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.clients.clock import SystemClock
+from scaler.clients.kube import Kube, journals, nodes
 from scaler.engine import history
+from scaler.engine.context import RunContext
 from scaler.engine.runner import Runner
 from scaler.errors import LockedError
-from scaler.gateways.clock import SystemClock
-from scaler.gateways.kube import Kube, journals, nodes
-from scaler.plan.plan import RecordedIdentity
-from scaler.steps.context import RunContext
+from scaler.model.plans.plan import RecordedIdentity
 from tests.fakes import context
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.engine.events import Event
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
     from tests.servers.kubernetes import ApiServer
 
 pytestmark = pytest.mark.cloud

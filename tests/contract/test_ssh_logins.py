@@ -13,14 +13,14 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import pytest
 
+from scaler.clients.local.files import private_directory
+from scaler.clients.local.process import run
+from scaler.clients.parallel import Threads
+from scaler.clients.silence import is_silent
+from scaler.clients.ssh import ParamikoSsh, config
+from scaler.clients.ssh.openssh import prepare
 from scaler.errors import UnreachableError
-from scaler.gateways.inventory.hosts import Builder
-from scaler.gateways.local.files import private_directory
-from scaler.gateways.local.process import run
-from scaler.gateways.parallel import Threads
-from scaler.gateways.silence import is_silent
-from scaler.gateways.ssh import ParamikoSsh, config
-from scaler.gateways.ssh.openssh import prepare
+from scaler.inventory.hosts import Builder
 from tests.messages import naming
 from tests.servers.openssh import openssh, with_home
 

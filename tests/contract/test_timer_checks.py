@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.local import safe_yaml, scaler_process, units
+from scaler.clients.local import safe_yaml, scaler_process, units
 from tests.messages import naming
 from tests.servers.rig import ROOT
 

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.local.store import cache_dir
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.local.store import cache_dir
 from scaler.host.read.upgrade import cluster_version
 from scaler.lab.components.store import architecture_here, fill
 from scaler.lab.components.versions import choose

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.drain.traffic import backends
 from scaler.errors import StepError
-from scaler.gateways.clock import SystemClock, wait_while
 from scaler.model.inventory import Connection, Host
 from scaler.model.worker_backends import WorkerBackend
-from scaler.steps.service import backends
 from tests.fakes.context import Fakes
 from tests.messages import naming, texts
 from tests.servers.balancers import ADDRESSES, HAPROXIES, RealBalancer
@@ -26,7 +26,7 @@ from tests.servers.balancers import ADDRESSES, HAPROXIES, RealBalancer
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.steps.base import StepContext
+    from scaler.engine.host_context import StepContext
 
 WORKERS = tuple(Host(name=name, connection=Connection(address=address)) for name, address in ADDRESSES.items())
 

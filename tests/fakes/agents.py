@@ -7,8 +7,8 @@ import subprocess
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from scaler.clients.ansible.payload import CACHE, SENT_AHEAD
 from scaler.errors import UNREACHABLE_HINT, UnreachableError
-from scaler.gateways.ansible.payload import CACHE, SENT_AHEAD
 from scaler.host.common import RECORDS
 from scaler.model.inventory import Connection, Host
 from tests.pythons import HOST_PYTHON
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from scaler.gateways.ssh import SshResult
+    from scaler.clients.ssh import SshResult
 
 
 def on_loopback(name: str, number: int) -> Host:

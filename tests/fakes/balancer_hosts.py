@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ssh import SshResult
+from scaler.network.load_balancers.on_hosts import KEEPALIVED_CONFIGURATION
 from tests.fakes.ssh import request_of
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ssh import SshResult
 from scaler.host.change import renewal
 from scaler.host.read import certificates as reading
 from scaler.install import credentials

@@ -2,8 +2,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from scaler.clients.clock import SystemClock, wait_while
 from scaler.cloud.steps.base import CloudContext
-from scaler.gateways.clock import SystemClock, wait_while
 from scaler.model.pools import Instance, Operation, Pool, Progress
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.kube import FakeKube
@@ -12,8 +12,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.providers import Cloud
+    from scaler.model.plans.pool_plan import PoolPlan
     from scaler.model.pools import Autoscaling
-    from scaler.plan.pool_plan import PoolPlan
 
 WEB = Pool(id="np-1", name="web", target=2, actual=2, state="ready", label="pool", value="np-1")
 

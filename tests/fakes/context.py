@@ -3,11 +3,11 @@ from __future__ import annotations
 import base64
 from typing import TYPE_CHECKING, Any, cast
 
-from scaler.gateways.ssh import RetryingSsh
+from scaler.clients.ssh import RetryingSsh
+from scaler.engine.host_context import StepContext
 from scaler.install.installer import choose
 from scaler.model.inventory import Cluster, Connection, Host, Settings
-from scaler.plan.plan import Plan, StepSpec
-from scaler.steps.base import StepContext
+from scaler.model.plans.plan import Plan, StepSpec
 from tests.fakes.clock import FakeClock
 from tests.fakes.etcd import FakeEtcd
 from tests.fakes.kube import FakeKube
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from pathlib import Path
 
-    from scaler.gateways.local.store import Binary, Store
+    from scaler.clients.local.store import Binary, Store
 
 CA = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
 NODE_VARIABLES: dict[str, Any] = {"scaler_profile": "cis", "cni_masquerade": False, "reserve_resources": False}

@@ -15,17 +15,18 @@ from typing import TYPE_CHECKING, Any, cast
 
 import yaml
 
+from scaler.clients.local.store import Store
+from scaler.clients.ssh import SshResult
 from scaler.errors import UnreachableError
-from scaler.gateways.local.store import Store
-from scaler.gateways.ssh import SshResult
 from scaler.host.change.api_server import PLACE
 from scaler.host.read import parity
-from scaler.install import credentials, role_files
+from scaler.init.steps.pki import CREATE_PKI
+from scaler.install import credentials
+from scaler.inventory import role_files
 from scaler.model import profiles
+from scaler.model.quorum import quorum
 from scaler.pki.names import names_in
-from scaler.plan.quorum import quorum
 from scaler.preflight.parity import planned
-from scaler.steps.cluster.pki import CREATE_PKI
 from tests.fakes import api_clients, context
 from tests.fakes.api_starts import ApiStarts
 from tests.fakes.balancer_hosts import BalancerHosts

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
-from scaler.app.applied import working_copy
+from scaler.applied import working_copy
 from scaler.cli.main import app
 from scaler.cli.output.progress import ProgressPrinter
+from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
 

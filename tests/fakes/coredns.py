@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from scaler.gateways.ansible.templates import render
+from scaler.clients.ansible.templates import render
 from scaler.model.pods import Pod
+from scaler.model.scheduling import selects
 from scaler.model.state import Node
-from scaler.plan.drain.scheduling import selects
 
 if TYPE_CHECKING:
     from tests.fakes.kube import FakeKube, JsonObject

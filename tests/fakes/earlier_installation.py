@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from scaler.gateways.ssh import host_script
+from scaler.clients.ssh import host_script
 from scaler.host.common import RECORDS
 from scaler.host.read.probe import has_data
 from tests.fakes.ssh import ThisMachine, request_of, returned
@@ -14,7 +14,7 @@ from tests.unit.host.sandbox import HOST, Sandbox
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.gateways.ssh import SshResult
+    from scaler.clients.ssh import SshResult
     from scaler.model.inventory import Host
     from tests.fakes.ssh import FakeSsh
 

@@ -6,7 +6,7 @@ import json
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ssh import SshResult
 from scaler.host.change import endpoint as script
 from scaler.host.read.endpoint import read_files
 from scaler.pki import bundles

@@ -3,9 +3,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from scaler.gateways.etcd import EtcdError, SilentError
+from scaler.clients.etcd import EtcdError, SilentError
 from scaler.model.etcd import Alarm, EtcdState, HashKv, Header, Member, MemberList, MemberStatus, SnapshotStatus
-from scaler.plan.quorum import quorum
+from scaler.model.quorum import quorum
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from scaler.autoscaler.model import GroupSnapshot
-from scaler.gateways.local.scaler_process import CommandResult, Envelope, ErrorDetail
+from scaler.clients.local.scaler_process import CommandResult, Envelope, ErrorDetail
 from scaler.model.inventory import Connection, Host
 from scaler.model.state import Node
 from tests.unit import examples
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from scaler.autoscaler.model import Verb
-    from scaler.gateways.local.scaler_process import ChildProcess
+    from scaler.clients.local.scaler_process import ChildProcess
 
 NOW = datetime(2026, 3, 1, 12, 0, tzinfo=UTC)
 POOLS: dict[str, Any] = {

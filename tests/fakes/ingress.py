@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from tests.fakes.ssh import request_of, returned
 
 if TYPE_CHECKING:
-    from scaler.gateways.ssh import SshResult
+    from scaler.clients.ssh import SshResult
     from scaler.model.inventory import Host
     from tests.fakes.whole_cluster import WholeCluster
 

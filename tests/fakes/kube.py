@@ -14,8 +14,8 @@ import httpx2 as httpx
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-from scaler.gateways.kube import Kube, NoAnswerError, SilentServerError, resources
-from scaler.gateways.kube.resources import Resource
+from scaler.clients.kube import Kube, NoAnswerError, SilentServerError, resources
+from scaler.clients.kube.resources import Resource
 from scaler.model.versions import minor
 from scaler.pki.certificates import new_key
 from tests.fakes import kube_server

@@ -12,12 +12,12 @@ import httpx2 as httpx
 from wsproto import ConnectionType, events
 from wsproto.connection import Connection as WebSocket
 
-from scaler.gateways.kube.connection import ApiConnection
+from scaler.clients.kube.connection import ApiConnection
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from scaler.gateways.kube.resources import Resource
+    from scaler.clients.kube.resources import Resource
 
 JsonObject = dict[str, Any]
 _PATH = re.compile(r"/(?:api|apis/(?P<group>[^/]+))(?:/(?P<version>[^/]+)(?:/(?P<rest>.+))?)?")

@@ -18,7 +18,7 @@ from tests.fakes.ssh import returned
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from scaler.gateways.ssh import SshResult
+    from scaler.clients.ssh import SshResult
     from scaler.model.inventory import Host
     from tests.fakes.kube import FakeKube
     from tests.fakes.playbooks import FakePlaybooks

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     import httpx2 as httpx
     import pytest
 
-    from scaler.gateways.ssh import SshResult
+    from scaler.clients.ssh import SshResult
     from scaler.model.inventory import Host
     from tests.fakes.control_plane import Machine
 

@@ -5,7 +5,7 @@ import json
 from typing import TYPE_CHECKING, Any
 
 from scaler.model.drain import Drain
-from scaler.plan.plan import RecordedIdentity
+from scaler.model.plans.plan import RecordedIdentity
 from tests.fakes import context
 from tests.fakes.context import Fakes, hosts
 

@@ -6,14 +6,14 @@ import json
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.kube import SilentServerError
+from scaler.clients.kube import SilentServerError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     import httpx2 as httpx
 
-    from scaler.gateways.kube import Kube
+    from scaler.clients.kube import Kube
 
 
 def lose_responses(kube: Kube) -> None:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     import pytest
 
-    from scaler.gateways.kube import Kube
+    from scaler.clients.kube import Kube
     from scaler.model.pools import Autoscaling, Change, PoolSpec
 
 SECONDS = 5

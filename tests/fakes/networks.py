@@ -6,10 +6,10 @@ import copy
 import re
 from typing import TYPE_CHECKING, Any, cast
 
-from scaler.drivers.cni import CniClients
-from scaler.drivers.cni.calico.objects import GROUP
-from scaler.gateways.kube.resources import Resource
-from scaler.gateways.ssh import SshResult
+from scaler.clients.kube.resources import Resource
+from scaler.clients.ssh import SshResult
+from scaler.network.cni import CniClients
+from scaler.network.cni.calico.objects import GROUP
 from tests.fakes.clock import FakeClock
 from tests.fakes.etcd import FakeEtcd
 from tests.fakes.kube import FakeKube

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ssh import SshResult
 from tests.fakes.kube import all_well
 from tests.fakes.ssh import request_of
 

@@ -4,8 +4,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.ansible.payload import wait_until_sent
-from scaler.gateways.ansible.playbooks import HostRun
+from scaler.clients.ansible.payload import wait_until_sent
+from scaler.clients.ansible.playbooks import HostRun
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping

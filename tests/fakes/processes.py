@@ -19,9 +19,9 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from scaler.cli.output import hints
+from scaler.clients import dns, parallel, pins
+from scaler.clients.clock import SystemClock
 from scaler.engine import lease
-from scaler.gateways import dns, parallel, pins
-from scaler.gateways.clock import SystemClock
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence

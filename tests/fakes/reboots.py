@@ -6,8 +6,8 @@ import json
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from scaler.clients.ssh import SshResult
 from scaler.errors import UnreachableError
-from scaler.gateways.ssh import SshResult
 from scaler.host.change import power
 from tests.fakes.control_plane import APISERVER, ETCD
 from tests.fakes.ssh import request_of, returned

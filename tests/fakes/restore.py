@@ -11,14 +11,14 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
-from scaler.gateways.ssh import SshResult, large_files
+from scaler.clients.ssh import SshResult, large_files
 from scaler.host.change.etcd import restore
 from scaler.host.read.etcd import database as etcd_database
 from scaler.host.read.etcd import directories
 from scaler.host.read.etcd import log as etcd_log
 from scaler.host.read.etcd.restore import read as read_member
 from scaler.model import edited_files
+from scaler.network.load_balancers.on_hosts import KEEPALIVED_CONFIGURATION
 from tests.fakes import etcd_files
 from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD, KEEPALIVED, FakeControlPlane, Machine
 from tests.fakes.etcd import FakeEtcd, FakeMember, FakeMemberDoor

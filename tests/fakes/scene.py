@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.verify.checks import CheckTarget, ClusterFeatures, Peer, is_ready
+from scaler.smoke_tests.checks import CheckTarget, ClusterFeatures, Peer, is_ready
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 

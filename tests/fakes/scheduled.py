@@ -19,9 +19,9 @@ from unittest.mock import patch
 import pytest
 
 from scaler.cli.output.progress import ProgressPrinter
+from scaler.clients.clock import SystemClock
+from scaler.clients.local.scaler_process import JOB_VARIABLE, CommandResult, Commands, envelope
 from scaler.cloud.session import CloudSession
-from scaler.gateways.clock import SystemClock
-from scaler.gateways.local.scaler_process import JOB_VARIABLE, CommandResult, Commands, envelope
 from tests.fakes.clock import FakeClock
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.kube import FakeKube, Status

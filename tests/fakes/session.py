@@ -5,10 +5,10 @@ from typing import TYPE_CHECKING, Any, cast
 
 import yaml
 
-from scaler.app.session import Session
-from scaler.drivers.cni import PLUGINS
 from scaler.model.network import MODULES, PROGRAMS
+from scaler.network.cni import PLUGINS
 from scaler.preflight import cni_plugins, disk, kernel
+from scaler.session.session import Session
 from tests.fakes.context import Fakes
 from tests.fakes.etcd import FakeMemberDoor
 from tests.fakes.kubelets import FakeKubelets
@@ -18,9 +18,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
     from pathlib import Path
 
-    from scaler.gateways.etcd import Etcd, Etcdctl
-    from scaler.gateways.kube import Kube
-    from scaler.gateways.local.store import Binary, Store
+    from scaler.clients.etcd import Etcd, Etcdctl
+    from scaler.clients.kube import Kube
+    from scaler.clients.local.store import Binary, Store
     from scaler.model.inventory import Host
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from scaler.install import role_files
+from scaler.inventory import role_files
 from scaler.model.component_versions import VARIABLES
 from tests.fakes.control_plane import APISERVER, ETCD
 from tests.fakes.ssh import request_of, returned
@@ -17,7 +17,7 @@ from tests.fakes.ssh import request_of, returned
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from scaler.gateways.ssh import SshResult
+    from scaler.clients.ssh import SshResult
     from scaler.model.inventory import Cluster, Host
     from tests.fakes.control_plane import FakeControlPlane
 

@@ -10,7 +10,7 @@ from scaler.model.entry_lines import addresses_by_name
 from tests.fakes.ssh import request_of, returned
 
 if TYPE_CHECKING:
-    from scaler.gateways.ssh import SshResult
+    from scaler.clients.ssh import SshResult
     from scaler.model.inventory import Host
     from tests.fakes.ssh import FakeSsh
 

@@ -8,8 +8,8 @@ import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from scaler.clients.ssh import SshResult
 from scaler.errors import UNREACHABLE_HINT, IntegrityError, ScalerError, UnreachableError
-from scaler.gateways.ssh import SshResult
 from scaler.model.endpoints import is_ip
 from tests.pythons import HOST_PYTHON
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
     from pathlib import Path
 
-    from scaler.gateways.ssh.stream import Stream
+    from scaler.clients.ssh.stream import Stream
     from scaler.model.inventory import Host
 
 # The address of every name that a machine resolves.

@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from scaler.app import host_plans
-from scaler.gateways.local import git as git_gateway
-from scaler.gateways.local.process import run
+from scaler.change import host_plans
+from scaler.clients.local import git as git_gateway
+from scaler.clients.local.process import run
 from scaler.model.inventory import Settings
-from scaler.plan.plan import Plan
+from scaler.model.plans.plan import Plan
 from tests.fakes.control_plane import parse_yaml
 from tests.fakes.scheduled import Scheduled
 from tests.fakes.whole_cluster import WholeCluster
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     import pytest
     from pytest_httpserver import HTTPServer
 
-    from scaler.gateways.local.process import Completed
+    from scaler.clients.local.process import Completed
     from scaler.model.inventory import Cluster
 
 KEPT_JOURNALS = 50

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from scaler.clients.ansible.payload import CACHE
+from scaler.clients.local.store import read_manifest
+from scaler.clients.parallel import catch_error
+from scaler.clients.ssh import SshResult
 from scaler.errors import ScalerError
-from scaler.gateways.ansible.payload import CACHE
-from scaler.gateways.local.store import read_manifest
-from scaler.gateways.parallel import catch_error
-from scaler.gateways.ssh import SshResult
 from scaler.install import component_files
 from scaler.maintenance.upgrade.hosts import render_files
 from scaler.model.component_versions import VARIABLES

@@ -6,7 +6,7 @@ import copy
 import json
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.kube import resources
+from scaler.clients.kube import resources
 from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.control_plane import ETCD, KEEPALIVED, FakeControlPlane
 from tests.fakes.reboots import FakeReboots

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.ansible.host_modules import request
+from scaler.clients.ansible.host_modules import request
 
 if TYPE_CHECKING:
     from types import ModuleType

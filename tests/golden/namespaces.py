@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.host_sources import loader
+from scaler.clients.host_sources import loader
 from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from scaler.gateways.ansible.templates import render
+from scaler.clients.ansible.templates import render
 
 GOLDEN = Path(__file__).parent
 # What runs where scaler runs is no host's: Ansible renders none of it, and no version is in it.

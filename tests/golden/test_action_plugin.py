@@ -14,8 +14,8 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar, trust_as_template
 
 from scaler import assets
-from scaler.gateways.ansible.host_modules import HostModule
-from scaler.gateways.ansible.templates import render
+from scaler.clients.ansible.host_modules import HostModule
+from scaler.clients.ansible.templates import render
 from tests.golden.templates import OF_THE_CONTROLLER, VALUES
 
 if TYPE_CHECKING:
@@ -120,7 +120,7 @@ def test_only_binaries_are_brought_ahead_of_time_and_nothing_is_rendered(
         asked.append(dict(given))
         return {"missing": [] if "payload" in given else [sha256("kubelet")], "zstd": False}
 
-    monkeypatch.setattr("scaler.gateways.ansible.host_modules.HostModule.act", module)
+    monkeypatch.setattr("scaler.clients.ansible.host_modules.HostModule.act", module)
     monkeypatch.setattr(made, "_send", lambda blobs, **_: sent.extend(blobs))
     monkeypatch.setattr(made, "_low_level_execute_command", lambda _: {"rc": 0})
     made.run(task_vars={})

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from scaler import assets
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 
 pytestmark = pytest.mark.ansible
 

@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.ansible.payload import pack
-from scaler.gateways.local.places import CACHE_VARIABLE
+from scaler.clients.ansible.payload import pack
+from scaler.clients.local.places import CACHE_VARIABLE
 from scaler.host import zstd
 from tests.golden.modules import BOOT_ID, call
 

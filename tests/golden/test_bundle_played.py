@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from scaler import assets
-from scaler.gateways.local.files import sha256
-from scaler.gateways.local.process import run
-from scaler.install.role_files import RoleFile
+from scaler.clients.local.files import sha256
+from scaler.clients.local.process import run
+from scaler.inventory.role_files import RoleFile
 from scaler.lab import pythons
 from tests.golden.played import play
 from tests.unit.host.sandbox import Sandbox

@@ -6,9 +6,9 @@ import shutil
 
 import pytest
 
-from scaler.facts.packets import full_sized
-from scaler.gateways.local.process import run
-from scaler.verify.checks import NOT_THERE
+from scaler.clients.local.process import run
+from scaler.smoke_tests.checks import NOT_THERE
+from scaler.smoke_tests.packets import full_sized
 from tests.golden.privileges import UNPRIVILEGED
 
 pytestmark = pytest.mark.skipif(

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from scaler.gateways.host_sources import loader
+from scaler.clients.host_sources import loader
 from tests.golden.namespaces import Namespace, namespace
 from tests.golden.privileges import UNPRIVILEGED
 from tests.pythons import HOST_PYTHON

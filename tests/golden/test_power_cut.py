@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.ansible import payload
-from scaler.gateways.local import files as local_files
-from scaler.gateways.local.places import CACHE_VARIABLE
+from scaler.clients.ansible import payload
+from scaler.clients.local import files as local_files
+from scaler.clients.local.places import CACHE_VARIABLE
 from scaler.host import programs
 from scaler.host.change import configuration, files, renewal, settings, units
 from scaler.host.change.kept_files import KeptFiles

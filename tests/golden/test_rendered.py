@@ -10,10 +10,10 @@ import pytest
 from ruamel.yaml import YAML
 
 from scaler import assets
-from scaler.facts.components import config_files, read
-from scaler.facts.components.model import HostProperties, Text
-from scaler.gateways.ansible.templates import render
-from scaler.gateways.local.process import run
+from scaler.clients.ansible.templates import render
+from scaler.clients.local.process import run
+from scaler.clients.probes.components import config_files, read
+from scaler.clients.probes.components.model import HostProperties, Text
 from scaler.lint import rules
 from scaler.model import versions
 from tests.golden.templates import AXES, GOLDEN, MINORS, OF_THE_CONTROLLER, UNITS, VALUES, axis, rendered

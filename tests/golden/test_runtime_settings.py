@@ -17,16 +17,15 @@ import yaml
 from ansible.parsing.dataloader import DataLoader
 
 from scaler import assets
-from scaler.app.inventory import show
+from scaler.clients.ansible import playbooks
+from scaler.clients.local.process import run
 from scaler.errors import InputError
-from scaler.gateways.ansible import playbooks
-from scaler.gateways.inventory import reading
-from scaler.gateways.local.process import run
-from scaler.install import role_files
+from scaler.inventory import reading, role_files
 from scaler.model import containerd_config
 from scaler.model.inventory import Connection, Host
 from scaler.model.registries import PASSWORDS_PATH
 from scaler.preflight import disk
+from scaler.setup import show
 from tests.messages import naming
 from tests.node_settings import CRI, IMAGES, RUNTIME, VERSION_2, VERSION_3, cluster_with, files_of
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.install import role_files
+from scaler.inventory import role_files
 from tests.unit import examples
 from tests.unit.host.sandbox import Sandbox
 

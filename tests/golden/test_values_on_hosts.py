@@ -18,11 +18,10 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scaler import assets
-from scaler.app.inventory.show import without_secrets
+from scaler import assets, inventory
 from scaler.errors import InputError
-from scaler.gateways import inventory
 from scaler.model.runtime import proxy_url
+from scaler.setup.show import without_secrets
 from tests.golden.templates import VALUES, rendered
 from tests.unit.examples import settings
 

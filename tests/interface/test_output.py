@@ -14,10 +14,10 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler import assets
-from scaler.app import session as sessions
 from scaler.cli.main import app
 from scaler.maintenance.endpoint.steps import finish
 from scaler.model.pools import Permission
+from scaler.session import session as sessions
 from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.endpoint import MovingCluster

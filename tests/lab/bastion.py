@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab.keys import ensure_key
 from scaler.lab.network import SUBNETS
 from scaler.lab.tools import wait_until

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from scaler import assets
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster

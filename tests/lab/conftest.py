@@ -16,12 +16,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.session import kubectl_of, read_cluster
-from scaler.gateways.kube import WITHOUT_PROXY
-from scaler.gateways.local.process import Completed, run
+from scaler.clients.kube import WITHOUT_PROXY
+from scaler.clients.local.process import Completed, run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.tools import within
+from scaler.session.session import kubectl_of, read_cluster
 from tests.components import with_versions
 from tests.lab.judge import is_ready
 from tests.pythons import OLDEST_PYTHON

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.gateways.clock import SystemClock, wait_while
+from scaler.clients.clock import SystemClock, wait_while
 
 if TYPE_CHECKING:
     from pathlib import Path

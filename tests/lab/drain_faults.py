@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from concurrent.futures import Future
 
-    from scaler.gateways.local.process import Completed
+    from scaler.clients.local.process import Completed
     from tests.lab.conftest import Cluster
     from tests.lab.site import Site
     from tests.lab.site.applications import Json

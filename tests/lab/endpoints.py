@@ -14,13 +14,13 @@ from datetime import UTC, datetime
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from scaler.app.session import kubectl_of, read_cluster
+from scaler.clients.kube import WITHOUT_PROXY, Kube, resources
+from scaler.clients.local.process import run
 from scaler.errors import ScalerError
-from scaler.gateways.kube import WITHOUT_PROXY, Kube, resources
-from scaler.gateways.local.process import run
 from scaler.lab import images, lab
 from scaler.lab.tools import within
 from scaler.pki.certificates import alternative_names
+from scaler.session.session import kubectl_of, read_cluster
 from tests.lab.conftest import SCALER, keep_labs, running_cluster
 from tests.lab.foreign import FILES, Files
 

@@ -8,11 +8,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from scaler.app.session import kubectl_of, read_cluster
-from scaler.gateways.local.process import Completed, run
+from scaler.clients.local.process import Completed, run
 from scaler.lab import images, lab
 from scaler.lab.layout import Lab
 from scaler.lab.network import SERVICE_NETWORK
+from scaler.session.session import kubectl_of, read_cluster
 from tests.components import with_versions
 from tests.interface.shape import assert_keeps
 from tests.lab.conftest import SCALER, keep_labs

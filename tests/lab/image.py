@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.gateways.local.process import Completed, run
+from scaler.clients.local.process import Completed, run
 from scaler.lab.apt import RELEASE
 from scaler.lab.base import bootstrap
 

@@ -32,7 +32,7 @@ from tests.lab.site.api.hosts import FRONT, SiteHosts
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.gateways.local.process import Completed
+    from scaler.clients.local.process import Completed
 
 OWN = {"own": (), "calico": ("--network=calico-vxlan",)}
 ADOPTED = {

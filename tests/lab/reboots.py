@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from scaler.drain.forecast.annotations import SAFE_VOLUMES
 from scaler.lab.tools import wait_until
-from scaler.plan.drain.annotations import SAFE_VOLUMES
 from tests.lab.workloads import MARK, budget, create, deployment, manifest, places
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster

@@ -7,9 +7,9 @@ import os
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.kube import resources
-from scaler.gateways.local.files import sha256
-from scaler.gateways.local.places import cache_dir
+from scaler.clients.kube import resources
+from scaler.clients.local.files import sha256
+from scaler.clients.local.places import cache_dir
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import within

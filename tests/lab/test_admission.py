@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.local.process import ProcessError
+from scaler.clients.local.process import ProcessError
 from scaler.lab.tools import wait_until
 
 if TYPE_CHECKING:

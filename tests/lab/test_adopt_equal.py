@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import wait_until
 from scaler.pki.names import names_in

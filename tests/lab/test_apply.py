@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from scaler.gateways.local.store import add_digests
+from scaler.clients.local.store import add_digests
 from scaler.lab import images, lab
 from scaler.lab.layout import Lab
 from scaler.lab.tools import within

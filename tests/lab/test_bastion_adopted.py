@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab.layouts import LabLayout
 from tests.lab.adopted import failure, members
 from tests.lab.bastion import ADDRESS, USER, Bastion, bastion_on

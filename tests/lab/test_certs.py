@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout

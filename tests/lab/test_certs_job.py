@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.session import read_cluster
-from scaler.gateways.clock import SystemClock, retry, wait_while
-from scaler.gateways.kube import Kube, csrs
+from scaler.clients.clock import SystemClock, retry, wait_while
+from scaler.clients.kube import Kube, csrs
+from scaler.session.session import read_cluster
 
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.session import read_cluster
-from scaler.gateways.kube import Kube, nodes, pods, resources
-from scaler.gateways.parallel import Threads
+from scaler.clients.kube import Kube, nodes, pods, resources
+from scaler.clients.parallel import Threads
 from scaler.lab.tools import wait_until
+from scaler.session.session import read_cluster
 from tests.lab.conftest import WORKERS
 from tests.lab.workloads import budget, deployment
 from tests.servers.aks import SERVER

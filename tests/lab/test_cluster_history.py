@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler.app.session import read_cluster
+from scaler.drain.forecast.annotations import SAFE_VOLUMES
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import CLIENT, CertificateSubject, Pair, issue
-from scaler.plan.drain.annotations import SAFE_VOLUMES
+from scaler.session.session import read_cluster
 from tests.lab.conftest import NAME, running_cluster
 
 if TYPE_CHECKING:

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.session import read_cluster
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.local.process import run
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.local.process import run
 from scaler.jobs.history import JobRecord
 from scaler.lab.tools import wait_until
+from scaler.session.session import read_cluster
 from tests.lab.conftest import NAME, Cluster, running_cluster
 from tests.lab.image import TAG, built
 

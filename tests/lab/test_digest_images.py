@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler.gateways.local.files import sha256
-from scaler.gateways.local.store import add_digests
+from scaler.clients.local.files import sha256
+from scaler.clients.local.store import add_digests
 from scaler.lab.components.store import architecture_here
 from tests.digest_images import store_by_digest
 from tests.lab.inventory_edits import set_variables

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import NAME, create_hosts

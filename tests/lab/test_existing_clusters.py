@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 from ruamel.yaml import YAML
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import NAME
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways import inventory
+from scaler import inventory
 from scaler.lab.layouts import LabLayout
 from tests.lab.foreign import Foreign, started
 from tests.lab.judge import assert_cluster_works

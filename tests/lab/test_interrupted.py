@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab.tools import within
 from tests.lab.conftest import NAME
 from tests.lab.judge import assert_cluster_works
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from ipaddress import IPv4Address
     from pathlib import Path
 
-    from scaler.gateways.local.process import Completed
+    from scaler.clients.local.process import Completed
     from tests.lab.conftest import Cluster
 
 pytestmark = pytest.mark.lab

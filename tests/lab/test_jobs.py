@@ -20,9 +20,9 @@ from pytest_httpserver import HTTPServer
 from ruamel.yaml import YAML
 
 import scaler
+from scaler.clients.local.places import cache_dir
+from scaler.clients.local.process import run
 from scaler.engine import history
-from scaler.gateways.local.places import cache_dir
-from scaler.gateways.local.process import run
 from scaler.lab import lab
 from scaler.lab.disk import mounts_below
 from scaler.lab.tools import within

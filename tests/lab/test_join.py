@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 
 from scaler import assets
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import CertificateSubject, new_key, request
 from tests.lab.conftest import NAME

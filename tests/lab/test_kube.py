@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.session import read_cluster
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.kube import CommandError, Kube, KubeError, NoAnswerError, journals, pods, resources
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.kube import CommandError, Kube, KubeError, NoAnswerError, journals, pods, resources
+from scaler.session.session import read_cluster
 from tests.contract.kube_cases import Contract, create_pod
 
 if TYPE_CHECKING:

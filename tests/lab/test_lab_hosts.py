@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.local.places import cache_dir
-from scaler.gateways.local.process import Completed, run
+from scaler.clients.local.places import cache_dir
+from scaler.clients.local.process import Completed, run
 from scaler.lab import cgroups, lab, layout
 from scaler.lab.disk import loops_on
 from scaler.lab.tools import wait_until

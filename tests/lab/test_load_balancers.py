@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.session import read_cluster
-from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
 from scaler.model import edited_files
+from scaler.network.load_balancers.on_hosts import KEEPALIVED_CONFIGURATION
+from scaler.session.session import read_cluster
 from tests.lab.conftest import create_hosts, keep_labs
 from tests.lab.masters import holds_vip
 from tests.lab.writing import FULL, writing

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.session import read_cluster
-from scaler.gateways.local.places import cache_dir
+from scaler.clients.local.places import cache_dir
 from scaler.lab import lab, network
 from scaler.lab.vm import image
+from scaler.session.session import read_cluster
 from tests.lab.conftest import Cluster, create_hosts, keep_labs
 from tests.messages import naming
 

@@ -20,10 +20,10 @@ from urllib.parse import urlencode
 import pytest
 from ruamel.yaml import YAML
 
-from scaler.app.session import read_cluster
+from scaler.clients.clock import SystemClock, wait_while
 from scaler.errors import AbortedError
-from scaler.gateways.clock import SystemClock, wait_while
 from scaler.install.binaries import worker_binaries
+from scaler.session.session import read_cluster
 from tests.lab.conftest import SCALER
 from tests.lab.sshd_hosts import SshdHost, behind_a_jump_host
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler import assets
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab.tools import within
 
 if TYPE_CHECKING:

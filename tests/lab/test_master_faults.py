@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import SERVER, CertificateSubject, Pair, issue
 from tests.lab.conftest import FRONTED, Cluster

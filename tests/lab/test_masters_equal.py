@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import SERVER, CertificateSubject, Pair, issue

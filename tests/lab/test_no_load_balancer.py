@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.session import read_cluster
+from scaler.session.session import read_cluster
 from tests.lab.conftest import running_cluster
 
 if TYPE_CHECKING:

@@ -17,9 +17,9 @@ import yaml
 from pytest_httpserver import HTTPServer
 
 from scaler import assets
-from scaler.gateways.local import releases
-from scaler.gateways.local.process import run
-from scaler.gateways.local.store import CACHE_VARIABLE, cache_dir
+from scaler.clients.local import releases
+from scaler.clients.local.process import run
+from scaler.clients.local.store import CACHE_VARIABLE, cache_dir
 from scaler.lab import lab
 from scaler.lab.components.store import fill
 from scaler.lab.components.versions import choose, table

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.session import read_cluster
 from scaler.install.credentials import CA_NAMES, apiserver_subject
 from scaler.lab import lab
 from scaler.pki.certificates import SERVER, issue
+from scaler.session.session import read_cluster
 from tests.certificates import create_ca, saved_on_windows
 from tests.lab.conftest import NAME, create_hosts
 

@@ -15,8 +15,8 @@ import pytest
 import yaml
 
 from scaler import assets
-from scaler.gateways.local.process import run
-from scaler.gateways.local.store import CACHE_VARIABLE, cache_dir
+from scaler.clients.local.process import run
+from scaler.clients.local.store import CACHE_VARIABLE, cache_dir
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import NAME, SCALER, create_hosts

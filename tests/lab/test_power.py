@@ -14,8 +14,8 @@ import pytest
 from ruamel.yaml import YAML
 
 from scaler.autoscaler import certificates
-from scaler.gateways.kube import Kube, resources
-from scaler.gateways.local.process import run
+from scaler.clients.kube import Kube, resources
+from scaler.clients.local.process import run
 from scaler.lab.tools import wait_until
 from scaler.model.machine_pools import POOL_LABEL
 from tests.lab.autoscaler import Driven

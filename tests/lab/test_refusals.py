@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.session import read_cluster
-from scaler.gateways.local.process import ProcessError
+from scaler.clients.local.process import ProcessError
 from scaler.lab.tools import wait_until
+from scaler.session.session import read_cluster
 from tests.lab.conftest import NAME, WORKERS
 from tests.lab.new_hosts import digests_of, refusals, state_of
 

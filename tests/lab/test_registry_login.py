@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.session import read_cluster
 from scaler.lab.tools import within
+from scaler.session.session import read_cluster
 from tests.lab.judge import assert_cluster_works
 from tests.lab.workloads import existing
 from tests.messages import naming

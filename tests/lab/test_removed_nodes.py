@@ -8,10 +8,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.session import read_cluster
-from scaler.facts import permissions
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.kube import (
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.kube import (
     AlreadyExistsError,
     ForbiddenError,
     JsonObject,
@@ -20,9 +18,11 @@ from scaler.gateways.kube import (
     kubeconfig,
     resources,
 )
+from scaler.install.reference import permissions
 from scaler.install.workers import signing_request
 from scaler.pki.approval import CLIENT_SIGNER
 from scaler.pki.certificates import CertificateSubject, new_key, request
+from scaler.session.session import read_cluster
 from tests.messages import naming
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.kube import resources
+from scaler.clients.kube import resources
 from scaler.lab.tools import within
 from tests.lab import restores
 from tests.lab.endpoints import manifest

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
-from scaler.gateways.local.process import ProcessError, run
+from scaler.clients.local.process import ProcessError, run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout

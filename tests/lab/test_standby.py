@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler import assets
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab.images import BUSYBOX_TAG
 from scaler.lab.tools import wait_until
 from tests.lab.judge import assert_cluster_works

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import SCALER
 

@@ -11,7 +11,7 @@ from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
 from tests.lab.foreign import NAME, Foreign, started
 from tests.terminal import at_terminal
-from tests.unit.gateways.inventory.files import write
+from tests.unit.inventory.files import write
 from tests.vault import encrypt
 
 if TYPE_CHECKING:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.local.places import cache_dir
-from scaler.gateways.local.process import run
+from scaler.clients.local.places import cache_dir
+from scaler.clients.local.process import run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from tests.lab.conftest import SCALER

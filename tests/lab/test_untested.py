@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.session import read_cluster
+from scaler.session.session import read_cluster
 from tests.lab.workloads import existing
 from tests.messages import naming
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.local.store import cache_dir
+from scaler.clients.local.store import cache_dir
 from scaler.lab import images, lab
 from scaler.lab.components import store
 from scaler.lab.components.versions import choose, table

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 
 from scaler.lab.tools import wait_until
-from scaler.verify import checks as verify_checks
+from scaler.smoke_tests import checks as verify_checks
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

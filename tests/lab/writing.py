@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ruamel.yaml import YAML
 
-from scaler.gateways.trust import find_fault
+from scaler.clients.trust import find_fault
 from scaler.host.common import CERTIFICATE
 from scaler.lab import cgroups
 from tests.figures import FIGURES

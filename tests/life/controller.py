@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from typer.testing import CliRunner
 
 from scaler.cli.main import app
+from scaler.clients.clock import SystemClock
+from scaler.clients.kube import Kube, resources
+from scaler.clients.parallel import Threads
 from scaler.engine import journal, lock
 from scaler.engine.journal import Journal
-from scaler.gateways.clock import SystemClock
-from scaler.gateways.kube import Kube, resources
-from scaler.gateways.parallel import Threads
 from scaler.maintenance.endpoint.steps import finish
-from scaler.plan import known_steps
+from scaler.model.plans import known_steps
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.dns import Dns
 from tests.life.advice import Result, command_line

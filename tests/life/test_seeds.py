@@ -9,7 +9,7 @@ import pytest
 
 from scaler.maintenance.restore import earlier
 from scaler.maintenance.restore.steps import nodes, services, traffic
-from scaler.plan.changes import changes_of
+from scaler.model.plans.changes import changes_of
 from tests.fakes.team import Team
 from tests.life.checkouts import TwoCheckouts
 from tests.life.commands import TABLE
@@ -92,12 +92,12 @@ def is_found(live_in_checkouts, fault):
 
 @pytest.mark.long
 def test_a_life_finds_a_job_that_trusts_any_clean_checkout(live_in_checkouts, monkeypatch):
-    monkeypatch.setattr("scaler.app.applied.working_copy.WorkingCopy.find_commit", lambda *_: "HEAD")
+    monkeypatch.setattr("scaler.applied.working_copy.WorkingCopy.find_commit", lambda *_: "HEAD")
     assert is_found(live_in_checkouts, r"undone the change of kubelet_\w+ by: apply --prune")
 
 
 @pytest.mark.long
 def test_a_life_finds_evidence_that_expires_with_the_journals(live_in_checkouts, monkeypatch):
-    monkeypatch.setattr("scaler.gateways.kube.applied.update", lambda *_: None)
-    monkeypatch.setattr("scaler.gateways.kube.applied.AppliedRecord.with_gap", lambda record: record)
+    monkeypatch.setattr("scaler.clients.kube.applied.update", lambda *_: None)
+    monkeypatch.setattr("scaler.clients.kube.applied.AppliedRecord.with_gap", lambda record: record)
     assert is_found(live_in_checkouts, r"undone the change of w\d by: .* 50 runs ago")

@@ -85,7 +85,7 @@ def test_a_restore_starts_a_service_that_a_killed_apply_has_broken(service: str)
 
 
 def test_the_judge_finds_an_apply_that_restarts_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("scaler.steps.units.restart", lambda *_: "")
+    monkeypatch.setattr("scaler.session.units.control.restart", lambda *_: "")
     with living("one master") as life:
         life.editor.edit("etcd=new")
         with pytest.raises(AssertionError, match="etcd on m1 runs without snapshot-count"):

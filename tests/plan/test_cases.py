@@ -14,9 +14,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
+from scaler.control_plane.add import etcd_recipe
+from scaler.control_plane.add import recipe as add_master
 from scaler.errors import ScalerError
 from scaler.model.rejoin import RUN_ANNOTATION
-from scaler.plan.recipes import add_etcd, add_master, add_node
+from scaler.workers.add import recipe as add_node
 from tests.messages import texts
 from tests.unit.examples import M1, N1, N2, W1, cluster, host, node, settings, state
 
@@ -24,8 +26,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.plans.plan import Plan
     from scaler.model.state import ClusterState
-    from scaler.plan.plan import Plan
 
 CASES = Path(__file__).parent / "cases"
 MASTERS = [host(f"m{number}", 10 + number) for number in (2, 3, 4, 5)]
@@ -105,7 +107,8 @@ def test_add_etcd(path: Path) -> None:
     case, known, _ = _read(path, CONTROL_PLANE)
     voters = case.get("voters", [each.name for each in known.etcd])
     _holds(
-        case, lambda requested: add_etcd.plan(known, requested, voters=voters, allow_even=case.get("allow_even", False))
+        case,
+        lambda requested: etcd_recipe.plan(known, requested, voters=voters, allow_even=case.get("allow_even", False)),
     )
 
 

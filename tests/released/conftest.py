@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
 from scaler.cli.main import app
+from scaler.session import session as sessions
 from tests.fakes.context import hosts
 from tests.fakes.session import FakeSession, Opened, session
 from tests.released.shape import RELEASES

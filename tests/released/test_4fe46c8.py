@@ -15,11 +15,11 @@ import pytest
 import yaml
 from scaler_edits import Written  # type: ignore[import-not-found]
 
-from scaler.app.certs import last_seen
+from scaler import inventory
 from scaler.engine import history
 from scaler.engine.shared.download import ALL, download
-from scaler.gateways import inventory
 from scaler.host.change import renewal
+from scaler.nodes import last_certificates
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 from tests.released.journals import assert_read_whole
@@ -86,7 +86,7 @@ def test_the_inventory_is_read_whole(cluster: Cluster) -> None:
 @pytest.mark.ansible
 def test_the_certificates_of_workers_are_read_whole(cluster: Cluster, state: Path) -> None:
     written = json.loads((state / "bar-days" / "worker-certificates.json").read_text())["certificates"]
-    assert contains([each.model_dump(mode="json") for each in last_seen.read(cluster)], written)
+    assert contains([each.model_dump(mode="json") for each in last_certificates.read(cluster)], written)
 
 
 def test_an_unfinished_renewal_is_rolled_back_and_only_an_edited_file_counts_as_edited(tmp_path: Path) -> None:

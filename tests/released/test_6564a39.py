@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler.gateways import inventory
+from scaler import inventory
 from scaler.install.reference import stored
 from tests.released.conftest import scaler
 from tests.released.shape import RELEASES, contains

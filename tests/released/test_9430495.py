@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
+from scaler import inventory
+from scaler.control_plane.etcd import snapshot_files
 from scaler.engine import history
-from scaler.facts import snapshots
-from scaler.gateways import inventory
 from tests.released.journals import assert_read_whole
 from tests.released.shape import RELEASES, contains
 
@@ -43,7 +43,7 @@ def test_an_abandoned_run_is_not_unfinished(tmp_path: Path, monkeypatch: pytest.
 
 @pytest.mark.parametrize("path", RECORDS, ids=lambda path: path.stem)
 def test_the_record_of_a_snapshot_is_read_whole(path: Path) -> None:
-    record = snapshots.read_record(path.with_suffix(""))
+    record = snapshot_files.read_record(path.with_suffix(""))
     assert record
     assert contains(record.model_dump(mode="json"), json.loads(path.read_text()))
 

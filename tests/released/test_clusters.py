@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 import yaml
 
-from scaler.app import session as sessions
-from scaler.drivers.cni import PLUGINS
 from scaler.engine import history
 from scaler.model.inventory import Host
+from scaler.network.cni import PLUGINS
+from scaler.session import session as sessions
 from tests.fakes.session import Opened, session
 from tests.released.conftest import scaler
 from tests.released.journals import assert_read_whole

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler import inventory
 from scaler.engine import history
-from scaler.gateways import inventory
 from tests.fakes.controllers import Controllers
 from tests.fakes.daemonsets import FakeDaemonSets, out_of_service
 from tests.fakes.whole_cluster import WholeCluster

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways import inventory
+from scaler import inventory
 from tests.released.shape import RELEASES
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from scaler.cloud import rebalancing
 from scaler.engine import history
 from scaler.engine.journal import runs_dir
 from scaler.jobs import history as job_history
-from scaler.plan.pods import Fate
+from scaler.model.plans.pods import Fate
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers
 from tests.fakes.managed import Managed, RebalancingPools

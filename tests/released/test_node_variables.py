@@ -11,13 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import node_variables
-from scaler.app import session as sessions
-from scaler.app.workers import outdated_settings
-from scaler.gateways import inventory, kube
-from scaler.gateways.inventory.editing import variable_edits
-from scaler.gateways.ssh import SshResult
+from scaler import inventory
+from scaler.clients import kube
+from scaler.clients.ssh import SshResult
 from scaler.install import settings_record
+from scaler.inventory.editing import variable_edits
+from scaler.nodes import node_variables
+from scaler.nodes.join import outdated_settings
+from scaler.session import session as sessions
 from tests.fakes.context import host, hosts
 from tests.fakes.session import FakeSession, Opened, session
 from tests.fakes.ssh import FakeMachine

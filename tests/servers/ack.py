@@ -14,7 +14,7 @@ from uuid import uuid4
 
 from alibabacloud_cs20151215 import models
 
-from scaler.gateways.clock import SystemClock
+from scaler.clients.clock import SystemClock
 from tests.servers.ack_checks import RefusedError, Signatures, as_returned, check_request, check_response
 from tests.servers.ack_existing import ExistingInstances
 from tests.servers.base import CloudServer, FakePool, Machine, Nodes, Reply

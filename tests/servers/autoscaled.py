@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 import httpx2 as httpx
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from tests.clients.externalgrpc import KubeNode
 from tests.servers import standin
 from tests.servers.autoscaler import COMMAND, SECONDS, Server

@@ -15,7 +15,7 @@ import grpc
 import httpx2 as httpx
 import trustme
 
-from scaler.gateways.clock import SystemClock, wait_while
+from scaler.clients.clock import SystemClock, wait_while
 from tests.clients.externalgrpc import Autoscaler
 from tests.clients.externalgrpc_generations import Generation
 

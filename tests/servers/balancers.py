@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from filelock import FileLock
 
-from scaler.gateways.clock import SystemClock, wait_while
+from scaler.clients.clock import SystemClock, wait_while
 from tests.fakes.ssh import ThisMachine
 from tests.servers.openssh import unpack
 

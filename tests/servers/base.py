@@ -20,7 +20,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import httpx2 as httpx
 
-from scaler.gateways.clock import SystemClock
+from scaler.clients.clock import SystemClock
 
 if TYPE_CHECKING:
     import ssl

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, padding, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from scaler.gateways.kube import Kube, connection
+from scaler.clients.kube import Kube, connection
 from scaler.pki import bundles
 from scaler.pki.certificates import CLIENT, SERVER, Pair, new_key
 from tests.fakes.clock import FakeClock

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from urllib.parse import parse_qsl
 from xml.sax.saxutils import escape
 
-from scaler.gateways.clock import SystemClock
+from scaler.clients.clock import SystemClock
 from tests.servers.base import CloudServer, FakePool, Reply
 
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from moto.eks import models, utils
 from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_backend_app
 from werkzeug.test import EnvironBuilder, run_wsgi_app
 
-from scaler.gateways.clock import SystemClock
+from scaler.clients.clock import SystemClock
 from tests.servers.base import FakePool, Fleet, Machine, Reply
 
 if TYPE_CHECKING:

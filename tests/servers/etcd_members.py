@@ -11,8 +11,8 @@ import shutil
 import subprocess
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.local.store import cache_dir
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.local.store import cache_dir
 from scaler.host.change.etcd import restore
 from scaler.host.read.etcd import directories, live
 from scaler.host.read.etcd.log import read_log

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING
 import httpx2 as httpx
 import pytest
 
+from scaler.clients.local.store import cache_dir
 from scaler.errors import ScalerError
-from scaler.gateways.local.store import cache_dir
 from scaler.lab.components.store import architecture_here, fill
 from tests.components import chosen_versions
 from tests.servers.base import ApiNodes

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 import pytest
 from filelock import FileLock
 
-from scaler.gateways.local.process import ProcessError, run
+from scaler.clients.local.process import ProcessError, run
 from scaler.model.inventory import Connection, Host
 
 if TYPE_CHECKING:

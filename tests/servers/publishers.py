@@ -11,9 +11,9 @@ from urllib.parse import urlsplit
 
 from werkzeug import Response
 
-from scaler.gateways.local.files import sha256
-from scaler.gateways.local.process import run
-from scaler.gateways.local.releases import RELEASES
+from scaler.clients.local.files import sha256
+from scaler.clients.local.process import run
+from scaler.clients.local.releases import RELEASES
 from tests.servers.registry import PASSWORD, USERNAME
 
 if TYPE_CHECKING:

@@ -18,8 +18,8 @@ import pytest
 from typer.main import get_command
 
 from scaler.cli.main import app
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.parallel import Threads
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.parallel import Threads
 from tests.interface.shape import assert_keeps
 
 if TYPE_CHECKING:

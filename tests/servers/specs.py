@@ -11,7 +11,7 @@ import zipfile
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from scaler.gateways.local.store import cache_dir
+from scaler.clients.local.store import cache_dir
 
 
 class Package(NamedTuple):

@@ -15,7 +15,7 @@ import base64
 import itertools
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from scaler.gateways.clock import SystemClock
+from scaler.clients.clock import SystemClock
 from tests.servers.base import CloudServer, FakePool, Machine, Reply, Request
 from tests.servers.existing import Account
 from tests.servers.scaling_group import GroupFleet

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.clients import timeouts
 from scaler.engine import lock
-from scaler.gateways import timeouts
+from scaler.init.steps import pki
 from scaler.pki import certificates
-from scaler.steps.cluster import pki
 from tests.fakes.dns import Dns
 
 if TYPE_CHECKING:

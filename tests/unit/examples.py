@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from scaler.drivers.cni import PLUGINS
 from scaler.model.facts import HostFacts, Link, Reach, Space
 from scaler.model.inventory import Cluster, Connection, Host, Settings
 from scaler.model.network import MODULES, PROGRAMS
 from scaler.model.state import ClusterState, Node
+from scaler.network.cni import PLUGINS
 from scaler.preflight import cni_plugins
 
 SETTINGS: dict[str, Any] = {

@@ -7,7 +7,7 @@ import io
 import tarfile
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local import releases
+from scaler.clients.local import releases
 
 if TYPE_CHECKING:
     import pytest

@@ -11,9 +11,8 @@ import pytest
 from pydantic import BaseModel
 from ruamel.yaml import YAML
 
-from scaler import assets
-from scaler.gateways import inventory
-from scaler.gateways.inventory import hosts
+from scaler import assets, inventory
+from scaler.inventory import hosts
 from scaler.model.inventory import Connection, Settings
 
 if TYPE_CHECKING:

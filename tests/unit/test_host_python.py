@@ -13,8 +13,8 @@ import vermin
 from ansible.errors import AnsibleActionFail
 
 from scaler import assets
-from scaler.gateways.ansible import host_modules
-from scaler.gateways.ssh import host_script
+from scaler.clients.ansible import host_modules
+from scaler.clients.ssh import host_script
 from scaler.lab import pythons
 from tests.fakes.context import host
 from tests.fakes.ssh import ThisMachine

@@ -15,12 +15,12 @@ import scaler
 from scaler import drivers
 from scaler.cloud import providers
 from scaler.discovery import find_modules
-from scaler.drivers.installer import INSTALLERS
 from scaler.errors import ScalerError
-from scaler.plan import known_steps
-from scaler.plan.changes import changes_of
-from scaler.plan.step import NoUndo
-from scaler.verify import checks as verify_checks
+from scaler.inventory.installers import INSTALLERS
+from scaler.model.plans import known_steps
+from scaler.model.plans.changes import changes_of
+from scaler.model.plans.step import NoUndo
+from scaler.smoke_tests import checks as verify_checks
 from scripts.reference.commands import COMMANDS
 from scripts.reference.markdown import from_text
 from scripts.reference.pages import REFERENCE, outdated, outdated_for_contributors
@@ -156,12 +156,12 @@ def test_no_check_is_explained_that_does_not_exist() -> None:
     assert headings == PREFLIGHT | VERIFICATION
 
 
-@pytest.mark.parametrize("name", sorted(find_modules("scaler.drivers.cni", "DRIVER")))
+@pytest.mark.parametrize("name", sorted(find_modules("scaler.network.cni", "DRIVER")))
 def test_every_cni_driver_has_its_heading(name: str) -> None:
     assert f"`{name}`" in _sections("inventory.md")
 
 
-@pytest.mark.parametrize("name", sorted(find_modules("scaler.drivers.lb", "DRIVER")))
+@pytest.mark.parametrize("name", sorted(find_modules("scaler.network.load_balancers", "DRIVER")))
 def test_every_load_balancer_driver_has_its_heading(name: str) -> None:
     page = (REFERENCE.parent / "how-to" / "grow-the-control-plane.md").read_text(encoding="utf-8")
     assert f"### `{name.replace('_', '-')}`" in page.splitlines()

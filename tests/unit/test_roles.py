@@ -6,7 +6,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from scaler import assets
-from scaler.gateways.inventory import variables
+from scaler.inventory import variables
 from scaler.model.inventory import Settings
 
 ROLES = sorted(path.name for path in (assets.PLAYBOOKS / "roles").iterdir())

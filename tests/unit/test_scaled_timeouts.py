@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.timeouts import Exact, scaled, set_factor
+from scaler.clients.timeouts import Exact, scaled, set_factor
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -18,7 +18,7 @@ ROOT = Path(__file__).parents[2]
 # These wait for no cluster, or have limits of their own.
 EXEMPT = (
     "scaler/lab/",
-    "scaler/gateways/local/scaler_process.py",
+    "scaler/clients/local/scaler_process.py",
 )
 # The functions that scale their argument.
 GATEWAY = re.compile(

@@ -38,8 +38,8 @@ def test_only_migrations_speak_of_earlier_releases() -> None:
     of_others = {
         "model/logs.py",
         "install/reference/images.py",
-        "drivers/cni/calico/allocations.py",
-        "verify/context.py",
+        "network/cni/calico/allocations.py",
+        "smoke_tests/context.py",
     }
     speaking = {str(path) for path, text in SOURCES.items() if earlier.search(text)}
     assert {path for path in speaking if not path.startswith("migrations/")} == of_others
@@ -80,7 +80,7 @@ def test_shared_code_reads_no_field_of_a_single_command() -> None:
         rf"""(?<!["\w])(?<!scaler\.)\w*(?:plan|intended|wanted)(?:\.|\.get\("|\["|, ")(?:{fields})\b"""
     )
     # This file defines the field that it reads.
-    owners = ("maintenance/", "plan/endpoint_change.py")
+    owners = ("maintenance/", "model/plans/endpoint_change.py")
     shared = {str(path): text for path, text in SOURCES.items() if not str(path).startswith(owners)}
     assert {path: reading.findall(text) for path, text in shared.items() if reading.search(text)} == {}
 
@@ -111,7 +111,7 @@ def test_no_other_file_assigns_to_a_session() -> None:
     assert session_assignments("self._session.planning.rechecks[name] = check; self.session = other") == [
         "self._session.planning.rechecks[name]"
     ]
-    # The session of drivers/power.py is that of the library for Redfish.
-    others = SOURCES.keys() - {Path("app/session.py"), Path("drivers/power.py")}
+    # The session of clients/power.py is that of the library for Redfish.
+    others = SOURCES.keys() - {Path("session/session.py"), Path("clients/power.py")}
     candidates = [path for path in others if re.search(r"session\.|planning\.", SOURCES[path])]
     assert {path: found for path in candidates if (found := session_assignments(SOURCES[path]))} == {}

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from scaler.drain.forecast.forecast import Forecast, forecast
+from scaler.drain.forecast.obstacles import Cause, blocker_of
 from scaler.model.drain import Drain
 from scaler.model.pods import Pod
 from scaler.model.state import Node
 from scaler.model.workload import BatchJob, Budget, PersistentVolume, Workload
-from scaler.plan.drain.forecast import Forecast, forecast
-from scaler.plan.drain.obstacles import Cause, blocker_of
 from tests.fakes import kube
 
 HOSTNAME = "kubernetes.io/hostname"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from scaler.app.change_view import format_count, section
-from scaler.app.inventory.groups import names_by_group
+from scaler.applied.groups import names_by_group
 from scaler.cli.output import findings_view, outcome, plan_view, renewal_notice
 from scaler.cli.output.console import out, paragraph
+from scaler.engine.change_view import format_count, section
 from scaler.errors import AbortedError, DiffersError, PartialError, ScalerError
 from scaler.model.findings import FindingKind, of_kind
 from scaler.model.summaries import as_lines, by_host, host_list, shown
@@ -16,10 +16,10 @@ from scaler.model.summaries import as_lines, by_host, host_list, shown
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator, Mapping, Sequence
 
-    from scaler.app.change import CombinedResult
+    from scaler.change.change import CombinedResult
     from scaler.cli.output.report import Report
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import CombinedPlan
+    from scaler.model.plans.plan import CombinedPlan
 
 _LABELS = {"masters": "masters", "etcd": "etcd members", "loadbalancers": "load balancers", "workers": "workers"}
 

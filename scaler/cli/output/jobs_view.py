@@ -6,7 +6,7 @@ import shlex
 from typing import TYPE_CHECKING, Any
 from zoneinfo import ZoneInfo
 
-from scaler.app.inventory.groups import cluster_before
+from scaler.applied.groups import cluster_before
 from scaler.cli.output import apply_view, hints, plan_view
 from scaler.cli.output.console import lines as table_lines
 from scaler.cli.output.console import out, paragraph
@@ -18,8 +18,8 @@ from scaler.jobs.timers import calendars
 from scaler.model.durations import as_text
 from scaler.model.findings import FindingKind
 from scaler.model.inventory import Cluster
-from scaler.plan.plan import CombinedPlan
-from scaler.plan.pool_plan import read_plan
+from scaler.model.plans.plan import CombinedPlan
+from scaler.model.plans.pool_plan import read_plan
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence

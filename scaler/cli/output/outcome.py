@@ -7,19 +7,19 @@ from typing import TYPE_CHECKING, Any
 from rich.box import SIMPLE
 from rich.table import Table as RichTable
 
-from scaler.app.change_view import view_of
 from scaler.cli.output.console import out
+from scaler.engine.change_view import view_of
 from scaler.engine.history import abandon_hint
 from scaler.errors import PartialError, ScalerError, StepError
+from scaler.model.membership import MembershipTable
 from scaler.model.summaries import as_lines, by_host, host_list, shown, without_name
-from scaler.plan.membership import MembershipTable
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
     from scaler.engine.run import Outcome
-    from scaler.plan.plan import Plan
-    from scaler.plan.standby import Sizing
+    from scaler.model.plans.plan import Plan
+    from scaler.model.plans.standby import Sizing
 
 
 def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from scaler.cli.output.console import lines, out
 from scaler.cli.output.hints import add_cluster_option
 from scaler.errors import CloudError, PartialError, ScalerError, StillGoingError
 from scaler.model.findings import FindingKind, of_kind
-from scaler.plan.step import Tag
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from scaler.engine.run import Outcome
     from scaler.model.cloud_status import CloudStatus
     from scaler.model.findings import Finding
+    from scaler.model.plans.pool_plan import PoolPlan
     from scaler.model.pools import Instance, Pool
-    from scaler.plan.pool_plan import PoolPlan
 
 
 def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:

@@ -10,14 +10,14 @@ from scaler.cli.output import step_lines
 from scaler.cli.output.console import paragraph
 from scaler.cli.output.hints import add_cluster_option
 from scaler.cli.output.report import Output
+from scaler.clients.local import terminal
 from scaler.engine.events import ANNOUNCED
 from scaler.engine.lease import UNLOCK
-from scaler.gateways.local import terminal
 from scaler.model.findings import Finding
+from scaler.model.plans import known_steps
+from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import FEW, by_host, host_list, shown, without_name
-from scaler.plan import known_steps
-from scaler.plan.known_steps import step_matches
-from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence

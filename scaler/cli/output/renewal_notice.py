@@ -5,11 +5,11 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from itertools import chain
 
-from scaler.app.certs import last_seen
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.local.places import own_file
+from scaler.clients.kube import kubeconfig
+from scaler.clients.local.places import own_file
 from scaler.install.workers import CERTIFICATES_END
 from scaler.model.findings import Finding
+from scaler.nodes import last_certificates
 from scaler.pki import bundles
 lazy from scaler.engine.run import Outcome
 lazy from scaler.jobs.certificates import are_renewed
@@ -30,7 +30,7 @@ def earliest_expiry(cluster: Cluster, outcome: Outcome | None) -> datetime | Non
     admin_pem = kubeconfig.client_certificate(cluster.settings.admin_kubeconfig)
     admin_expiries = [certificate.not_valid_after_utc for certificate in bundles.certificates(admin_pem)]
     # A local cache has the earliest expiry of each worker. For the hosts of this run, its entries are outdated.
-    cached_worker_certificates = last_seen.read(cluster)
+    cached_worker_certificates = last_certificates.read(cluster)
     old_worker_expiries = [
         certificate.ends for certificate in cached_worker_certificates if certificate.host not in outcome.succeeded
     ]

@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
-from scaler.plan import known_steps
-from scaler.plan.step import Tag
+from scaler.model.plans import known_steps
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from scaler.engine.run import Outcome
     from scaler.errors import ScalerError
-    from scaler.plan.plan import AnyPlan
-    from scaler.plan.pool_plan import PoolPlan, Replacement
+    from scaler.model.plans.plan import AnyPlan
+    from scaler.model.plans.pool_plan import PoolPlan, Replacement
 
 
 def result(plan: PoolPlan, replacement: Replacement, arrow: str) -> str:

@@ -21,17 +21,17 @@ lazy from rich.console import Console
 
 from scaler.cli import typed, unused_options
 from scaler.cli.output import findings_view, hints, streams
+from scaler.clients import pins
 from scaler.errors import NOT_WRITABLE_ERRNOS, AbortedError, FileError, NotNowError, ScalerError, UnmetError
-from scaler.gateways import pins
 from scaler.model.findings import Finding, FindingKind, as_error, later_of, of_kind, warnings_of
 from scaler.model.redaction import SECRETS
 from scaler.model.summaries import shown
-lazy from scaler.app.change import PlanDigest
+lazy from scaler.change.change import PlanDigest
 lazy from scaler.cli.output.console import err
-lazy from scaler.drivers.installer.update import Update
-lazy from scaler.gateways.local import user_files
+lazy from scaler.clients.local import user_files
+lazy from scaler.inventory.installers.update import Update
 lazy from scaler.model.base import Detail, Gauge
-lazy from scaler.plan.plan import AnyPlan
+lazy from scaler.model.plans.plan import AnyPlan
 
 SCHEMA = "scaler/v1"
 _CLEAR_TO_END_OF_LINE = "\x1b[K"

@@ -8,7 +8,7 @@ from scaler.cli.output.console import out, paragraph
 from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
-    from scaler.app.certs.serving import ServingRequests
+    from scaler.maintenance.certs.serving import ServingRequests
 
 
 def data(found: ServingRequests, *, plan_only: bool) -> dict[str, Any]:

@@ -11,19 +11,19 @@ from scaler.engine.history import finish_or_abandon_hint
 from scaler.engine.journal import Reader, runs_dir
 from scaler.errors import PartialError, ScalerError, StepError
 from scaler.migrations import journals
+from scaler.model.plans import known_steps
 from scaler.model.summaries import by_host, host_list, shown
-from scaler.plan import known_steps
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from scaler.app.runs.abandon import Abandonment
-    from scaler.app.runs.rollback import PreparedRollback
     from scaler.engine.events import Event
     from scaler.engine.history import History
     from scaler.engine.prune import Pruning
     from scaler.engine.run import Outcome
     from scaler.engine.run_summary import Run
+    from scaler.runs.abandon import Abandonment
+    from scaler.runs.rollback import PreparedRollback
 
 
 def data(run: Run, known: History) -> dict[str, Any]:

@@ -11,14 +11,14 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
-from scaler.app.change_view import format_count
 from scaler.cli.output.hints import add_cluster_option
+from scaler.engine.change_view import format_count
 from scaler.model.certificates import URGENT, WARN
 from scaler.model.findings import Finding, FindingKind, of_kind
+from scaler.model.quorum import quorum
 from scaler.model.status import APPLY_ADVICE, MemberState
 from scaler.model.summaries import FEW, host_list, shown
-from scaler.plan.health import FULL, group_by_cause
-from scaler.plan.quorum import quorum
+from scaler.status.health import FULL, group_by_cause
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list, shown
-from scaler.plan.known_steps import step_matches
-from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -10,8 +10,8 @@ from scaler.cli.output.console import out
 from scaler.cli.output.hints import add_cluster_option
 
 if TYPE_CHECKING:
-    from scaler.app.verify import Verified
-    from scaler.model.verification import NodeResult, Result
+    from scaler.smoke_tests.results import NodeResult, Result
+    from scaler.verify.service import Verified
 
 _SIGNS = {"passed": ("✓", "green"), "failed": ("✗", "red"), "not there": ("-", "yellow"), "not run": ("-", "yellow")}
 

@@ -67,8 +67,8 @@ from scaler.errors import InputError
 from scaler.extras import install_command
 
 if TYPE_CHECKING:
+    from scaler.clients.clock import Clock
     from scaler.cloud.retry import Calls, Translate
-    from scaler.gateways.clock import Clock
     from scaler.model.clouds import ManagedCluster
     from scaler.model.findings import Finding
     from scaler.model.pools import Autoscaling, Instance, Operation, Permission, Pool, PoolSpec, Progress

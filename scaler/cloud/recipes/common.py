@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model.findings import Finding
+from scaler.model.plans.plan import StepSpec
 from scaler.model.pools import Autoscaling
-from scaler.plan.plan import StepSpec
-lazy from scaler.plan.step import Step
+lazy from scaler.model.plans.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from scaler.model.plans.pool_plan import Autoscaler
     from scaler.model.pools import Pool
-    from scaler.plan.pool_plan import Autoscaler
 
 # What a plan that only adds nodes leaves unchanged.
 ADDS_ONLY = "all other pools, and all existing nodes"

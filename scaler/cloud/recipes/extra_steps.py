@@ -10,17 +10,17 @@ from scaler.cloud.steps.grow_pool import GROW_POOL
 from scaler.cloud.steps.pools import DELETE_POOL
 from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
 from scaler.cloud.steps.suspend_rebalancing import SUSPEND_REBALANCING
-from scaler.plan.plan import StepSpec
-from scaler.plan.step import Tag
-from scaler.steps.drain.cordon import CORDON_NODES
-from scaler.steps.service.traffic import STOP_TRAFFIC
-lazy from scaler.plan.step import Step
+from scaler.drain.steps.cordon import CORDON_NODES
+from scaler.drain.traffic.traffic import STOP_TRAFFIC
+from scaler.model.plans.plan import StepSpec
+from scaler.model.plans.step import Tag
+lazy from scaler.model.plans.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.hooks import Hook, HookAction
-    from scaler.plan.pool_plan import PoolPlan
+    from scaler.model.plans.pool_plan import PoolPlan
 
 
 def suspend_rebalancing(plan: PoolPlan) -> PoolPlan:

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 from scaler.cloud.recipes.common import step_for
 from scaler.cloud.steps.add_masters import ADD_MASTERS
 from scaler.errors import GuardError
-from scaler.plan.pool_plan import PoolPlan, PoolUnit, Wants
+from scaler.model.plans.pool_plan import PoolPlan, PoolUnit, Wants
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.plan.plan import StepSpec
+    from scaler.model.plans.plan import StepSpec
 
 
 # The limits of TKE, the only cloud that adds masters.

@@ -9,19 +9,19 @@ from scaler.cloud.recipes.common import ADDS_ONLY, names_by_id, step_for
 from scaler.cloud.steps.pools import CREATE_POOL, DELETE_POOL, SET_AUTOSCALING
 from scaler.cloud.steps.verify_nodes import VERIFY_NODES
 from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES
+from scaler.drain import recipe as drain_recipe
+from scaler.drain.recipe import pod_start_steps
+from scaler.drain.steps.cordon import CORDON_NODES
 from scaler.errors import GuardError
-from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
-from scaler.plan.recipes import service
-from scaler.plan.recipes.service import pod_start_steps
-from scaler.steps.drain.cordon import CORDON_NODES
+from scaler.model.plans.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from scaler.model.drain import Drain
+    from scaler.model.plans.plan import RecordedIdentity, StepSpec
+    from scaler.model.plans.pods import Leaving
     from scaler.model.pools import Autoscaling, Pool, PoolSpec
-    from scaler.plan.plan import RecordedIdentity, StepSpec
-    from scaler.plan.pods import Leaving
 
 
 def create(cluster: str, like: Pool, spec: PoolSpec, *, existing: Pool | None, verify: bool = False) -> PoolPlan:
@@ -68,7 +68,7 @@ def delete(
         steps=(
             *pod_start_steps(nodes, pods),
             *step_for(CORDON_NODES, nodes),
-            *service.take_out(nodes, stops=True),
+            *drain_recipe.take_out(nodes, stops=True),
             # This step includes the Nodes, so that they are uncordoned if the pool is not deleted after all.
             *step_for(DELETE_POOL, [*nodes, pool.name]),
         ),

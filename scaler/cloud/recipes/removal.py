@@ -17,22 +17,22 @@ from scaler.cloud.steps.keep_nodes import KEEP_NODES
 from scaler.cloud.steps.pools import PREPARE_LIMITS, SET_AUTOSCALING
 from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
 from scaler.cloud.steps.resize_pool import WITHDRAW_REQUESTS
+from scaler.drain import recipe as drain_recipe
+from scaler.drain.recipe import pod_start_steps
+from scaler.drain.steps.cordon import CORDON_NODES
 from scaler.errors import GuardError
 from scaler.model.findings import Finding
-from scaler.plan.changes import ROLLBACK
-from scaler.plan.pool_plan import PoolPlan, PoolUnit, Wants
-from scaler.plan.recipes import service
-from scaler.plan.recipes.service import pod_start_steps
-from scaler.steps.drain.cordon import CORDON_NODES
+from scaler.model.plans.changes import ROLLBACK
+from scaler.model.plans.pool_plan import PoolPlan, PoolUnit, Wants
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.drain import Drain
+    from scaler.model.plans.plan import RecordedIdentity, StepSpec
+    from scaler.model.plans.pods import Leaving
+    from scaler.model.plans.pool_plan import Autoscaler, NodeMachine
     from scaler.model.pools import Autoscaling, Pool
-    from scaler.plan.plan import RecordedIdentity, StepSpec
-    from scaler.plan.pods import Leaving
-    from scaler.plan.pool_plan import Autoscaler, NodeMachine
 
 # Drained machines are terminated together: that takes minutes, and most clouds run one operation on a pool at a time.
 TERMINATED_AT_ONCE = 20
@@ -145,7 +145,7 @@ def _drain_and_terminate(removal: MachineRemoval, names: Sequence[str], max_unav
     nodes = [name for name in names if name in removal.identities]
     drained: list[str] = []
     for batch in batched(nodes, max_unavailable, strict=False):
-        steps += service.take_out(batch, stops=True)
+        steps += drain_recipe.take_out(batch, stops=True)
         drained += batch
         # A budget may allow the next eviction only once the pods of a broken node have ended.
         if len(drained) >= TERMINATED_AT_ONCE or any(name in removal.not_ready for name in batch):

@@ -16,12 +16,12 @@ from scaler.cloud.steps.verify_nodes import VERIFY_NODES
 from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES
 from scaler.errors import NotOfferedError
 from scaler.model.findings import Finding
-from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
+from scaler.model.plans.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
 
 if TYPE_CHECKING:
+    from scaler.model.plans.plan import StepSpec
+    from scaler.model.plans.pool_plan import Autoscaler
     from scaler.model.pools import Autoscaling, Operation, Pool
-    from scaler.plan.plan import StepSpec
-    from scaler.plan.pool_plan import Autoscaler
 
 
 def grow(  # noqa: PLR0913 - all but three are keyword-only

@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model.findings import Finding
-from scaler.plan.step import Tag
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.plan.pool_plan import Growth, PoolPlan, Replacement
+    from scaler.model.plans.pool_plan import Growth, PoolPlan, Replacement
 
 _MAX_LISTED_SIZES = 6
 

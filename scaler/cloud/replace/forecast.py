@@ -5,16 +5,16 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube.released_pods import with_denials
 from scaler.cloud.machines import has_label_of
 from scaler.cloud.pool_tags import NAME_LABELS
-from scaler.engine.last_endpoints import EndpointReader, with_lost_endpoints
-from scaler.engine.pod_evictions import read_workload
-from scaler.gateways.kube.released_pods import with_denials
+from scaler.drain.check import read_workload
+from scaler.drain.forecast import obstacles, surge
+from scaler.drain.forecast.forecast import Forecast, forecast
+from scaler.drain.forecast.obstacles import Cause
+from scaler.drain.last_endpoints import EndpointReader, with_lost_endpoints
 from scaler.model.pods import HOSTNAME
 from scaler.model.state import Condition, Meta, Node, NodeSpec, NodeStatus
-from scaler.plan.drain import obstacles, surge
-from scaler.plan.drain.forecast import Forecast, forecast
-from scaler.plan.drain.obstacles import Cause
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -10,14 +10,14 @@ from scaler.cloud.remove_nodes import read_state
 from scaler.cloud.replace import forecast, recipe
 from scaler.cloud.replace.recipe import Work, unit_of
 from scaler.cloud.replace.rounds import Round, size_with_replacement
-from scaler.engine.pod_evictions import check_drain
+from scaler.drain.check import check_drain
 from scaler.errors import ConflictError, GuardError, InputError
-from scaler.plan.pool_plan import NodeMachine, Replacement
+from scaler.model.plans.pool_plan import NodeMachine, Replacement
 
 if TYPE_CHECKING:
     from scaler.cloud.replace.recipe import ReplaceRequest
     from scaler.cloud.session import CloudSession
-    from scaler.plan.pool_plan import PoolPlan
+    from scaler.model.plans.pool_plan import PoolPlan
 
 
 def begin(session: CloudSession, name: str) -> Replacement:

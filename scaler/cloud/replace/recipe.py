@@ -18,18 +18,18 @@ from scaler.cloud.steps.grow_pool import GROW_POOL, TRIM_POOL, VERIFY_REPLACEMEN
 from scaler.cloud.steps.pools import DELETE_POOL
 from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
 from scaler.cloud.steps.replacement import LIFT_LIMITS, RESTORE_LIMITS, UNCORDON_NODES, WAIT_FOR_POOLS
+from scaler.drain import recipe as drain_recipe
+from scaler.drain.forecast.forecast import Forecast
+from scaler.drain.recipe import pod_start_steps
+from scaler.drain.steps.cordon import CORDON_NODES
+from scaler.engine.host_identity import LEAVING_ANNOTATION
 from scaler.errors import GuardError
 from scaler.model.drain import Drain
+from scaler.model.plans.changes import ROLLBACK
+from scaler.model.plans.plan import RecordedIdentity
+from scaler.model.plans.pool_plan import Growth, NodesToVerify, PoolPlan, PoolUnit, Wants
 from scaler.model.pools import Autoscaling
 from scaler.model.traffic_signal import is_out_of_service
-from scaler.plan.changes import ROLLBACK
-from scaler.plan.drain.forecast import Forecast
-from scaler.plan.plan import RecordedIdentity
-from scaler.plan.pool_plan import Growth, NodesToVerify, PoolPlan, PoolUnit, Wants
-from scaler.plan.recipes import service
-from scaler.plan.recipes.service import pod_start_steps
-from scaler.steps.drain.cordon import CORDON_NODES
-from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -37,10 +37,10 @@ if TYPE_CHECKING:
     from scaler.cloud.replace.rounds import Round
     from scaler.cloud.session import CloudSession
     from scaler.model.findings import Finding
+    from scaler.model.plans.plan import StepSpec
+    from scaler.model.plans.pool_plan import Autoscaler, NodeMachine, Replacement
     from scaler.model.pools import Pool
     from scaler.model.state import Node
-    from scaler.plan.plan import StepSpec
-    from scaler.plan.pool_plan import Autoscaler, NodeMachine, Replacement
 
 
 class ReplaceOptions(NamedTuple):
@@ -184,7 +184,7 @@ def _steps(request: ReplaceRequest, work: Work, growth: Growth, with_node: Colle
             yield from step_for(LIFT_LIMITS, (name for name in deleted if name in growth.lifted))
         yield from step_for(CORDON_NODES, (name for name in each.nodes if name in with_node))
         for batch in batches:
-            yield from service.take_out([name for name in batch if name in with_node], stops=True)
+            yield from drain_recipe.take_out([name for name in batch if name in with_node], stops=True)
             yield from step_for(REMOVE_INSTANCES, batch, when=batch != last_batch)
     if not work.rounds:
         yield from step_for(TRIM_POOL, stays, when=work.trims)

@@ -10,16 +10,16 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud import recipes
 from scaler.errors import StepError
-from scaler.plan.pool_plan import PoolPlan
-from scaler.plan.step import Tag
-lazy from scaler.plan.plan import StepSpec
+from scaler.model.plans.pool_plan import PoolPlan
+from scaler.model.plans.step import Tag
+lazy from scaler.model.plans.plan import StepSpec
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from scaler.engine.events import Observer
     from scaler.engine.run import Outcome
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
 
 
 class OtherZoneError(StepError):

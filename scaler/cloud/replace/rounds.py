@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.plan import zones
+from scaler.cloud import zones
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -14,15 +14,15 @@ from scaler.cloud.steps.replacement import parts_of
 from scaler.engine import history
 from scaler.errors import GuardError, InputError
 from scaler.model.drain import Drain
-from scaler.plan.pool_plan import PoolPlan
+from scaler.model.plans.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from scaler.cloud.session import CloudSession
     from scaler.engine.run_summary import Run
+    from scaler.model.plans.pool_plan import Replacement
     from scaler.model.pools import PoolSpec
-    from scaler.plan.pool_plan import Replacement
 
 
 def replace_pool(session: CloudSession, ref: str, new: PoolSpec, size: int | None, options: ReplaceOptions) -> PoolPlan:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud import pool_rules
+from scaler.cloud import pool_rules, zones
 from scaler.cloud.machines import members, must_match_nodes, nodes_of, prepaid_impact
 from scaler.cloud.providers import copy_warnings
 from scaler.cloud.remove_nodes import read_state
@@ -12,18 +12,17 @@ from scaler.cloud.replace import forecast, recipe
 from scaler.cloud.replace.recipe import Work, unit_of
 from scaler.cloud.replace.rounds import rounds
 from scaler.errors import ConflictError, GuardError, InputError
+from scaler.model.plans.pool_plan import NodeMachine, Replacement
 from scaler.model.pools import Autoscaling
-from scaler.plan import zones
-from scaler.plan.pool_plan import NodeMachine, Replacement
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.replace.recipe import ReplaceRequest
     from scaler.cloud.session import CloudSession
+    from scaler.model.plans.pool_plan import PoolPlan
     from scaler.model.pools import Instance, Pool, PoolSpec
     from scaler.model.state import Node
-    from scaler.plan.pool_plan import PoolPlan
 
 
 def begin(session: CloudSession, old: Pool, new: PoolSpec, size: int | None) -> Replacement:

@@ -11,20 +11,20 @@ from contextlib import suppress
 from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.kube import ForbiddenError
 from scaler.cloud.providers import AcceptsServers
 from scaler.cloud.servers import record
 from scaler.errors import CloudError, GuardError, ScalerError, StepError, UnreachableError
-from scaler.gateways.kube import ForbiddenError
 from scaler.model.findings import Finding, as_error, refuse
-from scaler.plan.step import Tag
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
+    from scaler.clients.kube import Kube
     from scaler.cloud.providers import Cloud
-    from scaler.gateways.kube import Kube
+    from scaler.model.plans.pool_plan import PoolPlan, Wants
     from scaler.model.pools import Instance, Pool
-    from scaler.plan.pool_plan import PoolPlan, Wants
 
 _TERMINATE = "remove-node --terminate-instances"
 

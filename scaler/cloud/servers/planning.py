@@ -6,16 +6,16 @@ import math
 import shlex
 from typing import TYPE_CHECKING, NamedTuple, cast
 
+from scaler.clients import kube
 from scaler.cloud import pool_rules, recipes
 from scaler.cloud.machines import Machines, ready_nodes_of
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.providers import AcceptsServers
 from scaler.cloud.servers import recipe, record
 from scaler.errors import ConflictError, InputError, NotOfferedError, PreflightError
-from scaler.gateways import kube
 from scaler.model.findings import Finding
+from scaler.model.plans.pool_plan import PoolPlan
 from scaler.model.servers import ServerRequest, ServerSetup
-from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud.recipes import ADDS_ONLY, step_for
 from scaler.cloud.steps.add_servers import ADD_SERVERS, VERIFY_SERVERS
-from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
+from scaler.model.plans.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

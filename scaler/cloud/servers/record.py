@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import ValidationError
 
+from scaler.clients.kube import resources
 from scaler.errors import AmbiguousError, CloudError, PreflightError, UnreachableError
-from scaler.gateways.kube import resources
 from scaler.model.base import Value
 from scaler.model.pools import Operation
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from scaler.gateways.kube import Kube
+    from scaler.clients.kube import Kube
 
 NAMESPACE = "kube-system"
 NAME = "scaler-added-servers"

@@ -5,23 +5,23 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
+from scaler.clients.kube import nodes
 from scaler.cloud.machines import ready_nodes_of
 from scaler.cloud.servers import record
 from scaler.cloud.steps import base
 from scaler.cloud.steps.add_servers import RESEND
 from scaler.errors import AmbiguousError, StillGoingError
-from scaler.gateways.kube import nodes
+from scaler.model.plans.step import NoUndo
 from scaler.model.pools import Operation
 from scaler.model.servers import ServerRequest
-from scaler.plan.step import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.providers import OwnMasters
     from scaler.cloud.steps.base import CloudContext
-    from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.plan.step import Failures
+    from scaler.model.plans.pool_plan import PoolPlan, PoolUnit
+    from scaler.model.plans.step import Failures
 
 
 class CloudMastersAdded(NoUndo):

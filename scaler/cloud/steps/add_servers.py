@@ -5,17 +5,17 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
+from scaler.clients import kube
 from scaler.cloud.machines import nodes_of
 from scaler.cloud.retry import error_of
 from scaler.cloud.servers import record
 from scaler.cloud.steps import base, sending, verify_nodes
+from scaler.drain.steps import one_node
 from scaler.errors import AmbiguousError, CloudError, ConflictError, PartialError, ScalerError, StillGoingError
-from scaler.gateways import kube
 from scaler.model.journal_facts import OperationStarted
+from scaler.model.plans.step import NoUndo, Tag
 from scaler.model.pools import Progress
 from scaler.model.servers import ServerRequest
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.drain import one_node
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from scaler.cloud.providers import AcceptsServers
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.clouds import ManagedCluster
+    from scaler.model.plans.pool_plan import PoolPlan, PoolUnit
+    from scaler.model.plans.step import Failures
     from scaler.model.pools import Instance, Operation, Pool
-    from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.plan.step import Failures
 
 RESEND = f"{base.RESUME}; if the cloud's console shows no reinstallation, run the original command with --resend"
 # If the response was lost, and an idle pool does not list the server after this time, the request was probably lost.

@@ -6,26 +6,26 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import TYPE_CHECKING, TypedDict
 
+from scaler.clients.clock import retry
+from scaler.clients.kube import KubeError, nodes_with_label
+from scaler.clients.timeouts import Exact
 from scaler.cloud.machines import alive, counted, nodes_of, not_leaving
 from scaler.cloud.retry import error_of, is_temporary, with_jitter
+from scaler.engine.context import RunContext
 from scaler.errors import CloudError, ScalerError, StillGoingError
-from scaler.gateways.clock import retry
-from scaler.gateways.kube import KubeError, nodes_with_label
-from scaler.gateways.timeouts import Exact
 from scaler.model.journal_facts import Intent, OperationStarted
 from scaler.model.pools import SHORTAGES, Operation, Progress
 from scaler.model.run_state import RunState
-from scaler.steps.context import RunContext
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from scaler.cloud.providers import Cloud
     from scaler.model.clouds import CloudCluster
+    from scaler.model.plans.pool_plan import PoolPlan
     from scaler.model.pools import Instance, Pool, PoolError
     from scaler.model.state import Node
     from scaler.model.verify_pods import VerifyPods
-    from scaler.plan.pool_plan import PoolPlan
 
 RESUME = "continue to wait: scaler runs resume"
 CHANGED_MEANWHILE = "it was changed meanwhile; check it, and run the same command again"

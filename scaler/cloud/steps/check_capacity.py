@@ -4,34 +4,33 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients import kube
+from scaler.clients.clock import retry
+from scaler.clients.kube import pods
+from scaler.clients.timeouts import Exact
 from scaler.cloud.machines import nodes_of
 from scaler.cloud.replace import reorder
 from scaler.cloud.steps import base
 from scaler.cloud.steps.replacement import growing_pool, parts_of
+from scaler.drain.forecast import obstacles
+from scaler.drain.forecast.forecast import forecast
+from scaler.drain.traffic import daemon_pods, traffic
+from scaler.drain.traffic.start_daemons import ready_on
 from scaler.errors import StepError
-from scaler.gateways import kube
-from scaler.gateways.clock import retry
-from scaler.gateways.kube import pods
-from scaler.gateways.timeouts import Exact
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
+from scaler.model.plans.step import NoUndo, Tag
 from scaler.model.run_state import RunState
-from scaler.plan.drain import obstacles
-from scaler.plan.drain.forecast import forecast
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.service import traffic
-from scaler.steps.service.start_daemons import ready_on
-from scaler.steps.workers import daemon_pods
-from scaler.verify import daemonsets
+from scaler.smoke_tests import daemonsets
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
+    from scaler.model.plans.pool_plan import PoolPlan, PoolUnit
+    from scaler.model.plans.step import Failures
     from scaler.model.pools import Pool
     from scaler.model.state import Node
-    from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.plan.step import Failures
 
 # Kubernetes and the clouds set these for each node.
 _SYSTEM_DOMAINS = ("kubernetes.io", "k8s.io", "k8s.aws", "amazonaws.com", "azure.com", "google.com", "gke.io")

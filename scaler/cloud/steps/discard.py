@@ -9,13 +9,13 @@ from scaler.cloud import losses
 from scaler.cloud.servers import kept
 from scaler.cloud.steps import base, count_nodes, drains
 from scaler.cloud.steps.removal import delete_nodes, raise_failures, remove_machines
+from scaler.drain.steps.drain_nodes import drain_in_parallel
+from scaler.drain.traffic import traffic
+from scaler.drain.traffic.end_daemons import END_DAEMON_PODS
 from scaler.errors import StepError
 from scaler.model.findings import as_error
-from scaler.plan.plan import RecordedIdentity
-from scaler.plan.pool_plan import PoolUnit
-from scaler.steps.drain.drain_nodes import drain_in_parallel
-from scaler.steps.service import traffic
-from scaler.steps.service.end_daemons import END_DAEMON_PODS
+from scaler.model.plans.plan import RecordedIdentity
+from scaler.model.plans.pool_plan import PoolUnit
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -5,21 +5,21 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
+from scaler.clients import kube
+from scaler.clients.kube import pods
 from scaler.cloud.machines import has_label_of, nodes_of, pool_of_node
 from scaler.cloud.steps.removal import TERMINATING
+from scaler.drain.traffic import traffic
+from scaler.drain.traffic.end_daemons import END_DAEMON_PODS
+from scaler.engine.host_identity import LEAVING_ANNOTATION, is_same
 from scaler.errors import ScalerError
-from scaler.gateways import kube
-from scaler.gateways.kube import pods
 from scaler.model import traffic_signal
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import DrainBegun, DrainedNode, DrainEnded
+from scaler.model.plans.pool_plan import PoolUnit
+from scaler.model.plans.step import Failures, NoUndo, Tag
 from scaler.model.run_state import RunState
-from scaler.plan.pool_plan import PoolUnit
-from scaler.plan.step import Failures, NoUndo, Tag
-from scaler.steps.cluster.hooks import RunHooks, run_hooks
-from scaler.steps.host_identity import LEAVING_ANNOTATION, is_same
-from scaler.steps.service import traffic
-from scaler.steps.service.end_daemons import END_DAEMON_PODS
+from scaler.nodes.hooks.steps import RunHooks, run_hooks
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from scaler.cloud import zones
 from scaler.cloud.machines import nodes_of
 from scaler.cloud.steps import base, sending
 from scaler.cloud.steps.discard import discard
@@ -13,18 +14,17 @@ from scaler.cloud.steps.replacement import find, growing_pool, parts_of
 from scaler.cloud.steps.resize_pool import RESIZE_POOL
 from scaler.cloud.steps.verify_nodes import VERIFY_NODES
 from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES
-from scaler.plan import zones
-from scaler.plan.pool_plan import NodesToVerify
-from scaler.plan.step import NoUndo, Tag
+from scaler.model.plans.pool_plan import NodesToVerify
+from scaler.model.plans.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.clouds import ManagedCluster
+    from scaler.model.plans.pool_plan import PoolPlan, PoolUnit
+    from scaler.model.plans.step import Failures
     from scaler.model.pools import Instance
-    from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.plan.step import Failures
 
 
 def _for_growing_pool(context: CloudContext, **wants: object) -> CloudContext:

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import nodes
 from scaler.cloud.steps import drains
-from scaler.gateways.kube import nodes
-from scaler.plan.step import NoUndo
-from scaler.steps.host_identity import is_same
+from scaler.engine.host_identity import is_same
+from scaler.model.plans.step import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
-    from scaler.plan.pool_plan import PoolUnit
-    from scaler.plan.step import Failures
+    from scaler.model.plans.pool_plan import PoolUnit
+    from scaler.model.plans.step import Failures
 
 
 class PoolNodesKept(NoUndo):

@@ -6,23 +6,23 @@ from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING
 
+from scaler.clients import kube
+from scaler.clients.kube import pods
 from scaler.cloud.machines import nodes_of
 from scaler.cloud.steps import base, drains
 from scaler.cloud.steps.discard import drain_new_nodes
 from scaler.cloud.steps.removal import TERMINATING
-from scaler.gateways import kube
-from scaler.gateways.kube import pods
+from scaler.drain.forecast.fates import classify_pods, operated_kinds
+from scaler.engine.host_identity import LEAVING_ANNOTATION
+from scaler.model.plans.pods import Fate
 from scaler.model.workload import Workload
-from scaler.plan.drain.fates import classify_pods, operated_kinds
-from scaler.plan.pods import Fate
-from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from scaler.cloud.steps.base import CloudContext
+    from scaler.model.plans.pool_plan import PoolUnit
     from scaler.model.state import Node
-    from scaler.plan.pool_plan import PoolUnit
 
 
 def find(context: CloudContext, hosts: Sequence[PoolUnit]) -> dict[str, Node]:

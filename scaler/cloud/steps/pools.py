@@ -4,27 +4,27 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients import kube
 from scaler.cloud.machines import counted, names_of, nodes_of, not_leaving, subscriptions_to_cancel
 from scaler.cloud.servers import kept
 from scaler.cloud.steps import base, late_nodes, sending
 from scaler.cloud.steps.removal import TERMINATING, delete_nodes, keep_machines, raise_failures
 from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
+from scaler.drain.steps.drain_nodes import keep_drained
+from scaler.engine.host_identity import is_same
 from scaler.errors import AmbiguousError, ConflictError, ScalerError, StepError
-from scaler.gateways import kube
 from scaler.model.findings import Finding
+from scaler.model.plans.step import NoUndo, Step, Tag
 from scaler.model.pools import Autoscaling, Operation
-from scaler.plan.step import NoUndo, Step, Tag
-from scaler.steps.drain.drain_nodes import keep_drained
-from scaler.steps.host_identity import is_same
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
+    from scaler.model.plans.pool_plan import PoolPlan, PoolUnit
+    from scaler.model.plans.step import Failures
     from scaler.model.pools import Instance, Pool
     from scaler.model.state import Node
-    from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.plan.step import Failures
 
 
 class PoolCreated(NoUndo):

@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import nodes, pods, resources
 from scaler.cloud.machines import counted, failed_beyond_size, subscriptions_to_cancel
 from scaler.cloud.servers import kept
 from scaler.cloud.steps import base, sending
+from scaler.drain.steps.drain_nodes import keep_drained
+from scaler.engine.host_identity import is_same
 from scaler.errors import AmbiguousError, ConflictError, StepError
-from scaler.gateways.kube import nodes, pods, resources
 from scaler.model.findings import Finding
 from scaler.model.pools import Operation
 from scaler.model.run_state import RunState
-from scaler.steps.drain.drain_nodes import keep_drained
-from scaler.steps.host_identity import is_same
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from scaler.cloud.steps.base import CloudContext
+    from scaler.model.plans.step import Failures
     from scaler.model.pools import Instance, Pool
-    from scaler.plan.step import Failures
 
 # The Nodes whose machines the cloud was, or may have been, requested to terminate: they are not uncordoned.
 TERMINATING = RunState[set[str]](lambda _: set())

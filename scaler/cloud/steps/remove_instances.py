@@ -8,15 +8,15 @@ from scaler.cloud.steps import base, drains, late_nodes
 from scaler.cloud.steps.discard import as_if_planned
 from scaler.cloud.steps.removal import TERMINATING, delete_nodes, remove_machines
 from scaler.errors import ScalerError, StepError
-from scaler.plan.step import Step, Tag
+from scaler.model.plans.step import Step, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from scaler.cloud.steps.base import CloudContext
+    from scaler.model.plans.pool_plan import NodeMachine, PoolPlan, PoolUnit
+    from scaler.model.plans.step import Failures
     from scaler.model.state import Node
-    from scaler.plan.pool_plan import NodeMachine, PoolPlan, PoolUnit
-    from scaler.plan.step import Failures
 
 
 class PoolInstancesRemoved(Step):

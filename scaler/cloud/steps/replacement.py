@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients import kube
 from scaler.cloud.machines import nodes_of
 from scaler.cloud.steps import base, drains
 from scaler.cloud.steps.pools import SET_AUTOSCALING
 from scaler.errors import CloudError, ScalerError, StillGoingError
-from scaler.gateways import kube
 from scaler.model.findings import Finding
-from scaler.plan.step import NoUndo, Tag
+from scaler.model.plans.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
+    from scaler.model.plans.pool_plan import Growth, PoolPlan, PoolUnit, Replacement
+    from scaler.model.plans.step import Failures
     from scaler.model.pools import Pool
-    from scaler.plan.pool_plan import Growth, PoolPlan, PoolUnit, Replacement
-    from scaler.plan.step import Failures
 
 
 class ReplacementParts(NamedTuple):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.cloud import zones
 from scaler.cloud.machines import counted
 from scaler.cloud.old_machines import OldMachines
 from scaler.cloud.poll_data import OldFailures
@@ -13,18 +14,17 @@ from scaler.cloud.steps.replacement import WAIT_FOR_POOLS
 from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
 from scaler.errors import CloudError, ConflictError, ScalerError, StillGoingError
 from scaler.model.findings import Finding
+from scaler.model.plans.step import NoUndo, Step, Tag
 from scaler.model.pools import Autoscaling
 from scaler.model.sizes import SizeRange
-from scaler.plan import zones
-from scaler.plan.step import NoUndo, Step, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
+    from scaler.model.plans.pool_plan import PoolPlan, PoolUnit
+    from scaler.model.plans.step import Failures
     from scaler.model.pools import Operation, Pool
-    from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.plan.step import Failures
 
 
 class PoolSized(Step):

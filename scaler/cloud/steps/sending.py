@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.cloud import zones
 from scaler.cloud.providers import ClusterOperations
 from scaler.cloud.steps import base
 from scaler.errors import AmbiguousError, ConflictError, StillGoingError
-from scaler.plan import zones
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence

@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients import kube
 from scaler.cloud import losses
 from scaler.cloud.machines import nodes_of
 from scaler.cloud.providers import Rebalancing
 from scaler.cloud.steps import base
 from scaler.errors import CredentialsError, ScalerError, StepError
-from scaler.gateways import kube
 from scaler.model.findings import Finding, as_error
 from scaler.model.journal_facts import RebalancingChanged
+from scaler.model.plans.step import NoUndo, Tag
 from scaler.model.run_state import RunState
-from scaler.plan.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
-    from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.plan.step import Failures
+    from scaler.model.plans.pool_plan import PoolPlan, PoolUnit
+    from scaler.model.plans.step import Failures
 
 
 class PoolRebalancingSuspended(NoUndo):

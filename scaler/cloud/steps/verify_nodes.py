@@ -4,25 +4,26 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients import kube
 from scaler.cloud.machines import nodes_of
 from scaler.cloud.steps import base
 from scaler.cloud.steps.discard import discard
 from scaler.cloud.steps.pools import SET_AUTOSCALING
+from scaler.drain.traffic import daemon_pods
 from scaler.errors import PartialError, ScalerError
-from scaler.gateways import kube
 from scaler.model.findings import Finding
+from scaler.model.plans.step import Step, Tag
 from scaler.model.run_state import RunState
-from scaler.plan.step import Step, Tag
-from scaler.steps.workers import daemon_pods, smoke_tests
+from scaler.nodes.join.steps import smoke_tests
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.clouds import ManagedCluster
+    from scaler.model.plans.pool_plan import PoolPlan, PoolUnit
+    from scaler.model.plans.step import Failures
     from scaler.model.state import Node
-    from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.plan.step import Failures
 
 # The UIDs of the Nodes that failed the smoke tests.
 _FAILED_UIDS = RunState[set[str]](lambda _: set())

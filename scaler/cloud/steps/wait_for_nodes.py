@@ -9,19 +9,19 @@ from scaler.cloud.machines import counted, names_of, nodes_of, ready_nodes_of, w
 from scaler.cloud.old_machines import OldMachines
 from scaler.cloud.retry import error_of
 from scaler.cloud.steps import base, count_nodes
+from scaler.drain.steps import one_node
 from scaler.errors import PartialError, StillGoingError
+from scaler.model.plans.step import NoUndo
 from scaler.model.pools import Instance, Operation, Pool, Progress
 from scaler.model.run_state import RunState
-from scaler.plan.step import NoUndo
-from scaler.steps.drain import one_node
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
+    from scaler.model.plans.pool_plan import PoolPlan, PoolUnit
+    from scaler.model.plans.step import Failures
     from scaler.model.state import Node
-    from scaler.plan.pool_plan import PoolPlan, PoolUnit
-    from scaler.plan.step import Failures
 
 # The last change of a pool's size; None before the first.
 SIZE_OPERATION = RunState[Operation | None](lambda _: None)

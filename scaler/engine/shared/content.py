@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel
 
+from scaler.clients.kube.journals import RUN_NAME, Moment
 from scaler.engine.events import Event
-from scaler.gateways.kube.journals import RUN_NAME, Moment
+from scaler.engine.shared.keys import LOCAL_KEYS, SHARED_KEYS, SHARED_MAPPINGS
 from scaler.model.journal_facts import parse_fact
+from scaler.model.plans.changes import find_change
 from scaler.model.redaction import SECRETS, redact
-from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS, SHARED_MAPPINGS
-from scaler.plan.changes import find_change
 
 if TYPE_CHECKING:
     from collections.abc import Collection

@@ -5,23 +5,23 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import ForbiddenError, journals, lease
+from scaler.clients.local.files import write_atomically
 from scaler.engine import history, prune
 from scaler.engine.journal import MAX_BYTES, copies_dir, make_writable_dir, run_names
 from scaler.engine.shared import content, index
 from scaler.engine.shared.index import IndexEntry
 from scaler.errors import FileError, ScalerError
-from scaler.gateways.kube import ForbiddenError, journals, lease
-from scaler.gateways.local.files import write_atomically
 from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
     from datetime import datetime
 
+    from scaler.clients.clock import Clock
+    from scaler.clients.kube import Kube
+    from scaler.clients.kube.journals import StoredJournal
     from scaler.engine.run_summary import Run
-    from scaler.gateways.clock import Clock
-    from scaler.gateways.kube import Kube
-    from scaler.gateways.kube.journals import StoredJournal
 
 # The number of finished runs that the cluster keeps.
 KEPT_JOURNAL_COUNT = 50

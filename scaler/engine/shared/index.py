@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import AwareDatetime, ConfigDict, Field
 
+from scaler.clients.local.files import write_atomically
 from scaler.engine.journal import copies_dir
-from scaler.gateways.local.files import write_atomically
 from scaler.model.base import Value
 
 if TYPE_CHECKING:

@@ -9,8 +9,8 @@ from scaler.engine.shared.download import KEPT_JOURNAL_COUNT
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from scaler.gateways.kube.applied import AppliedRecord
-    from scaler.gateways.kube.journals import JournalSummary, StoredJournal
+    from scaler.clients.kube.applied import AppliedRecord
+    from scaler.clients.kube.journals import JournalSummary, StoredJournal
 
 # Each host keeps up to two runs in the record, also after it has left. This many fit into a Secret.
 _MAX_RUNS = 4000

@@ -11,34 +11,34 @@ from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import retry
+from scaler.clients.kube import ForbiddenError, InvalidError, applied, journals
+from scaler.clients.kube.journals import InventoryChange, JournalSummary, StoredJournal
+from scaler.clients.timeouts import scaled
 from scaler.engine import history, prune
+from scaler.engine.host_context import StepContext
 from scaler.engine.journal import MAX_BYTES
 from scaler.engine.shared import index, last_changes
 from scaler.engine.shared.content import Filter
 from scaler.engine.shared.download import KEPT_JOURNAL_COUNT
 from scaler.engine.shared.index import IndexEntry
 from scaler.errors import ScalerError
-from scaler.gateways.clock import retry
-from scaler.gateways.kube import ForbiddenError, InvalidError, applied, journals
-from scaler.gateways.kube.journals import InventoryChange, JournalSummary, StoredJournal
-from scaler.gateways.timeouts import scaled
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import Intent
-from scaler.plan.endpoint_change import EndpointChange, summarize_move
-from scaler.plan.known_steps import step_matches
-from scaler.plan.step import Tag
-from scaler.steps.base import StepContext
+from scaler.model.plans.endpoint_change import EndpointChange, summarize_move
+from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from datetime import datetime
 
+    from scaler.clients.kube import Kube
+    from scaler.engine.context import RunContext
     from scaler.engine.events import Event
     from scaler.engine.journal import Journal
     from scaler.engine.run_summary import Run
     from scaler.engine.shared.download import SharedJournals
-    from scaler.gateways.kube import Kube
-    from scaler.steps.context import RunContext
 
 _REQUEST_TIMEOUT_SECONDS = 3
 # After a failure, only the events before a change are worth the timeout of a request for this long.

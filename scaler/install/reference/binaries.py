@@ -7,11 +7,11 @@ from functools import partial
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any
 
+from scaler.clients.local.files import write_atomically
+from scaler.clients.local.places import cache_dir
+from scaler.clients.meter import Meter
+from scaler.clients.ssh import AccessError, host_script, on_each
 from scaler.errors import IntegrityError, PreflightError, ScalerError
-from scaler.gateways.local.files import write_atomically
-from scaler.gateways.local.places import cache_dir
-from scaler.gateways.meter import Meter
-from scaler.gateways.ssh import AccessError, host_script, on_each
 from scaler.host.digests import digest_of
 from scaler.host.read.transfer import elf
 from scaler.install.transfer import HostFile
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
     from pathlib import Path
 
-    from scaler.gateways.ssh import Ssh, SshFiles
+    from scaler.clients.ssh import Ssh, SshFiles
     from scaler.model.inventory import Host
 
 

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from pydantic import Field
 
-from scaler.facts.components.read import of_unit
-from scaler.gateways.ssh import host_script
+from scaler.clients.probes.components.read import of_unit
+from scaler.clients.ssh import host_script
 from scaler.model import entry_lines
 from scaler.model.base import Value
 from scaler.model.worker_model import readable
@@ -17,8 +17,8 @@ from scaler.model.worker_model import readable
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from scaler.facts.components.model import Component
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.probes.components.model import Component
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
 
 

@@ -7,8 +7,8 @@ from contextlib import suppress
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
+from scaler.clients.local import text, user_files, vault
 from scaler.errors import InputError
-from scaler.gateways.local import text, user_files, vault
 from scaler.host.read.api_clients import CLUSTERS, COMMENT, SERVER
 from scaler.install.reference import stored
 from scaler.model.endpoints import is_loopback

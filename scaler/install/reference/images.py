@@ -9,11 +9,11 @@ import shutil
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+from scaler.clients.kube import Kube, resources
+from scaler.clients.local.files import new_file, write_atomically
+from scaler.clients.local.store import Binary, Store
+from scaler.clients.parallel import Threads
 from scaler.errors import StepError
-from scaler.gateways.kube import Kube, resources
-from scaler.gateways.local.files import new_file, write_atomically
-from scaler.gateways.local.store import Binary, Store
-from scaler.gateways.parallel import Threads
 from scaler.install.reference.binaries import directory, has_copy
 from scaler.model.docker import docker_of
 from scaler.model.imported_images import COMPONENT, among, full_name
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
     from pathlib import Path
 
-    from scaler.gateways.ssh import BlockSsh, Ssh
+    from scaler.clients.ssh import BlockSsh, Ssh
     from scaler.model.inventory import Host, Settings
     from scaler.model.worker_model import WorkerModel
 

@@ -6,8 +6,8 @@ import re
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.ssh.addresses import ipv6_addresses, node_ip6
 from scaler.errors import PreflightError
-from scaler.gateways.ssh.addresses import ipv6_addresses, node_ip6
 from scaler.host.unit_files import parse_unit
 from scaler.install.reference.component_files import find
 from scaler.model.endpoints import join_host_port
@@ -19,7 +19,7 @@ from scaler.pki.certificates import alternative_names
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.install.reference.component_files import ComponentFiles
     from scaler.model.inventory import Host
     from scaler.model.worker_model import WorkerModel

@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.kube import kubeconfig
 from scaler.errors import InputError
-from scaler.gateways.kube import kubeconfig
 from scaler.pki import alike, bundles
 from scaler.pki.certificates import Pair, check_ca
 

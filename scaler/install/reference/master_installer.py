@@ -7,14 +7,14 @@ from functools import reduce
 from typing import TYPE_CHECKING, Any
 
 from scaler import preflight
+from scaler.clients.kube import kubeconfig
+from scaler.clients.local import user_files
+from scaler.clients.probes import running
+from scaler.clients.probes.components import collect
+from scaler.clients.probes.components.read import of_unit
+from scaler.clients.probes.components.unit_files import resolve_command
+from scaler.clients.ssh import on_each
 from scaler.errors import PreflightError, StepError
-from scaler.facts import permissions, running
-from scaler.facts.components import collect
-from scaler.facts.components.read import of_unit
-from scaler.facts.components.unit_files import resolve_command
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.local import user_files
-from scaler.gateways.ssh import on_each
 from scaler.host.static_routes import UNIT, UNIT_PATH
 from scaler.install import etc_hosts, etcd_servers
 from scaler.install.builds import WITHOUT_NODE, MasterBuild, NodeBuild
@@ -27,6 +27,7 @@ from scaler.install.reference import (
     master_bundle,
     master_credentials,
     master_routes,
+    permissions,
     pod_files,
     route_unit,
     stored,
@@ -38,26 +39,26 @@ from scaler.install.reference.build import build
 from scaler.install.transfer import HostFile
 from scaler.install.workers import route_warnings
 from scaler.model.findings import Finding
+from scaler.model.plans.plan import FromMaster, NodeEntries
 from scaler.model.worker_model import Program
 from scaler.pki.alike import identity
-from scaler.plan.plan import FromMaster, NodeEntries
 from scaler.preflight.parity import planned, sources
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from datetime import datetime
 
-    from scaler.gateways.kube import Kube
-    from scaler.gateways.local.store import Binary
-    from scaler.gateways.ssh import Ssh, https
+    from scaler.clients.kube import Kube
+    from scaler.clients.local.store import Binary
+    from scaler.clients.ssh import Ssh, https
     from scaler.install.masters import Addition, Group, Installation, RunPlaybook
     from scaler.install.reference.master import Part
     from scaler.install.reference.master_bundle import Reference
     from scaler.install.workers import JoinContext, PlanningSession, Progress
     from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.plans.plan import Plan
     from scaler.model.state import ClusterState
     from scaler.model.worker_model import WorkerModel
-    from scaler.plan.plan import Plan
     from scaler.preflight.parity.setups import Setup
 
 # Flags that may differ between a process and its files. etcd reads --initial-cluster* only at its first start, and

@@ -5,19 +5,19 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING
 
+from scaler.clients.ssh import host_files, host_script, is_unanswered, on_each
 from scaler.errors import PreflightError, ScalerError
-from scaler.gateways.ssh import host_files, host_script, is_unanswered, on_each
 from scaler.host.static_routes import UNIT, UNIT_PATH
 from scaler.install.reference import route_keeper, route_unit
-from scaler.model import master_routes
+from scaler.install.reference import routes as master_routes
+from scaler.install.reference.routes import HostRouting, Routes
 from scaler.model.endpoints import by_family
 from scaler.model.findings import Finding
-from scaler.model.master_routes import HostRouting, Routes
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.state import ClusterState
 

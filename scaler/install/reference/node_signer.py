@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.probes import running
+from scaler.clients.probes.certificates import read_keys
+from scaler.clients.ssh import on_each
 from scaler.errors import PreflightError, ScalerError
-from scaler.facts import running
-from scaler.facts.certificates import read_keys
-from scaler.gateways.ssh import on_each
 from scaler.host.read.certificates import text_of
 from scaler.install.certificates import key_paths_beside, local_key_files
 from scaler.install.credentials import must_be_private
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from datetime import datetime
     from pathlib import Path
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
 
 REMEDY = (

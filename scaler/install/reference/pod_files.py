@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from pydantic import Field
 
+from scaler.clients.kube import pods
+from scaler.clients.ssh import host_script, on_each
 from scaler.errors import PreflightError, ScalerError
-from scaler.gateways.kube import pods
-from scaler.gateways.ssh import host_script, on_each
 from scaler.host.read.files import CNI_DIRECTORY, uncommented
 from scaler.install.reference import stored, system
 from scaler.install.reference.build import with_placeholders
@@ -31,13 +31,13 @@ from scaler.pki.certificates import alternative_names
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
-    from scaler.gateways.kube import Kube
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.kube import Kube
+    from scaler.clients.ssh import Ssh
     from scaler.install.workers import PlanningSession
     from scaler.model.inventory import Host
+    from scaler.model.plans.plan import FromModel
     from scaler.model.state import ClusterState, Node
     from scaler.model.worker_model import WorkerModel
-    from scaler.plan.plan import FromModel
 
 _SYSTEM_PATH = re.compile(
     r"/(proc|sys|dev|run|var/run|tmp|boot|(usr/)?lib/modules|usr/src)(/|$)|.*/logs?(/|$)"

@@ -14,7 +14,7 @@ from scaler.model.worker_model import ModelFile, is_for_peers
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
     from scaler.model.worker_model import WorkerModel
 

@@ -8,20 +8,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.ssh import host_script
 from scaler.errors import PreflightError
-from scaler.gateways.ssh import host_script
 from scaler.host.static_routes import UNIT, UNIT_PATH
-from scaler.model import master_routes
+from scaler.install.reference import routes as master_routes
 from scaler.model.worker_model import ModelFile, placeholder
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
+    from scaler.model.plans.plan import FromModel
     from scaler.model.state import ClusterState
     from scaler.model.worker_model import WorkerModel
-    from scaler.plan.plan import FromModel
 
 # The interface may get its address late, and systemd before 244 restarts no unit of the type oneshot.
 _TEXT = """\

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING
 import yaml
 from pydantic import ValidationError
 
+from scaler.clients.ansible_reader.client import VaultError
+from scaler.clients.local import git_ignore, safe_yaml, text, user_files
+from scaler.clients.local.files import new_directory, write_atomically
 from scaler.errors import InputError, PreflightError
-from scaler.gateways.ansible_reader.client import VaultError
-from scaler.gateways.local import git_ignore, safe_yaml, text, user_files
-from scaler.gateways.local.files import new_directory, write_atomically
 from scaler.host.common import MAX_CONFIG_BYTES
 from scaler.install.reference.component_files import find
 from scaler.model.base import input_error
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Settings
     from scaler.model.worker_model import ModelFile
 

@@ -6,8 +6,8 @@ import re
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
+from scaler.clients.ssh import host_script, on_each
 from scaler.errors import ScalerError
-from scaler.gateways.ssh import host_script, on_each
 from scaler.install.reference import bundle, route_keeper
 from scaler.install.reference.build import OPTIONAL
 from scaler.model.base import Value
@@ -17,7 +17,7 @@ from scaler.model.worker_model import NodeValues
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
     from scaler.model.worker_model import WorkerModel
 

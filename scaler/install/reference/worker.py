@@ -16,7 +16,7 @@ from scaler.model.worker_model import NodeValues
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
     from scaler.model.state import Node
 

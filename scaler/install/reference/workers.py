@@ -12,14 +12,13 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler import preflight
-from scaler.drivers import cni
+from scaler.clients.ansible.payload import CACHE
+from scaler.clients.kube import kubeconfig
+from scaler.clients.local.files import write_atomically
+from scaler.clients.parallel import Threads
+from scaler.clients.ssh import is_unanswered, on_each
+from scaler.clients.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.errors import PreflightError, ScalerError, StepError
-from scaler.gateways.ansible.payload import CACHE
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.local.files import write_atomically
-from scaler.gateways.parallel import Threads
-from scaler.gateways.ssh import is_unanswered, on_each
-from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.host.read.files import ACCEPT_RA
 from scaler.install import etc_hosts
 from scaler.install.builds import NodeBuild
@@ -57,7 +56,9 @@ from scaler.model.endpoints import by_family, first_ipv6, split_pair
 from scaler.model.findings import Finding
 from scaler.model.names import is_address
 from scaler.model.node_marks import Marks
+from scaler.model.plans.plan import FromModel, NodeEntries
 from scaler.model.worker_model import ModelFile, NodeValues, is_for_peers
+from scaler.network import cni, pod_cidrs
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.pki.certificates import (
     CLIENT,
@@ -71,23 +72,21 @@ from scaler.pki.certificates import (
     request,
     signing_certificate,
 )
-from scaler.plan import pod_cidrs
-from scaler.plan.plan import FromModel, NodeEntries
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
     from pathlib import Path
 
-    from scaler.gateways.clock import Clock
-    from scaler.gateways.local.store import Store
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.clock import Clock
+    from scaler.clients.local.store import Store
+    from scaler.clients.ssh import Ssh
     from scaler.install.reference.worker import RunningWorker
     from scaler.install.transfer import HostFile
     from scaler.install.workers import JoinContext, PlanningSession, Progress
     from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.plans.plan import Plan
     from scaler.model.state import ClusterState, Node
     from scaler.model.worker_model import Client, WorkerModel
-    from scaler.plan.plan import Plan
 
 # How many workers are tried until one answers.
 _MAX_SOURCE_HOSTS = 3

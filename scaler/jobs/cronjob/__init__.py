@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import yaml
 
 from scaler import __version__
+from scaler.clients.kube import kubeconfig
 from scaler.errors import InputError
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
+from scaler.inventory.cloud_inventory import must_have_kubeconfig
 from scaler.jobs.actions import Apply, Reboot
 from scaler.jobs.cronjob import files, pod, rbac
 from scaler.jobs.cronjob.own_rights import TOKEN_DIRECTORY, TOKEN_FILE

@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
+from scaler.clients.local.places import OWN_DIRECTORY
+from scaler.clients.local.process import run
 from scaler.errors import InputError
-from scaler.gateways.inventory import node_inputs
-from scaler.gateways.local.places import OWN_DIRECTORY
-from scaler.gateways.local.process import run
+from scaler.inventory import node_inputs
 from scaler.jobs.actions import Apply, Reboot
 from scaler.model.inventory import Cluster, Host
 

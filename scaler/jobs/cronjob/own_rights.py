@@ -8,15 +8,15 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import kubeconfig
+from scaler.clients.parallel import catch_error, run_each
 from scaler.errors import GuardError, ScalerError
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.parallel import catch_error, run_each
 from scaler.jobs.actions import SaveSnapshot
 from scaler.jobs.cronjob import rbac
 
 if TYPE_CHECKING:
+    from scaler.clients.kube import Kube
     from scaler.engine.runner import Runner
-    from scaler.gateways.kube import Kube
     from scaler.jobs.actions import Action
     from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster

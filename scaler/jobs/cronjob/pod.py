@@ -6,9 +6,9 @@ import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from scaler.clients.local.places import CACHE_VARIABLE
+from scaler.clients.timeouts import scaled
 from scaler.engine.journal import STATE_VARIABLE
-from scaler.gateways.local.places import CACHE_VARIABLE
-from scaler.gateways.timeouts import scaled
 from scaler.jobs import secrets
 from scaler.jobs.actions import SaveSnapshot
 from scaler.jobs.cronjob.files import VAULT_VARIABLE, moves_hosts, must_be_mountable

@@ -6,15 +6,15 @@ from collections import defaultdict
 from itertools import product
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from scaler.drivers import cni
-from scaler.gateways.kube import lease, resources
+from scaler.clients.kube import lease, resources
 from scaler.install import node_access
 from scaler.install.workers import API_CLIENT_SIGNER, bootstrap_binding
 from scaler.jobs.actions import Apply, VerifyNodes
 from scaler.model.inventory import Cluster
+from scaler.model.plans.changes import changes_of
+from scaler.model.plans.step import Right
+from scaler.network import cni
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
-from scaler.plan.changes import changes_of
-from scaler.plan.step import Right
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.any_session import any_opened
+from scaler.access.any_session import any_opened
+from scaler.clients import kube
 from scaler.cloud.session import CloudSession
 from scaler.errors import ScalerError
-from scaler.gateways import kube
 from scaler.jobs.readiness import access, files, obstacles, sizes
 from scaler.jobs.readiness.pools import ManagedPools, OwnPools
 from scaler.jobs.readiness.result import (
@@ -24,12 +24,12 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from datetime import datetime
 
-    from scaler.app.session import Session
     from scaler.jobs.model import NamedJob
     from scaler.jobs.readiness.pools import FuturePools
     from scaler.jobs.service import ClusterJobs
     from scaler.model.clouds import CloudCluster
     from scaler.model.findings import Finding
+    from scaler.session.session import Session
 
 
 def check(known: ClusterJobs, jobs: Sequence[NamedJob], now: datetime) -> list[JobCheck]:

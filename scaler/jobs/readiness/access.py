@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube.errors import ForbiddenError, UnauthorizedError
+from scaler.clients.ssh import AccessError, on_each
 from scaler.cloud import check as cloud_check
 from scaler.errors import CredentialsError, InputError, ScalerError
-from scaler.gateways.kube.errors import ForbiddenError, UnauthorizedError
-from scaler.gateways.ssh import AccessError, on_each
 from scaler.jobs.actions import RemoveNode, Scale, ShowStatus, VerifyNodes
 from scaler.jobs.readiness.result import (
     JobCheck,
@@ -18,10 +18,10 @@ from scaler.model.findings import Finding
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from scaler.app.session import Session
     from scaler.cloud.session import CloudSession
     from scaler.jobs.actions import Action
     from scaler.jobs.model import NamedJob
+    from scaler.session.session import Session
 
 CREDENTIALS = "credentials"
 # Unlike an outage, these errors do not end by themselves.

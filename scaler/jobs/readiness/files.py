@@ -7,10 +7,10 @@ import shutil
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube.kubeconfig_export import export
+from scaler.clients.local.places import cache_dir
 from scaler.engine.journal import state_dir
 from scaler.errors import InputError
-from scaler.gateways.kube.kubeconfig_export import export
-from scaler.gateways.local.places import cache_dir
 from scaler.jobs import secrets
 from scaler.jobs.actions import Certs, Reboot, SaveSnapshot
 from scaler.jobs.check import edit_problems

@@ -6,8 +6,8 @@ import shlex
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from scaler.clients.parallel import catch_error
 from scaler.engine import history
-from scaler.gateways.parallel import catch_error
 from scaler.jobs.actions import RemoveNode, Scale
 from scaler.jobs.check import unknown_hosts
 from scaler.jobs.running import unfinished

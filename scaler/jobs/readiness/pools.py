@@ -6,7 +6,6 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol, Self
 
-from scaler.app.workers.scale import find_pool
 from scaler.cloud import cluster_autoscaler, forecast
 from scaler.cloud.machines import members
 from scaler.cloud.scale import ScaleOptions
@@ -14,8 +13,9 @@ from scaler.cloud.session import pool_named
 from scaler.errors import PreflightError
 from scaler.jobs.actions import AddNode, RemoveNode, Scale
 from scaler.jobs.guards import NodeChange
+from scaler.model.plans import standby
 from scaler.model.sizes import SizeRange
-from scaler.plan import standby
+from scaler.workers.scale.planning import find_pool
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.certs.listing import choose_hosts
 from scaler.errors import (
     AbortedError,
     PartialError,
@@ -21,12 +20,13 @@ from scaler.jobs.running.calls import (
     error_of,
     record_changes,
 )
+from scaler.maintenance.certs.listing import choose_hosts
 from scaler.model.certificates import CertificateList
 from scaler.model.durations import as_text
 from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
-    from scaler.gateways.local.scaler_process import CommandResult
+    from scaler.clients.local.scaler_process import CommandResult
     from scaler.jobs.actions import Action
     from scaler.jobs.running.job_run import JobRun
 

@@ -6,6 +6,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from scaler import errors
+from scaler.clients.clock import wait_while
+from scaler.clients.timeouts import Exact, scaled
 from scaler.engine import lock
 from scaler.errors import (
     AbortedError,
@@ -14,19 +16,17 @@ from scaler.errors import (
     LockedError,
     ScalerError,
 )
-from scaler.gateways.clock import wait_while
-from scaler.gateways.timeouts import Exact, scaled
 from scaler.jobs import argv as job_argv
 from scaler.jobs import health
 from scaler.jobs.history import CommandRecord
 from scaler.model.durations import as_text
 from scaler.model.findings import Finding, FindingKind
-from scaler.plan.standby import FAILED_JOINS
+from scaler.model.plans.standby import FAILED_JOINS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.gateways.local.scaler_process import CommandResult
+    from scaler.clients.local.scaler_process import CommandResult
     from scaler.jobs.running.job_run import JobRun
 
 # Seconds between attempts while another machine holds the cluster's lock: this machine cannot see when it is released.

@@ -22,10 +22,10 @@ if TYPE_CHECKING:
     from datetime import datetime
     from pathlib import Path
 
+    from scaler.clients.clock import Clock
+    from scaler.clients.local.scaler_process import Commands
     from scaler.engine import history
     from scaler.engine.run_summary import Run
-    from scaler.gateways.clock import Clock
-    from scaler.gateways.local.scaler_process import Commands
     from scaler.jobs.history import CommandRecord, Health, JobRecord
     from scaler.jobs.model import NamedJob
     from scaler.jobs.running import relative

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from contextlib import suppress
 
+from scaler.clients import pins
 from scaler.engine import history
 from scaler.engine.journal import is_open, journal_paths
 from scaler.engine.shared import index
-from scaler.gateways import pins
 
 
 class JournalCache:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from scaler.clients.parallel import catch_error
+from scaler.clients.timeouts import scaled
 from scaler.engine import history
 from scaler.errors import GuardError
-from scaler.gateways.parallel import catch_error
-from scaler.gateways.timeouts import scaled
 from scaler.jobs import apply_guards, argv, due, guards, health, readiness
 from scaler.jobs.actions import Apply
 from scaler.jobs.readiness import obstacles
@@ -15,16 +15,16 @@ from scaler.jobs.readiness.result import JobCheck, Passed, findings_of
 from scaler.jobs.running import calls, takeover
 from scaler.jobs.timers import probe
 from scaler.model.findings import Finding, FindingKind
+from scaler.model.plans.plan import CombinedPlan
 from scaler.model.summaries import host_list, shown
-from scaler.plan.plan import CombinedPlan
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
     from datetime import datetime
 
+    from scaler.clients.local.scaler_process import Commands
     from scaler.engine.run_summary import Run
     from scaler.errors import ScalerError
-    from scaler.gateways.local.scaler_process import Commands
     from scaler.jobs.model import NamedJob
     from scaler.jobs.service import ClusterJobs
 

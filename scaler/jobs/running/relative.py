@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import BusyError, GuardError, ScalerError
 from scaler.jobs.actions import Scale
-from scaler.plan.pool_plan import PoolPlan
+from scaler.model.plans.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.timeouts import scaled
 from scaler.errors import ScalerError
-from scaler.gateways.timeouts import scaled
 from scaler.jobs import argv
 from scaler.jobs import history as job_history
 from scaler.model.findings import Finding

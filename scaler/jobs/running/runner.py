@@ -5,6 +5,8 @@ from __future__ import annotations
 import shlex
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import wait_while
+from scaler.clients.timeouts import Exact
 from scaler.errors import (
     AbortedError,
     BusyError,
@@ -14,8 +16,6 @@ from scaler.errors import (
     ScalerError,
     UnmetError,
 )
-from scaler.gateways.clock import wait_while
-from scaler.gateways.timeouts import Exact
 from scaler.jobs import argv as job_argv
 from scaler.jobs import history as job_history
 from scaler.jobs.running import checks, earlier_runs, relative
@@ -34,8 +34,8 @@ if TYPE_CHECKING:
     from datetime import datetime
     from pathlib import Path
 
-    from scaler.gateways.clock import Clock
-    from scaler.gateways.local.scaler_process import Commands
+    from scaler.clients.clock import Clock
+    from scaler.clients.local.scaler_process import Commands
     from scaler.jobs.history import JobRecord
     from scaler.jobs.model import NamedJob
 

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 from scaler.jobs import guards
 from scaler.jobs.actions import DrainingAction, Scale
 from scaler.model.drain import Drain
+from scaler.model.plans.pool_plan import PoolPlan
 from scaler.model.sizes import SizeRange
-from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from scaler.jobs.actions import Action
     from scaler.jobs.model import Job
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
 
 
 def why_foreign(job: Job, plan: AnyPlan) -> str:

@@ -8,22 +8,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import wait_while
+from scaler.clients.timeouts import Exact
 from scaler.engine.journal import is_open
-from scaler.gateways.clock import wait_while
-from scaler.gateways.timeouts import Exact
 from scaler.jobs import argv
 from scaler.jobs.actions import Scale
 from scaler.jobs.running import calls, shared_runs
 from scaler.model.journal_facts import OperationStarted, facts_of_type
-from scaler.plan.plan import Plan
-from scaler.plan.pool_plan import PoolPlan
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from scaler.clients.local.scaler_process import CommandResult
     from scaler.engine.history import History
     from scaler.engine.run_summary import Run
-    from scaler.gateways.local.scaler_process import CommandResult
     from scaler.jobs.model import NamedJob
     from scaler.jobs.running.job_run import JobRun
 

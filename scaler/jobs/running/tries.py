@@ -9,8 +9,8 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from scaler.gateways.clock import wait_while
-from scaler.gateways.timeouts import Exact
+from scaler.clients.clock import wait_while
+from scaler.clients.timeouts import Exact
 from scaler.jobs import due
 from scaler.jobs import history as job_history
 from scaler.jobs.running import reports, runner

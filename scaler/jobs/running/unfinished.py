@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from scaler.engine import history
 from scaler.errors import GuardError
 from scaler.model.inventory import Cluster
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.pool_plan import PoolPlan
 from scaler.model.summaries import host_list, shown
-from scaler.plan.plan import Plan
-from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping

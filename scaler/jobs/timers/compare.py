@@ -7,7 +7,7 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from scaler.gateways.local import units
+from scaler.clients.local import units
 from scaler.jobs.targets import Mail
 from scaler.jobs.timers import calendars, install, installed
 from scaler.model.findings import Finding

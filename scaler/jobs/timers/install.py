@@ -10,12 +10,12 @@ import stat
 from contextlib import suppress
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
+from scaler.clients.ansible.templates import render
+from scaler.clients.local import scaler_process, units
+from scaler.clients.local.git import WorkTree
+from scaler.clients.local.scaler_process import GRACE_SECONDS
+from scaler.clients.timeouts import scaled
 from scaler.errors import InputError
-from scaler.gateways.ansible.templates import render
-from scaler.gateways.local import scaler_process, units
-from scaler.gateways.local.git import WorkTree
-from scaler.gateways.local.scaler_process import GRACE_SECONDS
-from scaler.gateways.timeouts import scaled
 from scaler.jobs import last_valid
 from scaler.jobs.actions import Certs, SaveSnapshot
 from scaler.jobs.schedule import formats, time_zones
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from datetime import datetime
     from pathlib import Path
 
-    from scaler.app.service_user import ServiceUser
+    from scaler.access.service_user import ServiceUser
     from scaler.jobs.model import NamedJob
     from scaler.jobs.service import ClusterJobs
 

@@ -7,8 +7,8 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.local import units
 from scaler.errors import InputError
-from scaler.gateways.local import units
 from scaler.host.unit_files import parse_unit
 
 if TYPE_CHECKING:

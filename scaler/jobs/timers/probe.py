@@ -6,9 +6,9 @@ import os
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from scaler.clients.local import scaler_process, trial_service, units
+from scaler.clients.local.process import last_words
 from scaler.errors import ScalerError
-from scaler.gateways.local import scaler_process, trial_service, units
-from scaler.gateways.local.process import last_words
 from scaler.host.unit_files import ParsedUnit, parse_unit
 from scaler.jobs import readiness
 from scaler.jobs.readiness.access import CREDENTIALS
@@ -36,8 +36,8 @@ if TYPE_CHECKING:
     from datetime import datetime
     from pathlib import Path
 
-    from scaler.app.service_user import ServiceUser
-    from scaler.gateways.local.process import Completed
+    from scaler.access.service_user import ServiceUser
+    from scaler.clients.local.process import Completed
     from scaler.jobs.model import NamedJob
     from scaler.jobs.service import ClusterJobs
     from scaler.jobs.timers.install import UnitChange

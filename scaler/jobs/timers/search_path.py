@@ -8,7 +8,7 @@ import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local import units
+from scaler.clients.local import units
 from scaler.jobs.readiness import files
 
 if TYPE_CHECKING:

@@ -8,8 +8,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.local.process import run
 from scaler.errors import LabError
-from scaler.gateways.local.process import run
 from scaler.lab.apt import RELEASE, Apt, upstream
 from scaler.lab.components import KUBERNETES
 from scaler.lab.streaming import count_packages, stream

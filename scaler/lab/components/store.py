@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 from filelock import FileLock
 
+from scaler.clients.local import releases
+from scaler.clients.local.process import ProcessError, run
 from scaler.errors import IntegrityError, LabError, ScalerError
-from scaler.gateways.local import releases
-from scaler.gateways.local.process import ProcessError, run
 from scaler.lab import images
 from scaler.lab.apt import private_apt
 from scaler.lab.components import COMPONENTS, LabComponent, conda, debian, go_modules

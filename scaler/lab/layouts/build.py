@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING
 import yaml
 from cryptography.hazmat.primitives import serialization
 
+from scaler.clients.local.files import write_atomically
+from scaler.clients.parallel import Threads
 from scaler.errors import InputError, LabError
-from scaler.gateways.local.files import write_atomically
-from scaler.gateways.parallel import Threads
 from scaler.install.reference.images import import_command
 from scaler.lab import cgroups, images, inventory
 from scaler.lab.components.store import architecture_here

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from scaler.gateways.ansible.templates import render
+from scaler.clients.ansible.templates import render
 from scaler.lab import images
 from scaler.lab.layouts.values import DNS, POD_NETWORK6
 from scaler.lab.network import POD_NETWORK
@@ -15,7 +15,7 @@ from scaler.lab.networks import LabNetwork, calico, manifest
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.gateways.kube import JsonObject
+    from scaler.clients.kube import JsonObject
     from scaler.lab.layouts.values import Build
 
 

@@ -7,7 +7,7 @@ import json
 import tarfile
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local.files import write_atomically
+from scaler.clients.local.files import write_atomically
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import jinja2
 import yaml
 
-from scaler.gateways.ansible.templates import render
+from scaler.clients.ansible.templates import render
 from scaler.lab import images
 from scaler.lab.network import POD_NETWORK, SERVICE_NETWORK, address6
 from scaler.model.versions import reached

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
     from pathlib import Path
 
-    from scaler.gateways.kube import JsonObject
+    from scaler.clients.kube import JsonObject
 
 IMAGES = "scaler.local/lab/calico-"
 ETCD_MANIFEST = "calico-etcd.yaml"

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 from scaler.lab.images import TarEntry, docker_archive, tools, tree
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from pathlib import Path
 
-    from scaler.gateways.kube import JsonObject
+    from scaler.clients.kube import JsonObject
 
 IMAGE = "scaler.local/lab/cilium"
 # The path of each program in the image. Go names a program after its package.

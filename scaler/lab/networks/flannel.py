@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from pathlib import Path
 
-    from scaler.gateways.kube import JsonObject
+    from scaler.clients.kube import JsonObject
 
 IMAGE = "scaler.local/lab/flannel:1"
 _PLACES = {"flanneld": "opt/bin/flanneld", "install-conf": "opt/bin/install-conf", "flannel": "flannel"}

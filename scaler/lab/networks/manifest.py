@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from scaler.gateways.kube import manifests
-from scaler.gateways.local.files import write_atomically
+from scaler.clients.kube import manifests
+from scaler.clients.local.files import write_atomically
 from scaler.lab.networks import LabNetwork, calico, cilium, flannel
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-    from scaler.gateways.kube import JsonObject
+    from scaler.clients.kube import JsonObject
 
 _ADAPT = {"calico": calico.adapt, "cilium": cilium.adapt, "flannel": flannel.adapt}
 

@@ -15,7 +15,7 @@ from scaler.lab.tools import do, wait_until
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.gateways.local.process import Completed
+    from scaler.clients.local.process import Completed
 
 QEMU = "qemu-system-x86_64"
 _MEMORY_MIB = 3072

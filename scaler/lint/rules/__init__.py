@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from typing import NamedTuple
 
+from scaler.clients.probes.components.model import Component, HostProperties, Location
 from scaler.discovery import find_modules
-from scaler.facts.components.model import Component, HostProperties, Location
 from scaler.model.findings import Finding, FindingKind
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.control_plane.api_clients.departure import server_name
 from scaler.lint.rules import LintCheck, LintFinding, LintSubject, defect
-from scaler.plan.departure import server_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

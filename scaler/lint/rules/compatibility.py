@@ -5,15 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.lint.rules import LintCheck, LintFinding, LintSubject, defect
-from scaler.model import versions
+from scaler.model import etcd_versions, versions
 from scaler.model.docker import has_dockershim
 from scaler.model.versions import facts, parts, reached
-from scaler.plan import etcd_versions
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.facts.components.model import HostProperties
+    from scaler.clients.probes.components.model import HostProperties
 
 
 def _check_etcd(subject: LintSubject) -> Iterator[LintFinding]:

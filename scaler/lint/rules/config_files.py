@@ -11,7 +11,7 @@ from scaler.model.versions import exists_in, facts, knows_field, reached
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.facts.components.model import ConfigFile, Setting
+    from scaler.clients.probes.components.model import ConfigFile, Setting
     from scaler.model.versions import ConfigKind, VersionRow
 
 

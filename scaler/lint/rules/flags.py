@@ -11,7 +11,7 @@ from scaler.model.versions import exists_in, facts, reached
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.facts.components.model import Setting
+    from scaler.clients.probes.components.model import Setting
     from scaler.model.versions import VersionRow
 
 

@@ -12,7 +12,7 @@ from scaler.model.versions import facts, reached
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.facts.components.model import Component, Location, Setting
+    from scaler.clients.probes.components.model import Component, Location, Setting
     from scaler.model.versions import Default, VersionRow
 
 # A list of CPUs, or an amount above zero, as a flag or a field.

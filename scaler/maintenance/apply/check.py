@@ -5,27 +5,27 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.applied.review import InventoryReview
-from scaler.app.worker_backends import compare as worker_backends
+from scaler.applied.review import InventoryReview
+from scaler.clients.probes.running import read_flags
+from scaler.clients.ssh import on_each
+from scaler.drain.worker_backends import compare as worker_backends
 from scaler.engine import history
+from scaler.engine.host_context import hosts_except
 from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import ScalerError
-from scaler.facts.running import read_flags
-from scaler.gateways.ssh import on_each
 from scaler.maintenance.apply.inventory import read_differences
 from scaler.maintenance.settings.compare.hosts import compare_hosts
 from scaler.maintenance.settings.recipe import CHANGE
 from scaler.model.etcd import client_url
 from scaler.model.findings import Finding
 from scaler.model.summaries import host_list, shown, without_name
-from scaler.plan import pool_marks
-from scaler.steps.base import hosts_except
+from scaler.nodes import marks as pool_marks
 
 if TYPE_CHECKING:
-    from scaler.app.change import ChangeReport
-    from scaler.app.session import Session
+    from scaler.change.change import ChangeReport
     from scaler.maintenance.apply.differences import HostDifferences
     from scaler.maintenance.settings.compare.hosts import HostComparison
+    from scaler.session.session import Session
 
 _OLD_MEMBERS = "its API server runs with other --etcd-servers than etcd's members; see: scaler status"
 

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from scaler.app.inventory.groups import ACTIVE_GROUPS, names_by_group, names_of
+from scaler.applied.groups import ACTIVE_GROUPS, names_by_group, names_of
 from scaler.errors import GuardError, InputError, PreflightError
+from scaler.model import quorum
 from scaler.model.findings import Finding
+from scaler.model.plans.changes import REMOVE_COMMANDS
+from scaler.model.plans.standby import check_limits
 from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import host_list
-from scaler.plan import quorum
-from scaler.plan.changes import REMOVE_COMMANDS
-from scaler.plan.standby import check_limits
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from scaler.app.inventory.running import RunningCluster
+    from scaler.applied.running import RunningCluster
     from scaler.model.status import ReturnedHost
 
 ROLES = {"loadbalancers": "a load balancer", "etcd": "a member of etcd", "masters": "a master", "workers": "a worker"}

@@ -5,14 +5,14 @@ from __future__ import annotations
 import hashlib
 from typing import TYPE_CHECKING
 
-from scaler.gateways.inventory import node_inputs
-from scaler.gateways.local.files import sha256
+from scaler.clients.local.files import sha256
+from scaler.inventory import node_inputs
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import CombinedPlan
+    from scaler.model.plans.plan import CombinedPlan
 
 
 def fingerprint_files(cluster: Cluster, plan: CombinedPlan) -> str:

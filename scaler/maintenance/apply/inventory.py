@@ -5,24 +5,25 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler.app import addresses, returned_hosts
-from scaler.app.inventory import running
-from scaler.app.runs.commit import InventoryEdits
-from scaler.drivers import lb
+from scaler.applied import running
+from scaler.change.commit import InventoryEdits
+from scaler.clients.local.places import own_file
+from scaler.control_plane.load_balancers.steps.backends import read_backends
 from scaler.engine import history
 from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.inventory import node_inputs
-from scaler.gateways.local.places import own_file
+from scaler.inventory import node_inputs
 from scaler.maintenance.apply.differences import HostDifferences
 from scaler.model.findings import Finding
-from scaler.steps.load_balancers.backends import read_backends
+from scaler.network import load_balancers
+from scaler.nodes import returned_hosts
+from scaler.session import addresses
 
 if TYPE_CHECKING:
-    from scaler.app.change import ChangeReport
-    from scaler.app.session import Session
+    from scaler.change.change import ChangeReport
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
+    from scaler.session.session import Session
 
 
 def must_have_cluster(cluster: Cluster) -> None:
@@ -46,7 +47,7 @@ def read_differences(session: Session, report: ChangeReport) -> HostDifferences:
     report.say(f"comparing cluster {session.name} with its inventory")
     found = running.inspect(session)
     for name in found.stopped_balancers:
-        program = lb.own_program(found.cluster.settings)
+        program = load_balancers.own_program(found.cluster.settings)
         fix = f"unless it gets new settings, run there: systemctl start {program}"
         report.warn(Finding.action("balancer-stopped", f"{program} is stopped", fix=fix, subject=name))
     found.stale_balancers.extend(_find_stale_workers(session, found.cluster))

@@ -8,34 +8,34 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import new_hosts
-from scaler.app.control_plane import add as add_control_plane
-from scaler.app.control_plane import remove as remove_control_plane
-from scaler.app.inventory.groups import names_by_group
-from scaler.app.load_balancers import add as add_balancers
-from scaler.app.load_balancers import remove as remove_balancers
-from scaler.app.workers import add as add_workers
-from scaler.app.workers import remove as remove_workers
+from scaler.applied.groups import names_by_group
+from scaler.clients.silence import is_silent
+from scaler.clients.ssh import on_each
+from scaler.control_plane.add import planning as add_control_plane
+from scaler.control_plane.load_balancers import add as add_balancers
+from scaler.control_plane.load_balancers import remove as remove_balancers
+from scaler.control_plane.remove import planning as remove_control_plane
 from scaler.errors import GuardError, PreflightError, ScalerError, UnreachableError
-from scaler.gateways.silence import is_silent
-from scaler.gateways.ssh import on_each
 from scaler.maintenance.apply.differences import BACKENDS, ENDPOINT, SETTINGS, lost_host_command
 from scaler.maintenance.settings import planning as settings
 from scaler.maintenance.settings import recovery
 from scaler.maintenance.worker_backends import planning as worker_backends
 from scaler.model.findings import Finding
+from scaler.model.plans.changes import REMOVE_COMMANDS
+from scaler.model.plans.plan import CombinedPlan
 from scaler.model.summaries import host_list
-from scaler.plan.changes import REMOVE_COMMANDS
-from scaler.plan.plan import CombinedPlan
+from scaler.nodes.join import new_hosts
+from scaler.workers.add import planning as add_workers
+from scaler.workers.remove import planning as remove_workers
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from scaler.app.session import Session
     from scaler.maintenance.apply.differences import HostDifferences, RoundRequest
     from scaler.model.drain import Drain
     from scaler.model.inventory import Host
-    from scaler.plan.plan import Plan, StepSpec
+    from scaler.model.plans.plan import Plan, StepSpec
+    from scaler.session.session import Session
 
 
 class ApplyOptions(NamedTuple):

@@ -6,36 +6,36 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.applied import record
-from scaler.app.applied.review import InventoryReview
-from scaler.app.change import Proposal
-from scaler.app.inventory.groups import cluster_after, names_by_group, with_groups
+from scaler import inventory
+from scaler.applied import record
+from scaler.applied.groups import cluster_after, names_by_group, with_groups
+from scaler.applied.review import InventoryReview
+from scaler.change.change import Proposal
+from scaler.control_plane.steps.move_endpoint import with_endpoint
+from scaler.control_plane.steps.restart_api_servers import POSTPONED_RESTART
 from scaler.engine import history
 from scaler.errors import GuardError, PartialError
-from scaler.gateways import inventory
 from scaler.maintenance.apply.fingerprint import fingerprint_files
 from scaler.maintenance.apply.inventory import read_differences
 from scaler.maintenance.apply.planning import RoundPlanner
 from scaler.maintenance.settings.planning import left_out
 from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.findings import Finding
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list, shown
-from scaler.plan.step import Tag
-from scaler.steps.control_plane.move_endpoint import with_endpoint
-from scaler.steps.control_plane.restart_api_servers import POSTPONED_RESTART
-from scaler.steps.rejoin.aside import planned_asides
-from scaler.steps.workers.prepare_hosts import planned_preparations
+from scaler.nodes.join.steps.prepare_hosts import planned_preparations
+from scaler.nodes.rejoin.aside import planned_asides
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from scaler.app.change import Change, CombinedResult
-    from scaler.app.runs.commit import Committer
-    from scaler.app.session import Session
+    from scaler.change.change import Change, CombinedResult
+    from scaler.change.commit import Committer
     from scaler.engine.run import Outcome
     from scaler.maintenance.apply.planning import ApplyOptions, PlannedRound
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import CombinedPlan, Plan
+    from scaler.model.plans.plan import CombinedPlan, Plan
+    from scaler.session.session import Session
 
 _PLAN_AGAIN = "run the same command again: it plans the rest"
 

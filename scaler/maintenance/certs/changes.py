@@ -1,8 +1,8 @@
 """The change that renews certificates."""
 
-from scaler.plan.changes import ChangeKind, steps_of
+from scaler.model.plans.changes import ChangeKind, steps_of
+lazy from scaler.control_plane.etcd.snapshot import SNAPSHOT_ETCD
 lazy from scaler.maintenance.certs import planning, recipe, view
-lazy from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
 
 CHANGES = (
     ChangeKind(

@@ -8,35 +8,36 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.certs.listing import choose_hosts
-from scaler.app.control_plane import balancer_checks
-from scaler.drivers import lb
+from scaler.clients.clock import wait_while
+from scaler.clients.kube import node_metadata
+from scaler.clients.probes.certificates import needs_restart
+from scaler.control_plane import may_stop
+from scaler.control_plane.load_balancers import plan_checks
 from scaler.engine.journal import state_dir
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, UnreachableError
-from scaler.facts.certificates import needs_restart
-from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import node_metadata
 from scaler.host.common import CONTROL_PLANE
 from scaler.host.read.certificates import SERVICES
 from scaler.install.certificates import etcd_and_masters, signer_for, survey
 from scaler.maintenance.certs import recipe
+from scaler.maintenance.certs.listing import choose_hosts
+from scaler.maintenance.rolling import standby_nodes
 from scaler.model.certificates import HERE, DueCertificate, Renewal
 from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
 from scaler.model.summaries import by_host, host_list, shown, without_name
+from scaler.network import load_balancers
 from scaler.pki.certificates import BACKDATE, LEAF_LIFE
-from scaler.plan import may_stop, standby_nodes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
     from datetime import datetime
 
-    from scaler.app.session import Session
-    from scaler.facts.certificates import FoundCertificate
+    from scaler.clients.probes.certificates import FoundCertificate
     from scaler.install.certificates import Survey
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.plans.plan import Plan
     from scaler.pki.renewal import Signer
-    from scaler.plan.plan import Plan
+    from scaler.session.session import Session
 
 # A host whose clock is further behind would find a new certificate "not yet valid".
 CLOCK_SECONDS = BACKDATE.total_seconds() / 2
@@ -116,7 +117,7 @@ def _plan(
     plan = recipe.plan(
         cluster, planned, renewal, here=HERE in changed, broken=broken, without_api=without_api, warnings=warnings
     )
-    return balancer_checks.add_to_plan(session, plan)
+    return plan_checks.add_to_plan(session, plan)
 
 
 def _must_allow_etcd_restart(session: Session, hosts: Sequence[Host], renewal: Renewal, read: Survey) -> None:
@@ -375,7 +376,7 @@ def _left_out(reasons: Mapping[str, str], command: str) -> Iterator[Finding]:
 
 def _outages(cluster: Cluster, renewal: Renewal, broken: Collection[str]) -> Iterator[Finding]:
     restarted = {service for name, services in renewal.restarts.items() if name not in broken for service in services}
-    balanced = cluster.masters[1:] and lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
+    balanced = cluster.masters[1:] and load_balancers.driver_for(cluster.settings.loadbalancer).balancers(cluster)
     if "kube-apiserver" in restarted and not balanced:
         yield Finding.impact(
             "api-outage", "no load balancer has a second master: the API does not answer while its API server restarts"

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.control_plane.etcd.snapshot import SNAPSHOT_ETCD
 from scaler.maintenance.certs.steps.control_plane import RECOVER_CONTROL_PLANE, RENEW_CONTROL_PLANE, TAKE_LEASE
 from scaler.maintenance.certs.steps.renew import DELETE_PREVIOUS, RENEW_LOCAL_FILES, RENEW_WORKERS
 from scaler.maintenance.certs.steps.verify import VERIFY_RENEWAL
 from scaler.maintenance.rolling.restarts import restart_batches
-from scaler.plan.plan import Plan
-from scaler.plan.recipes import only_if, together
-from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.recipe import only_if, together
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.app.change_view import ChangeView, section
+from scaler.engine.change_view import ChangeView, section
 from scaler.model.certificates import HERE, DueCertificate, Renewal
-from scaler.plan import known_steps
-from scaler.plan.step import Tag
+from scaler.model.plans import known_steps
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
 
 
 _ROWS = 30

@@ -1,6 +1,6 @@
 """The change that defragments etcd."""
 
-from scaler.plan.changes import ChangeKind, steps_of
+from scaler.model.plans.changes import ChangeKind, steps_of
 lazy from scaler.maintenance.certs.steps.control_plane import TAKE_LEASE
 lazy from scaler.maintenance.defrag import planning, recipe, view
 

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.control_plane.etcd import health
 from scaler.errors import PreflightError
 from scaler.maintenance.defrag import recipe, steps
+from scaler.model import quorum
 from scaler.model.etcd import Database, peer_url
 from scaler.model.findings import Finding
-from scaler.plan import quorum
-from scaler.plan.refused import must_have_etcd_tls
-from scaler.steps.etcd import health
+from scaler.session.refused_commands import must_have_etcd_tls
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from scaler.app.session import Session
     from scaler.model.etcd import EtcdState, Member
     from scaler.model.inventory import Host
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
+    from scaler.session.session import Session
 
 
 def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:

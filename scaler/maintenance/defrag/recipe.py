@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.control_plane.etcd.snapshot import SNAPSHOT_ETCD
 from scaler.maintenance.certs.steps.control_plane import TAKE_LEASE
 from scaler.maintenance.defrag.steps import COMPACT_ETCD, DEFRAGMENT_MEMBER, DISARM_ALARM
-from scaler.plan import etcd_versions
-from scaler.plan.health import FULL
-from scaler.plan.plan import Plan
-from scaler.plan.recipes import only_if, together
-from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
+from scaler.model import etcd_versions
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.recipe import only_if, together
+from scaler.status.health import FULL
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -4,27 +4,27 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.etcd import etcdctl_line
+from scaler.clients.ssh import host_script
+from scaler.clients.timeouts import seconds_for
+from scaler.control_plane import may_stop
+from scaler.control_plane.etcd import health
+from scaler.control_plane.steps.restart import MEMBER_SECONDS, HostRestart
 from scaler.errors import GuardError, PreflightError, StepError
-from scaler.gateways.etcd import etcdctl_line
-from scaler.gateways.ssh import host_script
-from scaler.gateways.timeouts import seconds_for
 from scaler.model.base import Value
 from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import CompactIntent
-from scaler.plan import may_stop
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.control_plane.restart import MEMBER_SECONDS, HostRestart
-from scaler.steps.etcd import health
+from scaler.model.plans.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
+    from scaler.engine.host_context import StepContext
     from scaler.model.etcd import EtcdState, Member
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 # The pause after a member, in which its clients connect again.
 PAUSE_SECONDS = 5.0

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.change_view import ChangeView, format_count, section
-from scaler.plan.step import Tag
+from scaler.engine.change_view import ChangeView, format_count, section
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from scaler.app.change_view import PlannedEdit
+    from scaler.engine.change_view import PlannedEdit
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
 
 
 class DefragView(ChangeView):

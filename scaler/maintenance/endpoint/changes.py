@@ -1,8 +1,8 @@
 """The change that moves a cluster to another API endpoint."""
 
-from scaler.plan.changes import ChangeKind, steps_of
+from scaler.model.plans.changes import ChangeKind, steps_of
 lazy from scaler.maintenance.endpoint import inventory, planning, recipe, view
-lazy from scaler.steps.workers.prepare_hosts import PREPARE_HOSTS
+lazy from scaler.nodes.join.steps.prepare_hosts import PREPARE_HOSTS
 
 CHANGES = (
     ChangeKind(

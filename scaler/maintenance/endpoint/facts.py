@@ -5,15 +5,15 @@ from __future__ import annotations
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING, Literal
 
-from scaler.facts.certificates import HostService
-from scaler.gateways.ssh import host_script
+from scaler.clients.probes.certificates import HostService
+from scaler.clients.ssh import host_script
 from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback, join_host_port
 
 if TYPE_CHECKING:
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.endpoint_change import EndpointChange
+    from scaler.model.plans.endpoint_change import EndpointChange
 
 EditKind = Literal["certificate", "server"]
 

@@ -6,15 +6,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.app.runs.commit import InventoryEdits
+from scaler.change.commit import InventoryEdits
 from scaler.errors import InputError
-from scaler.gateways.kube import endpoint
 from scaler.install.reference import stored
+from scaler.inventory import api_endpoint
 from scaler.maintenance.endpoint.steps.edits import change_in
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
 
 
 def edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
@@ -22,7 +22,7 @@ def edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
     change = change_in(plan)
     files: list[Path] = []
     with suppress(InputError):
-        files += endpoint.files_with_variable(cluster)
+        files += api_endpoint.files_with_variable(cluster)
     private_paths = [cluster.settings.admin_kubeconfig.resolve()]
     if model := cluster.settings.worker_model:
         files.append(model / stored.INDEX)

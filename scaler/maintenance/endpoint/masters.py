@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 
     from cryptography import x509
 
-    from scaler.app.session import Session
     from scaler.model.inventory import Host
-    from scaler.plan.endpoint_change import EndpointChange
+    from scaler.model.plans.endpoint_change import EndpointChange
+    from scaler.session.session import Session
 
 
 def without_name(session: Session, masters: Sequence[Host], change: EndpointChange) -> list[str]:

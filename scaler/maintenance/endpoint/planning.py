@@ -5,14 +5,14 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane import balancer_checks
-from scaler.app.load_balancers import direct_api
-from scaler.app.load_balancers.checks import with_checks
+from scaler.clients import kube
+from scaler.clients.ssh import is_unanswered, on_each
+from scaler.control_plane.load_balancers import plan_checks
+from scaler.control_plane.load_balancers.checks import with_checks
+from scaler.control_plane.load_balancers.steps.backends import read_backends
+from scaler.engine.host_context import hosts_except
 from scaler.errors import GuardError, InputError, ScalerError
-from scaler.facts import balancer_host
-from scaler.gateways import kube
-from scaler.gateways.inventory import preview
-from scaler.gateways.ssh import is_unanswered, on_each
+from scaler.inventory import preview
 from scaler.maintenance.endpoint import facts, masters, recipe, target, unfinished
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.local_files import changed_files
@@ -21,16 +21,16 @@ from scaler.model import summaries
 from scaler.model.findings import Finding
 from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import by_host, host_list
-from scaler.steps.base import hosts_except
-from scaler.steps.load_balancers.backends import read_backends
+from scaler.network import balancer_host
+from scaler.session import direct_api
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.endpoint_change import EndpointChange
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.endpoint_change import EndpointChange
+    from scaler.model.plans.plan import Plan
+    from scaler.session.session import Session
 
 
 def prepare(
@@ -141,7 +141,7 @@ def _plan(
     )
     if balancers:
         return with_checks(session, after, plan, progress=progress)
-    return balancer_checks.add_to_plan(session, plan)
+    return plan_checks.add_to_plan(session, plan)
 
 
 def _workers_on_standby(session: Session) -> list[Host]:

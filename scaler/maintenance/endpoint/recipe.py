@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.control_plane.load_balancers.steps.update import UPDATE_LOAD_BALANCERS
 from scaler.maintenance.endpoint.steps.balancers import SET_UP_BALANCERS
 from scaler.maintenance.endpoint.steps.certificates import ADD_NAME
 from scaler.maintenance.endpoint.steps.finish import FINISH_MOVE
@@ -12,16 +13,15 @@ from scaler.maintenance.endpoint.steps.local_files import WRITE_ENDPOINT
 from scaler.maintenance.endpoint.steps.objects import MOVE_OBJECTS
 from scaler.maintenance.endpoint.steps.verify import CONFIRM_ENDPOINT, WAIT_FOR_ENDPOINT
 from scaler.maintenance.rolling.restarts import restart_batches
-from scaler.plan.plan import Plan
-from scaler.plan.recipes import only_if, together
-from scaler.steps.load_balancers.update import UPDATE_LOAD_BALANCERS
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.recipe import only_if, together
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.endpoint_change import EndpointChange
+    from scaler.model.plans.endpoint_change import EndpointChange
 
 CHANGE = "set-endpoint"
 

@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import TypeAdapter, ValidationError
 
-from scaler.app.control_plane.endpoint import addresses_of
-from scaler.app.load_balancers.checks import choose_hosts
+from scaler.control_plane.endpoint import addresses_of
+from scaler.control_plane.load_balancers.checks import choose_hosts
 from scaler.errors import GuardError, InputError
 from scaler.model.base import message_of
 from scaler.model.endpoints import join_host_port, split_host_port
 from scaler.model.names import Address, Endpoint
-from scaler.plan.endpoint_change import EndpointChange
+from scaler.model.plans.endpoint_change import EndpointChange
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence

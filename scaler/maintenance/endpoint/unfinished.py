@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.load_balancers.moves import unfinished_error
+from scaler.control_plane.load_balancers.moves import unfinished_error
 from scaler.engine import history
 from scaler.engine.undo import commit_reason
-from scaler.plan.plan import Plan
+from scaler.model.plans.plan import Plan
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
-    from scaler.plan.endpoint_change import EndpointChange
+    from scaler.model.plans.endpoint_change import EndpointChange
 
 
 def continued(cluster: Cluster, wanted: EndpointChange) -> tuple[str, EndpointChange]:

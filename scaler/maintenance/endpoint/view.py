@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.change_view import ChangeView
-from scaler.drivers import lb
+from scaler.engine.change_view import ChangeView
 from scaler.engine.undo import has_undo
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.model.certificates import HERE
-from scaler.plan.step import Tag
+from scaler.model.plans.step import Tag
+from scaler.network import load_balancers
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from scaler.app.change_view import PlannedEdit
+    from scaler.engine.change_view import PlannedEdit
     from scaler.model.inventory import Cluster
-    from scaler.plan.endpoint_change import EndpointChange
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.endpoint_change import EndpointChange
+    from scaler.model.plans.plan import Plan
 
 
 class EndpointView(ChangeView):
@@ -50,7 +50,7 @@ def _server_edits(plan: Plan, change: EndpointChange, cluster: Cluster) -> Itera
     masters = plan.hosts_of(Tag.ADDS_CERTIFICATE_NAME)
     yield masters, f"add {change.name} to the API server's certificate; restart the API server unless it reloads that"
     if masters and len(cluster.masters) > 1:
-        balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
+        balancers = load_balancers.driver_for(cluster.settings.loadbalancer).balancers(cluster)
         yield [balancer.name for balancer in balancers], "disable a master as a backend, only for such a restart"
     programs = "nginx" if cluster.settings.loadbalancer == "nginx" else "HAProxy"
     if change.is_vip:

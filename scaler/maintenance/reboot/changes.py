@@ -1,15 +1,15 @@
 """The changes that reboot hosts, and that repair workers."""
 
-from scaler.plan.changes import ChangeKind, steps_of
+from scaler.model.plans.changes import ChangeKind, steps_of
+lazy from scaler.control_plane.etcd.leader import MOVE_ETCD_LEADER
+lazy from scaler.drain.recipe import PUT_BACK
+lazy from scaler.drain.steps.drain_nodes import DRAIN_NODES
+lazy from scaler.drain.traffic.traffic import STOP_TRAFFIC
 lazy from scaler.maintenance.reboot import planning, recipe, repair_recipe, view
 lazy from scaler.maintenance.rolling.recipe import AROUND_NODE
-lazy from scaler.plan.recipes.service import PUT_BACK
-lazy from scaler.steps.cluster.dns import SPREAD_DNS
-lazy from scaler.steps.cluster.hooks import AFTER_REBOOT
-lazy from scaler.steps.drain.drain_nodes import DRAIN_NODES
-lazy from scaler.steps.etcd.leader import MOVE_ETCD_LEADER
-lazy from scaler.steps.service.traffic import STOP_TRAFFIC
-lazy from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
+lazy from scaler.nodes.dns.steps import SPREAD_DNS
+lazy from scaler.nodes.hooks.steps import AFTER_REBOOT
+lazy from scaler.nodes.join.steps.smoke_tests import RUN_SMOKE_TESTS
 
 CHANGES = (
     ChangeKind(

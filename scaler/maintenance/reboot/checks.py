@@ -5,32 +5,32 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.control_plane import balancer_checks
-from scaler.app.control_plane.endpoint import addresses_of
+from scaler.clients.ssh import is_away, on_each
+from scaler.control_plane.endpoint import addresses_of
+from scaler.control_plane.load_balancers import plan_checks
+from scaler.control_plane.load_balancers.steps.vip import shares_vip
 from scaler.engine.redacted_events import recorded_command
 from scaler.errors import GuardError, PreflightError, ScalerError
-from scaler.gateways.ssh import is_away, on_each
 from scaler.maintenance.reboot import facts, recipe
 from scaler.maintenance.reboot.steps.service import why_needed
 from scaler.maintenance.rolling.checks import why_not_joined
+from scaler.model import quorum
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import RebootIntent, facts_of_type
+from scaler.model.plans.endpoint import find_single_point
+from scaler.model.plans.plan import UNHEALTHY_SKIPPED, Plan
 from scaler.model.summaries import by_host
-from scaler.plan import quorum
-from scaler.plan.endpoint import find_single_point
-from scaler.plan.plan import UNHEALTHY_SKIPPED, Plan
-from scaler.steps.load_balancers.vip import shares_vip
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from scaler.app.session import Session
     from scaler.engine.run_summary import Run
     from scaler.maintenance.reboot.facts import CurrentBoot
     from scaler.model.drain import Drain
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.plans.plan import Reboots
     from scaler.model.state import ClusterState, Node
-    from scaler.plan.plan import Reboots
+    from scaler.session.session import Session
 
 
 class RebootRequest(NamedTuple):
@@ -91,7 +91,7 @@ def inspect(
         # The load balancer of a host that is booting is not contacted now, and so is not left out of the run.
         context = session.context_for_planning(recipe.CHANGE, dead=tuple(rebooted))
         if any(host in (*session.cluster.masters, *session.cluster.loadbalancers) for host in serving):
-            warnings = balancer_checks.inspect(context)
+            warnings = plan_checks.inspect(context)
         if single.isdisjoint(boot_ids):
             needed = {host.name: why for host in serving if (why := why_needed(context, host))}
     if (unhealthy or needed) and not how.skip_unhealthy:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.gateways.ssh import host_script
+from scaler.clients.ssh import host_script
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
 
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")

@@ -7,31 +7,31 @@ from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.app import dns_spread
-from scaler.app.workers.scale import find_pool
+from scaler.clients import kube
+from scaler.drain.forecast import obstacles
+from scaler.drain.forecast.obstacles import Cause
+from scaler.drain.recipe import pod_start_steps
 from scaler.engine.open_runs import open_runs_by_host
 from scaler.engine.redacted_events import HIDDEN_COMMAND
 from scaler.errors import InputError
-from scaler.gateways import kube
 from scaler.maintenance.reboot import checks, recipe
 from scaler.maintenance.reboot.checks import RebootRequest
 from scaler.maintenance.rolling import workloads
 from scaler.maintenance.rolling.batches import in_batches
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
+from scaler.model.plans.plan import Plan, Reboots
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list
-from scaler.plan.drain import obstacles
-from scaler.plan.drain.obstacles import Cause
-from scaler.plan.plan import Plan, Reboots
-from scaler.plan.recipes.service import pod_start_steps
-from scaler.plan.step import Tag
+from scaler.nodes.dns import planning as dns_spread
+from scaler.workers.scale.planning import find_pool
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
-    from scaler.app.session import Session
     from scaler.engine.run_summary import Run
     from scaler.model.inventory import Cluster, Host
+    from scaler.session.session import Session
 
 # For this long, the same command continues a run that did not reboot all its hosts. Later, it reboots all again.
 CONTINUED_FOR = timedelta(days=1)

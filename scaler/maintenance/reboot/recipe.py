@@ -11,20 +11,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.control_plane.etcd.leader import MOVE_ETCD_LEADER
+from scaler.drain import recipe as drain_recipe
+from scaler.drain.traffic.end_daemons import END_DAEMON_PODS
 from scaler.maintenance.reboot.steps.hosts import REQUEST_REBOOT, RUN_COMMAND, WAIT_FOR_BOOT
-from scaler.maintenance.reboot.steps.nodes import CORDON_FOR_REBOOT
 from scaler.maintenance.reboot.steps.service import PUT_IN_SERVICE, TAKE_OUT_OF_SERVICE
+from scaler.maintenance.rolling.cordon import CORDON_FOR_REBOOT
 from scaler.maintenance.rolling.recipe import end_maintenance
-from scaler.plan.recipes import hooks, only_if, service, together
-from scaler.steps.etcd.leader import MOVE_ETCD_LEADER
-from scaler.steps.service.end_daemons import END_DAEMON_PODS
-from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
+from scaler.model.plans.recipe import only_if, together
+from scaler.nodes.hooks import recipe as hooks
+from scaler.nodes.join.steps.smoke_tests import RUN_SMOKE_TESTS
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import Reboots, StepSpec
+    from scaler.model.plans.plan import Reboots, StepSpec
 
 CHANGE, REPAIR = "reboot", "repair"
 
@@ -45,8 +47,8 @@ def steps(cluster: Cluster, batch: Sequence[str], states: RebootStates, how: Reb
     serves = not cluster.control_plane.keys().isdisjoint(batch)
     return (
         *together(nodes, CORDON_FOR_REBOOT),
-        *hooks.around(cluster, service.take_out([name for name in stopping if name in states.ready])),
-        *service.take_out([name for name in stopping if name not in states.ready], drains=False),
+        *hooks.around(cluster, drain_recipe.take_out([name for name in stopping if name in states.ready])),
+        *drain_recipe.take_out([name for name in stopping if name not in states.ready], drains=False),
         *together(running, *only_if(serves, TAKE_OUT_OF_SERVICE)),
         # A host whose reboot was requested before has run the command.
         *together([name for name in running if name not in how.boot_ids], *only_if(how.command, RUN_COMMAND)),

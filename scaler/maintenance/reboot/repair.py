@@ -11,33 +11,33 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.workers import replace
-from scaler.app.workers.candidates import excluded_after, with_replacements
-from scaler.app.workers.scale import find_pool
-from scaler.drivers import power
-from scaler.engine import history, pod_evictions
+from scaler.clients import kube, power
+from scaler.clients.silence import is_silent
+from scaler.clients.ssh import on_each
+from scaler.drain import check as pod_evictions
+from scaler.engine import history
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError
-from scaler.gateways import kube
-from scaler.gateways.silence import is_silent
-from scaler.gateways.ssh import on_each
 from scaler.maintenance.reboot import facts, recipe, repair_recipe
 from scaler.maintenance.reboot.steps.hosts import REPAIRED_ANNOTATION
 from scaler.model import traffic_signal
 from scaler.model.findings import Finding, FindingKind, as_error, of_kind
 from scaler.model.names import NUMBER_OR_SHARE
+from scaler.model.plans.plan import Plan, Reboots, RecordedIdentity
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list
-from scaler.plan.plan import Plan, Reboots, RecordedIdentity
-from scaler.plan.step import Tag
+from scaler.workers.replace import planning as replace
+from scaler.workers.scale.candidates import excluded_after, with_replacements
+from scaler.workers.scale.planning import find_pool
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
 
-    from scaler.app.session import Session
     from scaler.engine.run_summary import Run
     from scaler.model.drain import Drain
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.plans.candidates import Effect
     from scaler.model.state import ClusterState, Node
-    from scaler.plan.candidates import Effect
+    from scaler.session.session import Session
 
 SKIP_ANNOTATION = "scaler.dev/no-repair"
 # A node that fails within this time after its reboot is replaced: otherwise it could be rebooted without end.

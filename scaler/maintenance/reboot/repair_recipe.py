@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.drain import recipe as drain_recipe
 from scaler.maintenance.reboot.steps.hosts import FENCE_HOSTS, REQUEST_REBOOT, WAIT_FOR_BOOT
-from scaler.plan.recipes import service, together
-from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
+from scaler.model.plans.recipe import together
+from scaler.nodes.join.steps.smoke_tests import RUN_SMOKE_TESTS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.plan.plan import StepSpec
+    from scaler.model.plans.plan import StepSpec
 
 
 def repair_steps(name: str, *, fence: bool) -> tuple[StepSpec, ...]:
@@ -19,9 +20,9 @@ def repair_steps(name: str, *, fence: bool) -> tuple[StepSpec, ...]:
     if fence:
         return together([name], FENCE_HOSTS)
     reboot = together([name], REQUEST_REBOOT, WAIT_FOR_BOOT)
-    return (*service.take_out([name], drains=False), *reboot, *return_steps([name]))
+    return (*drain_recipe.take_out([name], drains=False), *reboot, *return_steps([name]))
 
 
 def return_steps(names: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the steps that test repaired nodes, and put them back into service."""
-    return (*together(names, RUN_SMOKE_TESTS), *service.put_back(names))
+    return (*together(names, RUN_SMOKE_TESTS), *drain_recipe.put_back(names))

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.change_view import ChangeView
+from scaler.engine.change_view import ChangeView
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
 
 
 class RebootView(ChangeView):

@@ -1,8 +1,9 @@
 """The change that restores a control plane."""
 
-from scaler.plan.changes import ChangeKind, steps_of
+from scaler.model.plans.changes import ChangeKind, steps_of
+lazy from scaler.drain import recipe as drain_recipe
 lazy from scaler.maintenance.restore import planning, recipe, view
-lazy from scaler.plan.recipes import join_node, service
+lazy from scaler.nodes.join import recipe as join_node
 
 CHANGES = (
     ChangeKind(
@@ -11,7 +12,7 @@ CHANGES = (
         replan=lambda: planning.replan,
         view=lambda: view.RestoreView,
         fields={"endpoint_moves", "entries"},
-        steps=lambda: [*steps_of(recipe, join_node), *service.PUT_BACK],
+        steps=lambda: [*steps_of(recipe, join_node), *drain_recipe.PUT_BACK],
         abandon_advice=("to finish it: scaler restore",),
     ),
 )

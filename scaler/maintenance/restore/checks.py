@@ -12,7 +12,7 @@ from scaler.model.versions import parts
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from scaler.facts.etcd_data import InstalledMember
+    from scaler.clients.probes.etcd_data import InstalledMember
     from scaler.model.etcd_data import DataSummary, MemberFiles
 
 # A host holds two copies at a time. The third is a reserve for the member, which runs meanwhile.

@@ -5,16 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.engine import history
-from scaler.gateways.inventory import fenced
+from scaler.inventory import fenced
 from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.recipe import CHANGE
-from scaler.plan.plan import Plan
+from scaler.model.plans.plan import Plan
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.control_plane.etcd.snapshot_files import Snapshot
     from scaler.engine.run_summary import Run
-    from scaler.facts.snapshots import Snapshot
     from scaler.maintenance.restore.standby import Roles
     from scaler.maintenance.restore.survey import HostSurvey
     from scaler.model.etcd_data import Restore

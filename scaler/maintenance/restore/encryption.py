@@ -6,16 +6,16 @@ from typing import TYPE_CHECKING
 
 from pydantic import ValidationError
 
+from scaler.clients.local import safe_yaml, user_files
+from scaler.clients.ssh import host_files
 from scaler.errors import InputError
-from scaler.gateways.local import safe_yaml, user_files
-from scaler.gateways.ssh import host_files
 from scaler.model.findings import Finding, refuse
 from scaler.pki.encryption import IDENTITY, EncryptionConfiguration
 
 if TYPE_CHECKING:
-    from scaler.app.session import Session
     from scaler.maintenance.restore.survey import HostState, HostSurvey
     from scaler.model.etcd_data import DataSummary, Encryption, Restore
+    from scaler.session.session import Session
 
 _FLAG = "--encryption-provider-config"
 

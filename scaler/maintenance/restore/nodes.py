@@ -4,28 +4,28 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.ssh import on_each
 from scaler.engine import history
 from scaler.errors import ScalerError
-from scaler.facts import installed_node
-from scaler.gateways.inventory import fenced
-from scaler.gateways.ssh import on_each
+from scaler.inventory import fenced
 from scaler.maintenance.restore import recipe
 from scaler.maintenance.restore.steps.observe import member_hosts
 from scaler.model import coredns
 from scaler.model.endpoints import join_host_port
 from scaler.model.findings import Finding
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.restored_nodes import RestoredNodes
+from scaler.model.plans.step import Tag
 from scaler.model.state import NO_CLUSTER
 from scaler.model.summaries import host_list
-from scaler.plan.plan import Plan
-from scaler.plan.restored_nodes import RestoredNodes
-from scaler.plan.step import Tag
+from scaler.nodes.join import installed_node
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
-    from scaler.app.session import Session
     from scaler.engine.run_summary import Run
     from scaler.model.inventory import Cluster, Host
+    from scaler.session.session import Session
 
 
 def with_nodes(session: Session, plan: Plan, data_nodes: Collection[str] = ()) -> Plan:

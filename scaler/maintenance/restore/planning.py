@@ -5,17 +5,14 @@ from __future__ import annotations
 from datetime import UTC
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import addresses, networks
-from scaler.app.control_plane import down_hosts, endpoint
-from scaler.drivers import cni, lb
-from scaler.engine import history
+from scaler.clients.local.scaler_process import runs_as_job
+from scaler.clients.probes.running import APISERVER
+from scaler.clients.ssh import host_files, on_each
+from scaler.control_plane import down_hosts, endpoint
+from scaler.engine import down_balancers, history
 from scaler.engine.lease import UNLOCK
 from scaler.errors import GuardError, LockedError, PreflightError, ScalerError
-from scaler.facts import connections
-from scaler.facts.running import APISERVER
-from scaler.gateways.inventory import fenced
-from scaler.gateways.local.scaler_process import runs_as_job
-from scaler.gateways.ssh import host_files, on_each
+from scaler.inventory import fenced
 from scaler.maintenance.restore import checks, earlier, encryption, nodes, recipe, replacement, source, standby, survey
 from scaler.maintenance.restore.rules import new_balancers
 from scaler.maintenance.restore.steps.data import etcdutl_for
@@ -25,25 +22,28 @@ from scaler.maintenance.restore.survey import UNCHANGED
 from scaler.model import versions
 from scaler.model.etcd_data import Restore
 from scaler.model.findings import Finding
+from scaler.model.plans.changes import ADD_COMMANDS, REMOVE_COMMANDS
+from scaler.model.plans.endpoint import find_owner
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.step import Tag
+from scaler.model.quorum import quorum, tolerance
 from scaler.model.summaries import host_list
-from scaler.plan import down_balancers
-from scaler.plan.changes import ADD_COMMANDS, REMOVE_COMMANDS
-from scaler.plan.endpoint import find_owner
-from scaler.plan.plan import Plan
-from scaler.plan.quorum import quorum, tolerance
-from scaler.plan.refused import must_have_etcd_tls
-from scaler.plan.step import Tag
+from scaler.network import cni, load_balancers
+from scaler.nodes import networks
+from scaler.nodes.join import connections
+from scaler.session import addresses
+from scaler.session.refused_commands import must_have_etcd_tls
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
     from pathlib import Path
 
-    from scaler.app.session import Session
-    from scaler.facts.snapshots import Snapshot
+    from scaler.control_plane.etcd.snapshot_files import Snapshot
     from scaler.install.masters import Group
     from scaler.maintenance.restore.survey import HostSurvey
     from scaler.model.etcd_data import DataSummary
     from scaler.model.inventory import Cluster, Host
+    from scaler.session.session import Session
 
 _DNS_PORT = 53
 
@@ -300,7 +300,7 @@ def _with_balancers(session: Session, plan: Plan) -> Plan:
     warnings = down_balancers.balancer_warnings(plan, cluster, session.planning.balancers_down)
     lost = [host for host in plan.leaving if host in cluster.masters]
     warnings += [] if endpoint.lost_owner(cluster, lost) else endpoint.warnings(cluster, lost, plan.endpoint_moves)
-    has_balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
+    has_balancers = load_balancers.driver_for(cluster.settings.loadbalancer).balancers(cluster)
     if lost and not has_balancers and not find_owner(cluster.masters, cluster.settings.api_host, ()):
         names = host_list(host.name for host in lost)
         fix = f"first remove {names} from {cluster.settings.api_endpoint}"

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.control_plane.etcd.clients import UPDATE_ETCD_CLIENTS
+from scaler.control_plane.steps.move_endpoint import MOVE_ENDPOINT
 from scaler.maintenance.restore.rules import new_balancers
 from scaler.maintenance.restore.steps.addresses import RENEW_POD_ADDRESSES
 from scaler.maintenance.restore.steps.api_servers import START_API_SERVERS
@@ -28,19 +30,18 @@ from scaler.maintenance.restore.steps.services import (
     START_MASTERS,
     START_MEMBERS,
 )
-from scaler.plan.recipes import join_node, only_if, together
-from scaler.plan.step import Tag
-from scaler.steps.cluster.inventory import REMOVE_FROM_INVENTORY
-from scaler.steps.control_plane.move_endpoint import MOVE_ENDPOINT
-from scaler.steps.etcd.clients import UPDATE_ETCD_CLIENTS
-from scaler.steps.workers.entries import REMOVE_ENTRIES
+from scaler.model.plans.recipe import only_if, together
+from scaler.model.plans.step import Tag
+from scaler.nodes.join import recipe as join_node
+from scaler.nodes.join.steps.entries import REMOVE_ENTRIES
+from scaler.nodes.write_inventory import REMOVE_FROM_INVENTORY
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.etcd_data import Restore
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import StepSpec
+    from scaler.model.plans.plan import StepSpec
 
 CHANGE = "restore"
 

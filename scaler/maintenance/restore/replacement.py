@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.model.quorum import quorum
 from scaler.model.versions import parts
-from scaler.plan.quorum import quorum
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence

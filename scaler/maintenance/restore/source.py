@@ -5,24 +5,24 @@ from __future__ import annotations
 import shlex
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
+from scaler.clients.kube import kubeconfig
+from scaler.clients.probes.running import ETCD
+from scaler.control_plane.etcd import snapshot_files
 from scaler.engine.journal import state_dir
 from scaler.errors import GuardError, InputError, PreflightError
-from scaler.facts import snapshots
-from scaler.facts.running import ETCD
-from scaler.gateways.kube import kubeconfig
 from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.survey import UNCHANGED
 from scaler.model import versions
 from scaler.model.findings import Finding
+from scaler.model.quorum import quorum
 from scaler.model.summaries import host_list
 from scaler.pki import bundles
-from scaler.plan.quorum import quorum
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from scaler.facts.snapshots import Snapshot
+    from scaler.control_plane.etcd.snapshot_files import Snapshot
     from scaler.maintenance.restore.survey import HostSurvey
     from scaler.model.etcd_data import DataSummary
     from scaler.model.inventory import Cluster
@@ -39,7 +39,7 @@ class DataSource(NamedTuple):
 
 def read_snapshot(cluster: Cluster, path: Path) -> Snapshot:
     """Verify the file; raises InputError if it has no Kubernetes cluster, or one with another CA."""
-    snapshot = snapshots.verify(path.expanduser().absolute())
+    snapshot = snapshot_files.verify(path.expanduser().absolute())
     if not snapshot.data.uid:
         raise InputError(
             f"{path} has no Kubernetes objects: etcd was empty", hint=f"use an older snapshot; {UNCHANGED}"
@@ -106,7 +106,7 @@ def _snapshot_hint(cluster: Cluster) -> str:
     """Return the option for the newest snapshot with Kubernetes objects on this machine."""
     directory = state_dir() / cluster.name / "snapshots"
     found = sorted(directory.glob("*.db"), key=lambda path: path.stat().st_mtime, reverse=True)
-    newest = next((path for path in found if snapshots.uid_in(path)), None)
+    newest = next((path for path in found if snapshot_files.uid_in(path)), None)
     option = f"--snapshot {shlex.quote(str(newest))}, the newest on this machine" if newest else "--snapshot FILE"
     return f"run the same command with {option}; {UNCHANGED}"
 
@@ -118,7 +118,7 @@ def _snapshot_warnings(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot)
     if record and record.cluster != cluster.name and not same_data:
         raise InputError(
             f"{snapshot.path} is a snapshot of cluster {record.cluster}, not of {cluster.name}",
-            hint=f"if the cluster was only renamed, delete {snapshots.record_path(snapshot.path)}; {UNCHANGED}",
+            hint=f"if the cluster was only renamed, delete {snapshot_files.record_path(snapshot.path)}; {UNCHANGED}",
         )
     if record and versions.parts(record.etcd_version)[:2] > versions.parts(cluster.settings.etcd_version)[:2]:
         message = f"the snapshot is of etcd {record.etcd_version}, which is newer than {cluster.settings.etcd_version}"

@@ -4,29 +4,30 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import preflight
+from scaler.clients.parallel import run_each
+from scaler.clients.probes import etcd_data
+from scaler.clients.probes.running import APISERVER, ETCD
+from scaler.clients.ssh import on_each
+from scaler.engine.host_context import hosts_except
+from scaler.engine.host_identity import HostIdentity, other_owner, read_identity
 from scaler.errors import InputError, PreflightError, ScalerError
-from scaler.facts import balancer_host, etcd_data
-from scaler.facts.running import APISERVER, ETCD
-from scaler.gateways.inventory import fenced, preview
-from scaler.gateways.parallel import run_each
-from scaler.gateways.ssh import on_each
+from scaler.inventory import fenced, preview
 from scaler.maintenance.restore.steps.fence import must_be_silent
 from scaler.maintenance.restore.survey import UNCHANGED, lacks_unit, read_host
 from scaler.model.findings import Finding
 from scaler.model.state import NO_CLUSTER
 from scaler.model.summaries import without_name
+from scaler.network import balancer_host
+from scaler.nodes.join import preflight
 from scaler.preflight import components, selinux
-from scaler.steps.base import hosts_except
-from scaler.steps.host_identity import HostIdentity, other_owner, read_identity
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from scaler.app.session import Session
     from scaler.install.masters import Group
     from scaler.maintenance.restore.survey import HostSurvey
     from scaler.model.inventory import Cluster, Host
+    from scaler.session.session import Session
 
 # Hosts on standby may be off.
 _PROBE_SECONDS = 10.0

@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
+from scaler.clients.probes import etcd_data
+from scaler.clients.probes.running import APISERVER, ETCD
+from scaler.clients.silence import is_silent
+from scaler.clients.ssh import on_each
 from scaler.errors import InputError, PreflightError, ScalerError
-from scaler.facts import etcd_data
-from scaler.facts.running import APISERVER, ETCD
-from scaler.gateways.inventory import fenced
-from scaler.gateways.silence import is_silent
-from scaler.gateways.ssh import on_each
+from scaler.inventory import fenced
 from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.steps.fence import must_be_silent
 from scaler.model.names import canonical, is_address
@@ -19,12 +19,12 @@ from scaler.model.names import canonical, is_address
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.app.session import Session
-    from scaler.facts.etcd_data import InstalledComponents
+    from scaler.clients.probes.etcd_data import InstalledComponents
     from scaler.maintenance.restore.replacement import Survivor
     from scaler.model.etcd import Member
     from scaler.model.etcd_data import MemberFiles, RestoreRecord
     from scaler.model.inventory import Cluster, Host
+    from scaler.session.session import Session
 
 UNCHANGED = "nothing was changed"
 

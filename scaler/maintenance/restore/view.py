@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.app.change_view import NO_ROLLBACK, ChangeView
+from scaler.engine.change_view import NO_ROLLBACK, ChangeView
 from scaler.errors import ScalerError
 from scaler.maintenance.restore.rules import new_balancers
-from scaler.plan.step import Tag
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from datetime import datetime
 
-    from scaler.app.change_view import PlannedEdit
+    from scaler.engine.change_view import PlannedEdit
     from scaler.engine.run import Outcome
     from scaler.model.etcd_data import Restore
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
 
 
 class RestoreView(ChangeView):

@@ -8,17 +8,17 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from scaler.clients.local import process
 from scaler.errors import ScalerError
-from scaler.gateways.local import process
 from scaler.install import component_files
 from scaler.lint.rules.values import feature_gates
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.facts.components.model import Component
-    from scaler.gateways.local.process import Completed
-    from scaler.gateways.local.store import Binary, Store
+    from scaler.clients.local.process import Completed
+    from scaler.clients.local.store import Binary, Store
+    from scaler.clients.probes.components.model import Component
     from scaler.model.inventory import Settings
 
 # These check their gates only when they start. The API server knows all of their gates.

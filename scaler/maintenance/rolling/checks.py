@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.model import quorum
 from scaler.model.findings import Finding
 from scaler.model.rejoin import RUN_ANNOTATION
-from scaler.plan import quorum
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -11,27 +11,27 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.drivers.lb import Balancer
+from scaler.control_plane.load_balancers.steps import backends, keepalived
+from scaler.control_plane.load_balancers.steps.install import keeping_vip, wait_for_holder
+from scaler.control_plane.load_balancers.steps.vip import KEEPALIVED
+from scaler.control_plane.steps import clients
+from scaler.control_plane.steps.api_servers import is_ready
+from scaler.control_plane.steps.restart import HostRestart
+from scaler.control_plane.steps.start_control_plane import must_be_healthy
+from scaler.control_plane.steps.validate_apiserver import must_read_and_write
+from scaler.engine.host_context import StepContext, hosts_except
 from scaler.errors import ScalerError, StepError
 from scaler.model.findings import Finding
-from scaler.plan.step import Failures, NoUndo
-from scaler.steps.base import StepContext, hosts_except
-from scaler.steps.control_plane import clients
-from scaler.steps.control_plane.api_servers import is_ready
-from scaler.steps.control_plane.restart import HostRestart
-from scaler.steps.control_plane.start_control_plane import must_be_healthy
-from scaler.steps.control_plane.validate_apiserver import must_read_and_write
-from scaler.steps.load_balancers import backends, keepalived
-from scaler.steps.load_balancers.install import keeping_vip, wait_for_holder
-from scaler.steps.load_balancers.vip import KEEPALIVED
+from scaler.model.plans.step import Failures, NoUndo
+from scaler.network.load_balancers import Balancer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from scaler.control_plane.may_stop import StopPolicy
     from scaler.maintenance.rolling.rollout import Rollout
     from scaler.model.inventory import Host
     from scaler.model.settings_change import HostChange, ServiceGroup
-    from scaler.plan.may_stop import StopPolicy
 
 RESTORES = "After a failure, restore the previous files."
 

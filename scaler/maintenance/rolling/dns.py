@@ -5,20 +5,20 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import wait_while
+from scaler.clients.kube import resources
+from scaler.drain.steps.waiting_nodes import taint_silent_nodes
 from scaler.errors import StepError
-from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import resources
 from scaler.model import coredns
 from scaler.model.coredns import NAME, NAMESPACE, PREVIOUS_ANNOTATION, DnsDeployment, PreviousDns
-from scaler.steps.drain.waiting_nodes import taint_silent_nodes
-from scaler.verify.dns_placement import KUBECTL
+from scaler.smoke_tests.dns_placement import KUBECTL
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from scaler.gateways.kube import JsonObject, Kube
+    from scaler.clients.kube import JsonObject, Kube
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Settings
-    from scaler.steps.base import StepContext
 
 # A node may have to pull the image.
 SECONDS_PER_POD = 90.0

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.facts.components import read
-from scaler.facts.components.model import Text
+from scaler.clients.probes.components import read
+from scaler.clients.probes.components.model import Text
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from scaler.facts.components.collect import Unit
-    from scaler.facts.components.model import Component
+    from scaler.clients.probes.components.collect import Unit
+    from scaler.clients.probes.components.model import Component
     from scaler.lint import rules
 
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import nodes
+from scaler.clients.parallel import catch_error
+from scaler.clients.timeouts import limit_text
+from scaler.control_plane.etcd.health import retry_until_done
+from scaler.engine.host_context import StepContext, failures_on
 from scaler.errors import StepError
-from scaler.gateways.kube import nodes
-from scaler.gateways.parallel import catch_error
-from scaler.gateways.timeouts import limit_text
-from scaler.plan.step import Failures, Step
-from scaler.steps.base import StepContext, failures_on
-from scaler.steps.etcd.health import retry_until_done
-from scaler.steps.units import failing_units
+from scaler.model.plans.step import Failures, Step
+from scaler.session.units.control import failing_units
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import ForbiddenError, UnauthorizedError
+from scaler.clients.kube.errors import TunnelError
+from scaler.clients.parallel import catch_error
+from scaler.clients.ssh import on_each
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.kube import ForbiddenError, UnauthorizedError
-from scaler.gateways.kube.errors import TunnelError
-from scaler.gateways.parallel import catch_error
-from scaler.gateways.ssh import on_each
-from scaler.plan.plan import Plan
+from scaler.model.plans.plan import Plan
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from scaler.app.session import Session
     from scaler.model.inventory import Host
+    from scaler.session.session import Session
 
 
 def read_if_api_is_down[T](

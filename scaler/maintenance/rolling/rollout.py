@@ -12,23 +12,23 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import Field
 
+from scaler.clients.parallel import catch_error
+from scaler.clients.ssh import host_script
+from scaler.engine.host_context import StepContext, run_playbook
 from scaler.errors import ScalerError, StepError
-from scaler.gateways.parallel import catch_error
-from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 from scaler.model.findings import Finding
-from scaler.steps import units
-from scaler.steps.base import StepContext, run_playbook
+from scaler.session.units import control as units
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.install.role_files import RoleFile
+    from scaler.control_plane.may_stop import StopPolicy
+    from scaler.control_plane.steps.restart import HostRestart
+    from scaler.inventory.role_files import RoleFile
     from scaler.model.inventory import Host
+    from scaler.model.plans.step import Failures
     from scaler.model.settings_change import HostChange, ServiceGroup
-    from scaler.plan.may_stop import StopPolicy
-    from scaler.plan.step import Failures
-    from scaler.steps.control_plane.restart import HostRestart
 
 PLAYBOOK = "settings.yml"
 

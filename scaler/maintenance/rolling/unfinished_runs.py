@@ -1,10 +1,10 @@
 """Find what unfinished runs have done on the hosts of a rollout."""
 
 from scaler.engine.open_runs import open_runs_by_host
-from scaler.plan.known_steps import step_matches
-lazy from scaler.app.session import Session
+from scaler.model.plans.known_steps import step_matches
 lazy from scaler.engine.run_summary import Run
-lazy from scaler.plan.step import Tag
+lazy from scaler.model.plans.step import Tag
+lazy from scaler.session.session import Session
 
 
 class UnfinishedRuns:

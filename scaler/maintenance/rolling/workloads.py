@@ -7,34 +7,35 @@ from functools import cache
 from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.engine.last_endpoints import EndpointReader, with_lost_endpoints
-from scaler.engine.pod_evictions import read_workload
-from scaler.gateways.kube import pods
-from scaler.gateways.kube.released_pods import with_denials
+from scaler.clients.kube import pods
+from scaler.clients.kube.released_pods import with_denials
+from scaler.drain.check import read_workload
+from scaler.drain.forecast import batches as drain_batches
+from scaler.drain.forecast import surge
+from scaler.drain.forecast.annotations import loses_empty_dirs
+from scaler.drain.forecast.forecast import Forecast, forecast
+from scaler.drain.forecast.node_data import empty_dir_losses
+from scaler.drain.forecast.obstacles import Cause
+from scaler.drain.last_endpoints import EndpointReader, with_lost_endpoints
+from scaler.drain.node_agents import DaemonRole
+from scaler.drain.steps import evicted, replacements
+from scaler.drain.traffic.exposure import Exposure
+from scaler.engine.host_identity import LEAVING_ANNOTATION
+from scaler.model import scheduling
 from scaler.model.findings import Finding
-from scaler.model.node_agents import DaemonRole
+from scaler.model.plans.plan import RecordedIdentity
 from scaler.model.state import Condition
 from scaler.model.summaries import host_list
-from scaler.plan.drain import batches as drain_batches
-from scaler.plan.drain import scheduling, surge
-from scaler.plan.drain.annotations import loses_empty_dirs
-from scaler.plan.drain.forecast import Forecast, forecast
-from scaler.plan.drain.node_data import empty_dir_losses
-from scaler.plan.drain.obstacles import Cause
-from scaler.plan.plan import RecordedIdentity
-from scaler.steps.drain import evicted, replacements
-from scaler.steps.host_identity import LEAVING_ANNOTATION
-from scaler.steps.service.exposure import Exposure
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
-    from scaler.app.session import Session
     from scaler.model.drain import Drain
+    from scaler.model.plans.pods import Leaving
     from scaler.model.pods import Pod
     from scaler.model.state import ClusterState, Node
     from scaler.model.workload import Workload
-    from scaler.plan.pods import Leaving
+    from scaler.session.session import Session
 
 # The pods of a batch are first packed into this many other nodes, so that a batch costs the same in a large cluster.
 _SAMPLE = 16

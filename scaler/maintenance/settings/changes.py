@@ -1,14 +1,14 @@
 """The change that applies settings to running hosts, and the one that brings the API back after an interruption."""
 
-from scaler.plan.changes import ChangeKind, steps_of
+from scaler.model.plans.changes import ChangeKind, steps_of
+lazy from scaler.drain.steps.drain_nodes import DRAIN_NODES
 lazy from scaler.maintenance.apply import inventory
 lazy from scaler.maintenance.rolling.recipe import AROUND_NODE
 lazy from scaler.maintenance.settings import planning, recipe, recovery, view
 lazy from scaler.maintenance.settings.steps.control_plane import RECOVER_SETTINGS
 lazy from scaler.maintenance.settings.steps.unhealthy import REPAIR_API
-lazy from scaler.steps.cluster.dns import SPREAD_DNS
-lazy from scaler.steps.cluster.hooks import UNDO_DRAIN
-lazy from scaler.steps.drain.drain_nodes import DRAIN_NODES
+lazy from scaler.nodes.dns.steps import SPREAD_DNS
+lazy from scaler.nodes.hooks.steps import UNDO_DRAIN
 
 CHANGES = (
     ChangeKind(

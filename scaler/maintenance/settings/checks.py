@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane import balancer_checks
+from scaler.control_plane.load_balancers import plan_checks
+from scaler.engine.down_balancers import balancer_warnings
 from scaler.maintenance.rolling.checks import outage_warnings
 from scaler.maintenance.rolling.control_plane import restart_for
 from scaler.maintenance.settings import recipe
 from scaler.maintenance.settings.steps.files import SETTINGS
-from scaler.plan.down_balancers import balancer_warnings
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.findings import Finding
     from scaler.model.settings_change import HostChange
-    from scaler.steps.base import StepContext
 
 
 def unsafe_restarts(context: StepContext, changes: Mapping[str, HostChange]) -> dict[str, str]:
@@ -39,7 +39,7 @@ def inspect_restarts(context: StepContext, changes: Mapping[str, HostChange]) ->
     masters = [name for name, change in changes.items() if change.restarts.get("apiserver")]
     if not (members or masters):
         return []
-    warnings = [*balancer_checks.inspect(context), *outage_warnings(context.cluster, members, masters)]
+    warnings = [*plan_checks.inspect(context), *outage_warnings(context.cluster, members, masters)]
     # The run starts these load balancers first, so it does not leave them out.
     repaired = {name for name, change in changes.items() if "loadbalancer" in change.unhealthy}
     errors = {name: error for name, error in context.balancers_down.items() if name in repaired}

@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.ansible.templates import render
+from scaler.clients.kube import resources
+from scaler.clients.local import safe_yaml
 from scaler.errors import StepError
-from scaler.gateways.ansible.templates import render
-from scaler.gateways.kube import resources
-from scaler.gateways.local import safe_yaml
 from scaler.model.coredns import NAME, NAMESPACE
 
 if TYPE_CHECKING:
-    from scaler.gateways.kube import Kube
+    from scaler.clients.kube import Kube
     from scaler.model.inventory import Settings
 
 PREVIOUS_ANNOTATION = "scaler.dev/forward-before-apply"

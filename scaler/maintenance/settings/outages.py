@@ -5,19 +5,19 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from scaler.drivers.lb import haproxy, local
+from scaler.clients.parallel import run_each
+from scaler.control_plane.steps.clients import has_anonymous_checks
 from scaler.errors import ScalerError
-from scaler.facts import balancer_host
-from scaler.gateways.parallel import run_each
 from scaler.maintenance.settings.compare import fixed
 from scaler.maintenance.settings.compare.values import EffectiveValues, parse_fields
+from scaler.network import balancer_host
+from scaler.network.load_balancers import haproxy, local
 from scaler.preflight.balancers import maxconn_violations
-from scaler.steps.control_plane.clients import has_anonymous_checks
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.maintenance.settings.compare.files import HostFiles
     from scaler.model.findings import Finding
 

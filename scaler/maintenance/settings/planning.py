@@ -7,13 +7,15 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import dns_spread
-from scaler.app.control_plane import balancer_checks
-from scaler.app.workers.running_pods import GPU_DRAIN_REASON, KubeletRestarts, gpu_nodes_to_drain
+from scaler.clients import kube
+from scaler.control_plane.load_balancers import plan_checks
+from scaler.control_plane.load_balancers.steps import backends
+from scaler.control_plane.steps.api_servers import why_not_ready
+from scaler.drain.check import read_workload
+from scaler.drain.forecast import new_marks, obstacles
+from scaler.drain.recipe import pod_start_steps
 from scaler.engine import history
-from scaler.engine.pod_evictions import read_workload
 from scaler.errors import ScalerError
-from scaler.gateways import kube
 from scaler.install import settings_record
 from scaler.install.binaries import binaries_for, worker_binaries
 from scaler.maintenance.rolling import workloads
@@ -26,22 +28,20 @@ from scaler.maintenance.settings.steps import unhealthy
 from scaler.maintenance.settings.steps.files import settings_in
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.step import Tag
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.model.summaries import without_name
-from scaler.plan import pool_marks
-from scaler.plan.drain import new_marks, obstacles
-from scaler.plan.plan import Plan
-from scaler.plan.recipes.service import pod_start_steps
-from scaler.plan.step import Tag
-from scaler.steps.control_plane.api_servers import why_not_ready
-from scaler.steps.load_balancers import backends
+from scaler.nodes import marks as pool_marks
+from scaler.nodes.dns import planning as dns_spread
+from scaler.nodes.running_pods import GPU_DRAIN_REASON, KubeletRestarts, gpu_nodes_to_drain
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Hashable, Mapping
 
-    from scaler.app.session import Session
     from scaler.engine.run_summary import Run
     from scaler.model.node_marks import MarksChange
+    from scaler.session.session import Session
 
 
 class SettingsRequest(NamedTuple):
@@ -180,7 +180,7 @@ class _Planner:
         order = list(comparisons)
         if any("loadbalancer" in comparison.change.rolling for comparison in comparisons.values()):
             repaired = [name for name in order if "loadbalancer" in comparisons[name].change.unhealthy]
-            with balancer_checks.as_preflight_error():
+            with plan_checks.as_preflight_error():
                 serving = backends.serving_balancers(self.context, repaired)
             # An error shows first on a load balancer without the VIP.
             last = {balancer.name for balancer in backends.vip_holder_last(self.context, serving)[-1:]}

@@ -23,17 +23,17 @@ from scaler.maintenance.settings.steps.dns import CONFIGURE_DNS
 from scaler.maintenance.settings.steps.nodes import CONFIGURE_NODES, FINISH_SETTINGS, UPDATE_MARKS
 from scaler.maintenance.settings.steps.unhealthy import CONFIGURE_UNHEALTHY_HOSTS, REPAIR_API
 from scaler.model.findings import Finding
+from scaler.model.plans.recipe import together
 from scaler.model.settings_change import SettingsChange
-from scaler.plan.recipes import together
-from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
-lazy from scaler.plan.step import Step
+from scaler.nodes.join.steps.smoke_tests import RUN_SMOKE_TESTS
+lazy from scaler.model.plans.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.inventory import Cluster
+    from scaler.model.plans.plan import Plan, StepSpec
     from scaler.model.settings_change import HostChange, ServiceGroup
-    from scaler.plan.plan import Plan, StepSpec
 
 CHANGE = "apply"
 RECOVERY = "recover-apply"

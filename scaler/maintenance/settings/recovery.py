@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.local.scaler_process import runs_as_job
+from scaler.clients.ssh import host_script, on_each
+from scaler.control_plane.steps.api_servers import is_ready
 from scaler.engine import history
 from scaler.engine.open_runs import open_runs_by_host
 from scaler.errors import GuardError, ScalerError
-from scaler.gateways.inventory import fenced
-from scaler.gateways.local.scaler_process import runs_as_job
-from scaler.gateways.ssh import host_script, on_each
+from scaler.inventory import fenced
 from scaler.maintenance.rolling.recovery import read_if_api_is_down
 from scaler.maintenance.settings import recipe
 from scaler.maintenance.settings.compare.hosts import compare_without_api
@@ -22,14 +23,13 @@ from scaler.maintenance.settings.steps.files import settings_in
 from scaler.model.base import Value
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.model.summaries import host_list
-from scaler.steps.control_plane.api_servers import is_ready
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from scaler.app.session import Session
     from scaler.model.inventory import Host
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
+    from scaler.session.session import Session
 
 
 class _UnfinishedGroups(Value):

@@ -6,22 +6,22 @@ from collections import defaultdict
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
-from scaler.app.change_view import NO_ROLLBACK, ChangeView, PlannedEdit, format_count, section
+from scaler.engine.change_view import NO_ROLLBACK, ChangeView, PlannedEdit, format_count, section
 from scaler.host.unit_paths import reloaded_units
 from scaler.maintenance.settings import recipe
 from scaler.maintenance.settings.steps.dns import CONFIGURE_DNS
 from scaler.maintenance.settings.steps.files import settings_in
 from scaler.maintenance.settings.steps.unhealthy import CONFIGURE_UNHEALTHY_HOSTS
-from scaler.plan import known_steps
-from scaler.plan.step import Tag
+from scaler.model.plans import known_steps
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.plans.plan import Plan, StepSpec
     from scaler.model.settings_change import HostChange, ServiceGroup
-    from scaler.plan.plan import Plan, StepSpec
 
 
 class SettingsView(ChangeView):

@@ -1,14 +1,14 @@
 """The change that upgrades a cluster, and the one that brings its API back after an interruption."""
 
-from scaler.plan.changes import ChangeKind, steps_of
+from scaler.model.plans.changes import ChangeKind, steps_of
+lazy from scaler.control_plane.etcd.snapshot import SNAPSHOT_ETCD
+lazy from scaler.drain.steps.drain_nodes import DRAIN_NODES
 lazy from scaler.maintenance.rolling.recipe import AROUND_NODE
 lazy from scaler.maintenance.upgrade import inventory, planning, recipe, recovery, view
 lazy from scaler.maintenance.upgrade.steps import snapshot
 lazy from scaler.maintenance.upgrade.steps.services import RECOVER_UPGRADE
-lazy from scaler.steps.cluster.dns import SPREAD_DNS
-lazy from scaler.steps.cluster.hooks import UNDO_DRAIN
-lazy from scaler.steps.drain.drain_nodes import DRAIN_NODES
-lazy from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
+lazy from scaler.nodes.dns.steps import SPREAD_DNS
+lazy from scaler.nodes.hooks.steps import UNDO_DRAIN
 
 CHANGES = (
     ChangeKind(

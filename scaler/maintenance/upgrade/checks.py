@@ -6,34 +6,35 @@ from typing import TYPE_CHECKING
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from scaler.app.control_plane import balancer_checks
-from scaler.app.inventory import digests
-from scaler.drivers import installer
+from scaler.clients.ssh import on_each
+from scaler.control_plane import may_stop
+from scaler.control_plane.load_balancers import plan_checks
+from scaler.control_plane.steps.api_servers import client_for
+from scaler.control_plane.steps.restart import HostRestart
 from scaler.errors import GuardError, IntegrityError, NotOfferedError, PreflightError
-from scaler.gateways.ssh import on_each
 from scaler.install.binaries import needed_binaries
+from scaler.inventory import installers
+from scaler.maintenance.rolling import standby_nodes
 from scaler.maintenance.rolling.checks import outage_warnings
 from scaler.maintenance.upgrade import recipe
-from scaler.model import versions
+from scaler.model import skew, versions
 from scaler.model.clouds import CloudCluster
 from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding, refuse
 from scaler.model.summaries import by_host
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER
-from scaler.plan import may_stop, skew, standby_nodes
-from scaler.steps.control_plane.api_servers import client_for
-from scaler.steps.control_plane.restart import HostRestart
+from scaler.offline import digests
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-    from scaler.app.session import Session
-    from scaler.gateways.local.store import Binary
+    from scaler.clients.local.store import Binary
+    from scaler.engine.host_context import StepContext
     from scaler.maintenance.upgrade.facts import HostComponents
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
     from scaler.model.upgrade import Upgrade
-    from scaler.steps.base import StepContext
+    from scaler.session.session import Session
 
 _CLOUD_WAYS = {
     "ack": "aliyun cs UpgradeCluster",
@@ -54,7 +55,7 @@ def must_be_own(cluster: Cluster | CloudCluster) -> None:
             "then replace each pool: scaler pool replace OLD NEW",
         )
     if cluster.settings.adopted:
-        tool = installer.tool_of(cluster)
+        tool = installers.tool_of(cluster)
         raise NotOfferedError(
             f"{tool.name if tool else 'another installer'} set up cluster {cluster.name}, and only that can upgrade it",
             hint=f"check the hosts with scaler lint --for VERSION, upgrade with "
@@ -105,7 +106,7 @@ def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_a
         raise GuardError(
             f"{first.name} cannot restart: {why}", hint="repair that first, see scaler status; nothing was changed"
         )
-    yield from balancer_checks.inspect(context)
+    yield from plan_checks.inspect(context)
     yield from outage_warnings(cluster, members, masters)
     if masters:
         target = upgrade.versions["kubernetes"]

@@ -10,7 +10,7 @@ from scaler.model import coredns
 from scaler.model.findings import Finding
 from scaler.model.upgrade import DnsUpgrade
 from scaler.model.versions import facts, newest_row, parts, release
-from scaler.verify.dns_placement import KUBECTL
+from scaler.smoke_tests.dns_placement import KUBECTL
 
 if TYPE_CHECKING:
     from scaler.model.coredns import DnsDeployment

@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from scaler.facts.components.collect import SetUp
-from scaler.gateways.ansible.payload import CACHE
-from scaler.gateways.ssh import host_script
+from scaler.clients.ansible.payload import CACHE
+from scaler.clients.probes.components.collect import SetUp
+from scaler.clients.ssh import host_script
 from scaler.model import profiles, versions
 from scaler.model.base import Value
 from scaler.model.inventory import EtcdClient
@@ -15,7 +15,7 @@ from scaler.model.inventory import EtcdClient
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host, Settings
 
 

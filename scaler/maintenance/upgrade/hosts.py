@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.control_plane.api_clients.departure import masters_by_alias
 from scaler.errors import InputError
-from scaler.gateways.inventory import node_inputs
-from scaler.install import component_files, role_files
+from scaler.install import component_files
+from scaler.inventory import node_inputs, role_files
 from scaler.lint import rules
 from scaler.lint.rules.values import feature_gates
 from scaler.maintenance.rolling.new_files import finding_text, parse_component
@@ -24,13 +25,12 @@ from scaler.model.redaction.forms import without_generated_words
 from scaler.model.registries import PASSWORDS_PATH
 from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, RUNTIME, HostUpgrade, project_of
 from scaler.model.versions import minor, parts, release
-from scaler.plan.departure import masters_by_alias
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Hashable, Iterator, Mapping
 
-    from scaler.facts.components.model import Component
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.probes.components.model import Component
+    from scaler.clients.ssh import Ssh
     from scaler.maintenance.rolling.binaries import NewBinaries
     from scaler.maintenance.upgrade.facts import HostComponents
     from scaler.model.inventory import Cluster, Host

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.runs.commit import InventoryEdits
-from scaler.gateways.inventory.editing import variable_edits
+from scaler.change.commit import InventoryEdits
+from scaler.inventory.editing import variable_edits
 from scaler.maintenance.upgrade.steps.rollout import upgrade_in
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
 
 
 def edits(cluster: Cluster, plan: Plan) -> InventoryEdits:

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.offline.needs import pinned_digests
-from scaler.app.workers import outdated_settings
+from scaler.clients.ssh import on_each
 from scaler.errors import InputError, PreflightError
-from scaler.gateways.ssh import on_each
 from scaler.maintenance.upgrade import checks, dns, versions
 from scaler.model import coredns, imported_images
 from scaler.model.findings import Finding
 from scaler.model.imported_images import IMAGES_ON_HOSTS, full_name
 from scaler.model.summaries import host_list
 from scaler.model.upgrade import Upgrade
+from scaler.nodes.join import outdated_settings
+from scaler.offline.needs import pinned_digests
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.state import ClusterState
     from scaler.model.upgrade import Project
+    from scaler.session.session import Session
 
 
 class Stage(NamedTuple):

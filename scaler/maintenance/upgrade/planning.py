@@ -6,16 +6,14 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import dns_spread
-from scaler.app.offline.needs import is_offline
-from scaler.app.workers.running_pods import KubeletRestarts, gpu_drain_warnings, gpu_nodes_to_drain
-from scaler.app.workers.scale import find_pool
+from scaler.clients import kube
+from scaler.clients.ssh import on_each
+from scaler.drain.forecast import obstacles
+from scaler.drain.recipe import pod_start_steps
 from scaler.engine import history
 from scaler.errors import PreflightError, ScalerError
-from scaler.gateways import kube
-from scaler.gateways.ssh import on_each
 from scaler.install import component_files
-from scaler.maintenance.rolling import workloads
+from scaler.maintenance.rolling import standby_nodes, workloads
 from scaler.maintenance.rolling.batches import in_batches
 from scaler.maintenance.rolling.binaries import NewBinaries
 from scaler.maintenance.rolling.checks import why_not_joined
@@ -29,6 +27,9 @@ from scaler.maintenance.upgrade.versions import Patches, choose
 from scaler.model import versions
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
+from scaler.model.plans.plan import UNHEALTHY_SKIPPED, Plan
+from scaler.model.plans.step import Tag
+from scaler.model.plans.untouched import spare
 from scaler.model.summaries import by_host, host_list
 from scaler.model.upgrade import (
     API_SERVER,
@@ -41,20 +42,18 @@ from scaler.model.upgrade import (
     Upgrade,
     project_of,
 )
-from scaler.plan import standby_nodes
-from scaler.plan.catalog.untouched import spare
-from scaler.plan.drain import obstacles
-from scaler.plan.plan import UNHEALTHY_SKIPPED, Plan
-from scaler.plan.recipes.service import pod_start_steps
-from scaler.plan.step import Tag
+from scaler.nodes.dns import planning as dns_spread
+from scaler.nodes.running_pods import KubeletRestarts, gpu_drain_warnings, gpu_nodes_to_drain
+from scaler.offline.needs import is_offline
+from scaler.workers.scale.planning import find_pool
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
-    from scaler.app.session import Session
     from scaler.maintenance.upgrade.facts import HostComponents
     from scaler.model.inventory import Host
     from scaler.model.upgrade import Project
+    from scaler.session.session import Session
 
     Progress = Callable[[str], None]
 

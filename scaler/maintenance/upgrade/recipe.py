@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.control_plane.etcd.snapshot import SNAPSHOT_ETCD
 from scaler.maintenance.rolling.recipe import begin_maintenance, end_maintenance, recovery_plan
 from scaler.maintenance.upgrade.steps.dns import UPGRADE_DNS
 from scaler.maintenance.upgrade.steps.files import FINISH_UPGRADE, STAGE_BINARIES, WRITE_ETCD_VERSION, WRITE_VERSIONS
@@ -20,18 +21,17 @@ from scaler.maintenance.upgrade.steps.services import (
     UPGRADE_MEMBER,
     UPGRADE_NODE,
 )
+from scaler.model.plans.recipe import only_if, together
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER, NODE
-from scaler.plan.recipes import only_if, together
-from scaler.steps.etcd.snapshot import SNAPSHOT_ETCD
-from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
-lazy from scaler.plan.step import Step
+from scaler.nodes.join.steps.smoke_tests import RUN_SMOKE_TESTS
+lazy from scaler.model.plans.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from scaler.model.inventory import Cluster
+    from scaler.model.plans.plan import Plan, StepSpec
     from scaler.model.upgrade import Upgrade
-    from scaler.plan.plan import Plan, StepSpec
 
 CHANGE = "upgrade"
 # The batches of nodes begin after the last of these steps.

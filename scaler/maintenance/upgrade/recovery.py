@@ -14,8 +14,8 @@ from scaler.model.versions import parts
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from scaler.app.session import Session
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
+    from scaler.session.session import Session
 
 
 def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan | None:

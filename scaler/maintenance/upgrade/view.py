@@ -5,22 +5,22 @@ from __future__ import annotations
 from itertools import chain, groupby
 from typing import TYPE_CHECKING
 
-from scaler.app.change_view import NO_ROLLBACK, ChangeView
+from scaler.engine.change_view import NO_ROLLBACK, ChangeView
 from scaler.maintenance.upgrade import recipe
 from scaler.maintenance.upgrade.steps.rollout import upgrade_in
 from scaler.model.coredns import version_of
+from scaler.model.plans import known_steps
+from scaler.model.plans.step import Tag
 from scaler.model.upgrade import API_SERVER, MEMBER, project_of
 from scaler.model.versions import minor, release
-from scaler.plan import known_steps
-from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from scaler.app.change_view import PlannedEdit
+    from scaler.engine.change_view import PlannedEdit
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.plans.plan import Plan, StepSpec
     from scaler.model.upgrade import Upgrade
-    from scaler.plan.plan import Plan, StepSpec
 
 
 class UpgradeView(ChangeView):

@@ -1,6 +1,6 @@
 """The change that corrects the workers' backends in load balancers."""
 
-from scaler.plan.changes import ChangeKind, steps_of
+from scaler.model.plans.changes import ChangeKind, steps_of
 lazy from scaler.maintenance.worker_backends import planning, recipe, view
 
 CHANGES = (

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.worker_backends import compare
+from scaler.drain.worker_backends import compare
 from scaler.maintenance.worker_backends import recipe
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from scaler.app.session import Session
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
+    from scaler.session.session import Session
 
 
 def prepare(session: Session) -> Plan:

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from scaler.maintenance.worker_backends.steps import UPDATE_WORKER_BACKENDS
 from scaler.model.findings import Finding
-from scaler.plan.plan import Plan
-from scaler.plan.recipes import together
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.recipe import together
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster

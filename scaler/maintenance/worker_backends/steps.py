@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.worker_backends.compare import removed_hosts
-from scaler.drivers.worker_backends import drift
-from scaler.gateways.kube import nodes
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.service import backends
+from scaler.clients.kube import nodes
+from scaler.drain.traffic import backends
+from scaler.drain.worker_backends.compare import removed_hosts
+from scaler.model.plans.step import NoUndo, Tag
+from scaler.network.worker_backends import drift
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 
 class UpdateWorkerBackends(NoUndo):

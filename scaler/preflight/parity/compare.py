@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.facts.running import APISERVER, ETCD
+from scaler.clients.probes.running import APISERVER, ETCD
 from scaler.host.read import parity
 from scaler.model.names import is_address
 from scaler.model.redaction import SECRETS

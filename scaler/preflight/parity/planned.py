@@ -6,8 +6,8 @@ import posixpath
 import shlex
 from typing import TYPE_CHECKING
 
-from scaler.facts.components import unit_files
-from scaler.facts.components.model import Text
+from scaler.clients.probes.components import unit_files
+from scaler.clients.probes.components.model import Text
 from scaler.host.read import parity
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.setups import ControlPlaneSettings, Invocation, Setup
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
     from pathlib import Path
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
 
 _UNITS = "/etc/systemd/system"

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from scaler.facts.running import ETCD
-from scaler.gateways.ansible.etcd_settings import SECTIONS
-from scaler.gateways.ssh.hops import with_real_login
+from scaler.clients.ansible.etcd_settings import SECTIONS
+from scaler.clients.probes.running import ETCD
+from scaler.clients.ssh.hops import with_real_login
 from scaler.model.redaction import SECRETS
 from scaler.model.setting_lines import with_word
 from scaler.preflight.parity import compare

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 
 from pydantic import Field, JsonValue
 
+from scaler.clients.ansible.etcd_settings import SECTIONS
+from scaler.clients.local import safe_yaml
+from scaler.clients.probes.components import unit_files
+from scaler.clients.probes.components.model import Location
+from scaler.clients.probes.running import ETCD
+from scaler.clients.ssh import host_script, on_each
 from scaler.errors import ScalerError
-from scaler.facts.components import unit_files
-from scaler.facts.components.model import Location
-from scaler.facts.running import ETCD
-from scaler.gateways.ansible.etcd_settings import SECTIONS
-from scaler.gateways.local import safe_yaml
-from scaler.gateways.ssh import host_script, on_each
 from scaler.host.read import parity
 from scaler.model.base import Value
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
     from pathlib import Path
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.probes.running import ETCD
+from scaler.clients.ssh import on_each
 from scaler.errors import PreflightError, ScalerError
-from scaler.facts.running import ETCD
-from scaler.gateways.ssh import on_each
 from scaler.model.names import is_address
 from scaler.pki import bundles, names
 from scaler.preflight.parity import setups
@@ -14,7 +14,7 @@ from scaler.preflight.parity import setups
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
     from scaler.preflight.parity.setups import Setup
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.gateways.kube import nodes, resources
+from scaler.clients.kube import nodes, resources
 from tests.contract.drain.objects import (
     RECREATE,
     ZONE,

@@ -7,17 +7,17 @@ from contextlib import suppress
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
-from scaler.engine.pod_evictions import check_drain
-from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.kube import Kube, KubeError, nodes, pods, resources
-from scaler.gateways.local.process import run
+from scaler.clients.clock import SystemClock, wait_while
+from scaler.clients.kube import Kube, KubeError, nodes, pods, resources
+from scaler.clients.local.process import run
+from scaler.drain.check import check_drain
+from scaler.drain.steps.cordon import CORDON_NODES
+from scaler.drain.steps.drain_nodes import DRAIN_NODES
+from scaler.engine.context import RunContext
 from scaler.model.findings import later_of
+from scaler.model.plans.plan import RecordedIdentity, StepSpec
+from scaler.model.plans.pool_plan import PoolPlan, PoolUnit, Wants
 from scaler.model.state import ClusterState
-from scaler.plan.plan import RecordedIdentity, StepSpec
-from scaler.plan.pool_plan import PoolPlan, PoolUnit, Wants
-from scaler.steps.context import RunContext
-from scaler.steps.drain.cordon import CORDON_NODES
-from scaler.steps.drain.drain_nodes import DRAIN_NODES
 from tests.contract.drain.objects import ZONE, Json, manifest
 from tests.messages import texts
 from tests.unit.workloads import HOSTNAME
@@ -25,9 +25,9 @@ from tests.unit.workloads import HOSTNAME
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from scaler.drain.forecast.forecast import Forecast
     from scaler.model.drain import Drain
     from scaler.model.pods import Pod
-    from scaler.plan.drain.forecast import Forecast
     from tests.servers.kubernetes import ApiServer
     from tests.servers.workloads import Kubelets
 

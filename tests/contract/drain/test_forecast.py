@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
+from scaler.clients.clock import wait_while
+from scaler.clients.kube import nodes, pods
+from scaler.drain.forecast import obstacles
+from scaler.drain.forecast.forecast import forecast
 from scaler.errors import PreflightError
-from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import nodes, pods
 from scaler.model.drain import Drain
-from scaler.plan.drain import obstacles
-from scaler.plan.drain.forecast import forecast
 from tests.contract.drain import objects
 from tests.contract.drain.shapes import SHAPES
 from tests.contract.drain.site import CLOCK, Site

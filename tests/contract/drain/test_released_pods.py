@@ -6,7 +6,7 @@ import math
 
 import pytest
 
-from scaler.gateways.kube import pods, released_pods
+from scaler.clients.kube import pods, released_pods
 from tests.contract.drain.objects import deployment
 from tests.contract.drain.site import until
 from tests.fakes.clock import FakeClock

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from scaler.clients.kube import nodes, pods, released_pods, resources
 from scaler.errors import PreflightError
-from scaler.gateways.kube import nodes, pods, released_pods, resources
 from scaler.model.drain import Drain
 from scaler.model.pods import released_on
 from tests.contract.drain import objects

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.kube import kubeconfig
+from scaler.clients.kube import kubeconfig
 from scaler.jobs.cronjob import own_rights
 from tests.fakes.scheduled import scale_job
 from tests.interface.shape import assert_keeps

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
-from scaler.gateways.kube import resources
-from scaler.gateways.local import scaler_process
+from scaler.clients.kube import resources
+from scaler.clients.local import scaler_process
 from tests.contract.scheduled import node_data
 from tests.fakes.upgrades import UpgradingCluster
 from tests.fakes.whole_cluster import WholeCluster

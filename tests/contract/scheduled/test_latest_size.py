@@ -214,6 +214,6 @@ def test_a_job_rolls_back_its_failed_shrink_if_it_says_so(own: OwnCluster, monke
         raise RuntimeError
 
     day_and_night(own, night=2, on_failure={"then": "roll-back"})
-    monkeypatch.setattr("scaler.steps.drain.drain_nodes.DRAIN_NODES.apply", fail)
+    monkeypatch.setattr("scaler.drain.steps.drain_nodes.DRAIN_NODES.apply", fail)
     assert own.timer("down", "02 20:00", exit_code=1)["rolled_back"]
     assert (own.size(), own.unfinished()) == (3, [])

@@ -9,8 +9,8 @@ from unittest.mock import patch
 
 import pytest
 
+from scaler.clients.kube import lease
 from scaler.engine import lock
-from scaler.gateways.kube import lease
 from tests.fakes.controllers import before
 from tests.fakes.scheduled import CloudCluster, OwnCluster, Scheduled, on, scale_job
 from tests.messages import naming
@@ -120,7 +120,7 @@ def test_a_run_acts_again_only_when_the_cluster_is_free(cloud: CloudCluster, bat
         assert not slow.done()
         return {}
 
-    with on_machine(cloud, machine), patch("scaler.steps.drain.drain_nodes.DRAIN_NODES.apply", long_drain):
+    with on_machine(cloud, machine), patch("scaler.drain.steps.drain_nodes.DRAIN_NODES.apply", long_drain):
         cloud.scale("--to", "2")
     cloud.undrained.clear()
     assert len(slow.result()["added"]) == cloud.size_of(batch) - 3 == 3
@@ -155,7 +155,7 @@ def test_the_renewals_of_a_waiting_run_outdate_no_plan(cloud: CloudCluster) -> N
     slow = waiting_job(cloud)
     with (
         patch("scaler.cli.run_change.confirm", lambda *_, **__: cloud.clock.sleep(130)),
-        patch("scaler.app.locking._ATTEMPTS", 1),
+        patch("scaler.change.locking._ATTEMPTS", 1),
     ):
         cloud.scale("--to", "4")
     slow.result()

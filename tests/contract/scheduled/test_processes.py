@@ -6,8 +6,8 @@ import os
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local.process import alive
-from scaler.gateways.parallel import run_each
+from scaler.clients.local.process import alive
+from scaler.clients.parallel import run_each
 from tests.fakes.clock import FakeClock
 from tests.fakes.processes import Processes
 from tests.fakes.scheduled import CloudCluster, on, scale_job

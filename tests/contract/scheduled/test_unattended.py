@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import session as sessions
 from scaler.errors import InputError
+from scaler.session import session as sessions
 from tests.fakes.controllers import before
 from tests.fakes.scheduled import scale_job
 from tests.interface.shape import assert_keeps

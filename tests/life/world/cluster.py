@@ -8,7 +8,7 @@ import re
 import shutil
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ssh import SshResult
 from scaler.model.component_versions import VARIABLES
 from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, project_of
 from tests.fakes.certificates import FILES, CertifiedCluster

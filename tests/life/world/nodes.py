@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ssh import SshResult
 from tests.fakes.kube import all_well
 from tests.fakes.kubelets import client_spec, serving_spec
 from tests.fakes.ssh import request_of, returned

@@ -10,9 +10,9 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler.adopt import hosts, service
-from scaler.app import session
 from scaler.cli.main import app
-from scaler.gateways.kube import Kube
+from scaler.clients.kube import Kube
+from scaler.session import session
 from tests.unit.adopt.guides import M1, Guide, Hosts
 
 if TYPE_CHECKING:

@@ -10,8 +10,8 @@ from fnmatch import fnmatch
 from ipaddress import ip_network
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.ssh import SshResult
+from scaler.clients.kube import kubeconfig
+from scaler.clients.ssh import SshResult
 from scaler.pki.certificates import SERVER, CertificateSubject, issue
 from tests.certificates import create_ca
 from tests.fakes.networks import ObjectsApi, node

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.adopt import variables
 from scaler.adopt.model import AdoptionFacts, ClusterReading, HostReading
-from scaler.app.inventory.existing import ApiReading, parse_api
-from scaler.facts.components.collect import ApiServer, SetUp, Unit
-from scaler.facts.components.model import HostProperties
+from scaler.clients.probes.components.collect import ApiServer, SetUp, Unit
+from scaler.clients.probes.components.model import HostProperties
+from scaler.setup.existing import ApiReading, parse_api
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.facts.components.model import HostProperties
+from scaler.clients.probes.components.model import HostProperties
 from scaler.host.common import Process
 from scaler.host.read import components
 from scaler.model.state import Node

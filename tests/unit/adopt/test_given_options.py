@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any
 import paramiko
 import pytest
 
+from scaler import inventory
 from scaler.adopt import files, service
 from scaler.adopt.model import Variable
+from scaler.clients.kube import Kube, kubeconfig
+from scaler.clients.ssh import SshResult
+from scaler.clients.ssh.known_hosts import keys_of
 from scaler.engine import lock
-from scaler.gateways import inventory
-from scaler.gateways.kube import Kube, kubeconfig
-from scaler.gateways.ssh import SshResult
-from scaler.gateways.ssh.known_hosts import keys_of
 from tests.fakes.ssh import returned
 from tests.messages import naming
 from tests.unit.adopt.commands import KUBEASZ, adopt, scaler, start

@@ -10,12 +10,12 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
+from scaler import inventory
 from scaler.adopt import checks, commands
 from scaler.adopt.workers import Workers
 from scaler.cli.main import app
-from scaler.drivers import lb
-from scaler.gateways import inventory
-from scaler.gateways.kube import kubeconfig
+from scaler.clients.kube import kubeconfig
+from scaler.network import load_balancers as lb
 from tests.fakes.control_plane import FakeControlPlane
 from tests.messages import naming
 from tests.unit.adopt import readings

@@ -14,13 +14,13 @@ import yaml
 from scaler.adopt import files, hosts
 from scaler.adopt.hosts import Login
 from scaler.adopt.model import AdoptionFacts, ClusterReading, HostBinary, HostReading
-from scaler.app.inventory.existing import ApiReading
 from scaler.cli import host_keys
+from scaler.clients.probes.components.collect import SetUp
+from scaler.clients.probes.components.model import HostProperties
+from scaler.clients.ssh import HostKeyError
+from scaler.clients.ssh.known_hosts import keys_of
 from scaler.errors import InputError, PreflightError
-from scaler.facts.components.collect import SetUp
-from scaler.facts.components.model import HostProperties
-from scaler.gateways.ssh import HostKeyError
-from scaler.gateways.ssh.known_hosts import keys_of
+from scaler.setup.existing import ApiReading
 from tests.servers.sshd import sshd
 from tests.unit import examples
 

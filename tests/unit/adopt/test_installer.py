@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler import inventory
 from scaler.adopt import commands, installer
 from scaler.errors import InputError
-from scaler.gateways import inventory
 from scaler.host.read.adopt import has_marker
 from tests.unit.adopt import readings
 

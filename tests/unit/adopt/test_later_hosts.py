@@ -10,15 +10,17 @@ from typing import TYPE_CHECKING, Any
 import paramiko
 import pytest
 
-from scaler.app import session, trust
-from scaler.gateways import inventory, kube
-from scaler.gateways.ssh import SshResult
-from scaler.gateways.ssh.known_hosts import keys_of
+from scaler import inventory
+from scaler.access import trust
+from scaler.clients import kube
+from scaler.clients.ssh import SshResult
+from scaler.clients.ssh.known_hosts import keys_of
 from scaler.install.masters import Addition, Installation
 from scaler.install.reference import binaries
 from scaler.install.reference.master_installer import ReferenceMasters
 from scaler.model.inventory import Connection, Host
 from scaler.pki.names import names_in
+from scaler.session import session
 from tests.fakes.ssh import request_of
 from tests.unit.adopt.commands import KUBEASZ, adopt, start
 from tests.unit.adopt.guides import M1, N3, Hosts

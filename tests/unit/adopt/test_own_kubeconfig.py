@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from scaler.adopt import kubeconfigs
 from scaler.cli.main import app
-from scaler.gateways.kube.kubeconfig import render
+from scaler.clients.kube.kubeconfig import render
 from tests.messages import naming
 
 if TYPE_CHECKING:

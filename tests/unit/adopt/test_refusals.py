@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
+from scaler import inventory
 from scaler.adopt import recheck
-from scaler.app.inventory import refusals
-from scaler.app.session import opened
 from scaler.errors import PreflightError
-from scaler.gateways import inventory
+from scaler.session import refusals
+from scaler.session.session import opened
 from tests.messages import naming
 from tests.unit.adopt.commands import KUBEASZ, adopt, scaler, start
 from tests.unit.adopt.guides import LB, M1, N3, VIP

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.local import git_ignore
-from scaler.gateways.local.process import run
+from scaler.clients.kube import kubeconfig
+from scaler.clients.local import git_ignore
+from scaler.clients.local.process import run
 from tests.git import add_all, git
 from tests.messages import naming
 from tests.unit.adopt.commands import KUBEASZ, adopt, scaler, start

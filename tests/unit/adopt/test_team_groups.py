@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from scaler.adopt import team_groups
-from scaler.gateways.inventory import groups
+from scaler.inventory import groups
 
 
 @pytest.mark.parametrize(

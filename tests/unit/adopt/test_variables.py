@@ -8,8 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scaler.adopt import commands
+from scaler.clients.probes.components.model import Text
 from scaler.errors import PreflightError
-from scaler.facts.components.model import Text
 from tests.messages import naming
 from tests.unit.adopt import readings
 from tests.unit.adopt.readings import found, value

@@ -9,8 +9,8 @@ from scaler.autoscaler.externalgrpc.messages import message
 from scaler.autoscaler.groups import Groups
 from scaler.autoscaler.state_file import StateFile
 from scaler.autoscaler.worker import RequestWorker, WorkerClients
+from scaler.clients.clock import SystemClock, wait_while
 from scaler.errors import UnreachableError
-from scaler.gateways.clock import SystemClock, wait_while
 from scaler.model.drain import Drain
 from tests.fakes.fleet import FakeProcesses, Fleet
 

@@ -11,16 +11,16 @@ import yaml
 from scaler.autoscaler import certificates, install
 from scaler.autoscaler.externalgrpc.server import Certificates
 from scaler.autoscaler.server import Endpoint, ServerOptions
+from scaler.clients.local import units
+from scaler.clients.local.process import run
 from scaler.errors import InputError
-from scaler.gateways.local import units
-from scaler.gateways.local.process import run
 from scaler.host import disk
 from scaler.model.drain import Drain
 from tests.unit import examples
 
 if TYPE_CHECKING:
     from scaler.autoscaler.install import ServiceUnit
-    from scaler.gateways.local.process import Completed
+    from scaler.clients.local.process import Completed
 
 CLUSTER = examples.cluster(settings=examples.settings(pools={"web": {}}))
 PLAIN = ServerOptions(Endpoint("127.0.0.1", 8086), None)

@@ -12,7 +12,7 @@ from scaler.autoscaler.externalgrpc.messages import message
 from scaler.autoscaler.groups import Groups
 from scaler.autoscaler.service import ProviderService
 from scaler.autoscaler.state_file import StateFile
-from scaler.gateways.kube import Kube, nodes
+from scaler.clients.kube import Kube, nodes
 from tests.fakes.clock import FakeClock
 from tests.fakes.fleet import Fleet
 from tests.fakes.kube import FakeKube

@@ -12,8 +12,8 @@ from scaler.autoscaler import node_groups
 from scaler.autoscaler.model import NodeReference, RunResult, State
 from scaler.autoscaler.node_groups import INTERRUPTED, CallRefusedError
 from scaler.autoscaler.worker import result_of
-from scaler.gateways.local.scaler_process import CommandResult, Envelope
-from scaler.steps.power.standby import UNUSABLE
+from scaler.clients.local.scaler_process import CommandResult, Envelope
+from scaler.nodes.power.standby import UNUSABLE
 from tests.fakes.fleet import NOW, Fleet
 
 if TYPE_CHECKING:

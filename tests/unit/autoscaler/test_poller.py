@@ -8,7 +8,7 @@ import pytest
 from scaler.autoscaler import node_groups, poller
 from scaler.autoscaler.model import State
 from scaler.autoscaler.poller import Poller
-from scaler.gateways.kube import Kube, ObjectChangedError, resources
+from scaler.clients.kube import Kube, ObjectChangedError, resources
 from tests.fakes.clock import FakeClock
 from tests.fakes.fleet import Fleet
 from tests.fakes.kube import FakeKube, Request

@@ -17,9 +17,9 @@ from scaler.autoscaler.groups import Groups
 from scaler.autoscaler.metrics import Counters
 from scaler.autoscaler.service import ProviderService
 from scaler.autoscaler.state_file import StateFile
+from scaler.clients.clock import SystemClock
 from scaler.engine.journal import STATE_VARIABLE
 from scaler.errors import UnreachableError
-from scaler.gateways.clock import SystemClock
 from tests.fakes.autoscaler import Client, channel
 from tests.fakes.fleet import Fleet
 from tests.messages import naming

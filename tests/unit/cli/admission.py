@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import any_session
-from scaler.app import session as sessions
+from scaler.access import any_session
 from scaler.cli.main import app
-from scaler.gateways.kube import resources
+from scaler.clients.kube import resources
+from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.kube import Status
 from tests.fakes.leaving import inhabit

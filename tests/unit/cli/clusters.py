@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app import init
-from scaler.plan.plan import Plan
+from scaler.init import planning as init
+from scaler.model.plans.plan import Plan
 from tests.fakes.control_plane import FakeControlPlane
 from tests.unit.cli.commands import opened
 

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
 from scaler.cli.main import app
 from scaler.engine.lease import Lease
 from scaler.model.holder import Holder
+from scaler.session import session as sessions
 from tests.fakes.clock import BEGIN
 from tests.fakes.session import FakeSession
 

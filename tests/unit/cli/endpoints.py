@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.kube import kubeconfig
+from scaler.clients.kube import kubeconfig
 from tests.fakes.control_plane import FakeControlPlane
 
 if TYPE_CHECKING:

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import host_plans
-from scaler.app import session as sessions
-from scaler.app.workers import add as add_node
+from scaler import inventory
+from scaler.change import host_plans
 from scaler.engine import history
-from scaler.gateways import inventory
+from scaler.session import session as sessions
+from scaler.workers.add import planning as add_node
 from tests.fakes import context
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.session import session

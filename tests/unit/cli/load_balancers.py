@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ssh import SshResult
 from tests.fakes.control_plane import KEEPALIVED, FakeControlPlane
 from tests.fakes.ssh import request_of, returned
 from tests.unit.cli.commands import invoke_cli

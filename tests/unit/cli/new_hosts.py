@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from scaler.app import session as sessions
-from scaler.gateways import inventory
+from scaler import inventory
+from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.session import FakeSession, Opened, session
 

@@ -15,8 +15,8 @@ from typer.testing import CliRunner
 
 from scaler.cli.main import app
 from scaler.cli.output.progress import ProgressPrinter
+from scaler.clients.local import scaler_process
 from scaler.errors import PartialError, StepError
-from scaler.gateways.local import scaler_process
 from scaler.model.etcd import Alarm
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.kubelets import serving_spec

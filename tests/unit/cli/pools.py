@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.drivers import power
+from scaler.clients import power
 from scaler.errors import UnreachableError
 from scaler.model.power import Power
 from tests.fakes.control_plane import FakeControlPlane

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import host_plans
-from scaler.app import session as sessions
-from scaler.app.workers import add as add_node
+from scaler.change import host_plans
 from scaler.cli.main import app
+from scaler.clients.local.scaler_process import CommandResult, envelope
 from scaler.engine import history
 from scaler.engine.run import Engine
-from scaler.gateways.local.scaler_process import CommandResult, envelope
+from scaler.session import session as sessions
+from scaler.workers.add import planning as add_node
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
 from tests.unit.cli.commands import invoke_cli, run_json

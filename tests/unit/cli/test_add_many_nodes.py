@@ -11,13 +11,13 @@ import pytest
 from hypothesis import given, seed
 from hypothesis import strategies as st
 
-from scaler.app import session as sessions
-from scaler.app import trust
+from scaler import inventory
+from scaler.access import trust
 from scaler.cli.options import NewHostFlags
 from scaler.cli.output.progress import ProgressPrinter
 from scaler.errors import InputError
-from scaler.gateways import inventory
 from scaler.model.inventory import Host
+from scaler.session import session as sessions
 from tests.fakes.controllers import PowerCutError, before
 from tests.fakes.ssh import returned
 from tests.fakes.whole_cluster import WholeCluster

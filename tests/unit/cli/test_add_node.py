@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
 from scaler.cli import run_change
 from scaler.cli.main import app
 from scaler.cli.options import NewHostFlags
@@ -16,6 +15,7 @@ from scaler.engine.lease import Lease
 from scaler.engine.lock import locked
 from scaler.errors import InputError
 from scaler.model.holder import Holder
+from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.session import Opened, facts, session
 from tests.messages import naming

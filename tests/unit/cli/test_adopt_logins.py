@@ -11,26 +11,26 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
+from scaler import inventory
 from scaler.adopt import control_plane, hosts, service
 from scaler.cli.main import app
-from scaler.drivers.lb import in_place
+from scaler.clients.local.process import run
+from scaler.clients.ssh import ParamikoSsh
 from scaler.errors import InputError, UnreachableError
-from scaler.gateways import inventory
-from scaler.gateways.local.process import run
-from scaler.gateways.ssh import ParamikoSsh
+from scaler.network.load_balancers import in_place
 from tests.messages import naming
 from tests.servers.jump_host import JumpHost, jump_host
 from tests.servers.openssh import OpenSshd, openssh, with_home
 from tests.servers.sshd import PASSWORD, ROOT_PASSWORD, sshd
 from tests.unit.adopt import readings
-from tests.unit.gateways.inventory.files import write
+from tests.unit.inventory.files import write
 from tests.vault import encrypt
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
 
 REACHED_AT = hosts.reached_at

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.load_balancers.checks import with_checks
+from scaler.control_plane.load_balancers import recipe as load_balancers
+from scaler.control_plane.load_balancers.checks import with_checks
+from scaler.control_plane.load_balancers.steps.install import install_balancers, undo_install
 from scaler.engine import history
 from scaler.engine.journal import Journal
 from scaler.errors import PreflightError
-from scaler.plan.recipes import load_balancers
-from scaler.steps.load_balancers.install import install_balancers, undo_install
 from tests.fakes.control_plane import APISERVER, KEEPALIVED, FakeControlPlane
 from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli, opened

@@ -6,16 +6,16 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.ssh import HostKeyError, SshResult
+from scaler.clients.kube import kubeconfig
+from scaler.clients.ssh import HostKeyError, SshResult
 from scaler.install.installer import choose
 from scaler.install.reference import stored
 from scaler.install.reference import worker as running_worker
 from scaler.install.reference.workers import entries_to_add
 from scaler.model.findings import later_of
+from scaler.model.plans.plan import NodeEntries
 from scaler.model.worker_model import ControlPlane
-from scaler.plan.plan import NodeEntries
-from scaler.steps.workers.entries import ADD_ENTRIES, REMOVE_ENTRIES
+from scaler.nodes.join.steps.entries import ADD_ENTRIES, REMOVE_ENTRIES
 from tests.fakes.ssh import request_of, returned
 from tests.messages import naming
 from tests.unit import examples

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.ssh import HostKeyError
-from scaler.steps.etcd.health import HOLD_SECONDS
+from scaler.clients.ssh import HostKeyError
+from scaler.control_plane.etcd.health import HOLD_SECONDS
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.etcd import FakeMember
 from tests.messages import naming
@@ -61,7 +61,7 @@ def test_any_other_refusal_ends_the_watch(tmp_path: Path, monkeypatch: pytest.Mo
         assert not seconds or refused.wait(30)
         sleep(seconds)
 
-    monkeypatch.setattr("scaler.app.control_plane.etcd_watch.Event", lambda: refused)
+    monkeypatch.setattr("scaler.control_plane.etcd.watch.Event", lambda: refused)
     monkeypatch.setattr(plane.fakes.clock, "sleep", sleep_after_refusal)
     began = plane.fakes.clock.monotonic()
     assert run_json(*line.split(), "--plan")["error"]["message"] == naming("x9", "inventory")

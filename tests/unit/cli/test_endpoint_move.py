@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.steps.drain.cordon import CORDON_NODES as CORDON
+from scaler.drain.steps.cordon import CORDON_NODES as CORDON
 from tests.fakes.control_plane import APISERVER
 from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli, opened, run_json

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from scaler.app.workers import remove
 from scaler.cli import run_change
 from scaler.engine.lock import locked
+from scaler.workers.remove import planning as remove
 from tests.fakes.controllers import Controllers, before
 from tests.fakes.managed import Managed
 from tests.messages import naming

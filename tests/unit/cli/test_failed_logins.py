@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.ssh import AccessError, LoginError
+from scaler.clients.ssh import AccessError, LoginError
 from tests.fakes.whole_cluster import WholeCluster
 from tests.unit.cli.commands import opened, run_json
 

@@ -9,8 +9,9 @@ from typer.testing import CliRunner
 
 from scaler.autoscaler import poller
 from scaler.cli.main import app
-from scaler.gateways.kube import Kube, endpoint
-from scaler.gateways.local import scaler_process
+from scaler.clients.kube import Kube
+from scaler.clients.local import scaler_process
+from scaler.inventory import api_endpoint
 from tests.fakes.ssh import request_of
 from tests.fakes.whole_cluster import WholeCluster
 from tests.messages import naming
@@ -32,7 +33,7 @@ class DirectCluster(WholeCluster):
     """scaler connects to the server in its kubeconfig, and new hosts reach only the masters that run."""
 
     def _unreached(self, server: str) -> str:
-        return super()._unreached(server or endpoint.server_of(self.settings.admin_kubeconfig))
+        return super()._unreached(server or api_endpoint.server_of(self.settings.admin_kubeconfig))
 
     def probe(self, host: Host, argv: list[str], stdin: str) -> None:
         if argv[-1] == "probe.read":
@@ -65,7 +66,7 @@ def test_workers_change_through_another_master(build: Build, command: str, worke
     cluster = build()
     assert naming(M1, M2) in run(command)["warnings"]
     assert cluster.groups()["workers"] == workers.split()
-    assert endpoint.server_of(cluster.settings.admin_kubeconfig) == M1
+    assert api_endpoint.server_of(cluster.settings.admin_kubeconfig) == M1
 
 
 def test_a_job_adds_a_worker(build: Build, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

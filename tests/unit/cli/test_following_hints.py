@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.app import new_hosts
-from scaler.app.control_plane import remove as remove_master
-from scaler.app.control_plane import replace as replace_master
-from scaler.app.workers import add as add_node
-from scaler.app.workers import remove as remove_node
+from scaler.clients.kube import resources
+from scaler.clients.ssh import LoginError, SshResult
+from scaler.control_plane.remove import planning as remove_master
+from scaler.control_plane.replace import planning as replace_master
 from scaler.errors import UNREACHABLE_HINT, ScalerError, UnreachableError
-from scaler.gateways.kube import resources
-from scaler.gateways.ssh import LoginError, SshResult
 from scaler.model.drain import Drain
 from scaler.model.inventory import Connection
+from scaler.nodes.join import new_hosts
+from scaler.workers.add import planning as add_node
+from scaler.workers.remove import planning as remove_node
 from tests.fakes.control_plane import FakeControlPlane
 from tests.unit.cli.commands import opened, run_json
 from tests.unit.cli.masters import power_off

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways import inventory
+from scaler import inventory
 from scaler.install import settings_record
 from tests.fakes.control_plane import FakeControlPlane
 from tests.unit.cli.commands import opened, run_json

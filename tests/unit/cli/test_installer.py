@@ -12,20 +12,20 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
-from scaler.app.installer import Tracker
+from scaler import inventory
+from scaler.change.installer_tracker import Tracker
 from scaler.cli.main import app
-from scaler.drivers.installer.inventory import Inventory
+from scaler.clients.kube import resources
+from scaler.clients.local.scaler_process import CommandResult, envelope
+from scaler.control_plane.steps import restart_api_servers
 from scaler.errors import ScalerError
-from scaler.gateways import inventory
-from scaler.gateways.kube import resources
-from scaler.gateways.local.scaler_process import CommandResult, envelope
+from scaler.inventory.installers.inventory import Inventory
 from scaler.jobs import history as job_history
 from scaler.jobs import messages, service
 from scaler.jobs.model import Jobs
 from scaler.model.hooks import Hook
-from scaler.steps.cluster import inventory as inventory_steps
-from scaler.steps.control_plane import restart_api_servers
+from scaler.nodes import write_inventory as inventory_steps
+from scaler.session import session as sessions
 from tests.fakes.clock import FakeClock
 from tests.fakes.fleet import Fleet
 from tests.fakes.leaving import inhabit
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from pathlib import Path
 
-    from scaler.gateways.local.scaler_process import ChildProcess, Commands
+    from scaler.clients.local.scaler_process import ChildProcess, Commands
     from tests.fakes.session import FakeSession
 
 __all__ = ["file", "live"]

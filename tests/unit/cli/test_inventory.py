@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import session as sessions
-from scaler.app.inventory.show import without_secrets
-from scaler.gateways.kube import Kube
-from scaler.gateways.local import store
-from scaler.gateways.local.releases import OFFLINE
+from scaler.clients.kube import Kube
+from scaler.clients.local import store
+from scaler.clients.local.releases import OFFLINE
+from scaler.session import session as sessions
+from scaler.setup.show import without_secrets
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 from tests.messages import naming

@@ -10,10 +10,11 @@ import pytest
 from pydantic import SecretStr
 from typer.testing import CliRunner
 
+from scaler import inventory
 from scaler.cli import inventory as command
 from scaler.cli.main import app
-from scaler.gateways import inventory
-from scaler.plan.recipes import add_master, init
+from scaler.control_plane.add import recipe as add_master
+from scaler.init import recipe as init
 from tests.messages import naming
 from tests.unit import examples
 from tests.unit.cli.inventories import invoke_cli

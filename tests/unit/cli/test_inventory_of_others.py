@@ -9,7 +9,7 @@ import pytest
 
 from tests.messages import naming
 from tests.unit.cli.inventories import invoke_cli, written
-from tests.unit.gateways.inventory.files import HOSTS, VARIABLES
+from tests.unit.inventory.files import HOSTS, VARIABLES
 
 if TYPE_CHECKING:
     from pathlib import Path

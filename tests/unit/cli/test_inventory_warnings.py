@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import init
-from scaler.app.inventory import networks
-from scaler.app.session import read_cluster
 from scaler.cli.main import app
 from scaler.errors import InputError
+from scaler.init import planning as init
+from scaler.network import cidr_checks
+from scaler.session.session import read_cluster
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -71,7 +71,7 @@ def test_a_network_that_cannot_work_is_named(tmp_path: Path, variables: Any, wor
 def test_a_pod_network_for_a_single_node_is_named_before_a_second_host_is_listed(tmp_path: Path) -> None:
     write(tmp_path, {}, 0, **PAIRS | {"pod_cidr": "10.244.0.0/16,fd00:2::/64"})
     cluster = read_cluster(str(tmp_path)).model_copy(update={"workers": ()})
-    assert list(networks.warnings(cluster)) == [naming("fd00:2::/64", "pod_cidr_node_mask_ipv6")]
+    assert list(cidr_checks.warnings(cluster)) == [naming("fd00:2::/64", "pod_cidr_node_mask_ipv6")]
 
 
 def test_both_oversized_networks_are_reported(tmp_path: Path) -> None:

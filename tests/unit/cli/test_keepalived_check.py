@@ -10,18 +10,18 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import host_checks
+from scaler.clients.ssh import SshResult
 from scaler.errors import PreflightError, StepError
-from scaler.gateways.ssh import SshResult
-from scaler.plan.recipes import init
-from scaler.steps.cluster.first_hosts import WAIT_FOR_API
+from scaler.init import recipe as init
+from scaler.init.steps.first_hosts import WAIT_FOR_API
+from scaler.nodes import host_checks
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.selinux import enforcing_host
 from tests.fakes.whole_cluster import WholeCluster
 from tests.messages import naming
-from tests.unit.app.status.collecting import add_dns, collect, messages
 from tests.unit.cli.commands import opened
 from tests.unit.cli.load_balancers import nginx, run
+from tests.unit.status.collecting import add_dns, collect, messages
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.steps.control_plane.start_control_plane import health_request
+from scaler.control_plane.steps.start_control_plane import health_request
 from tests.fakes.control_plane import FakeBalancer, FakeControlPlane
 from tests.fakes.kube_server import Status
 from tests.messages import naming

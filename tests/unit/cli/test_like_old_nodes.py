@@ -11,14 +11,14 @@ import pytest
 
 from scaler.cli.output.progress import ProgressPrinter
 from scaler.cli.output.report import Output, Report
+from scaler.clients.kube import KubeError
 from scaler.engine.run import Engine
-from scaler.gateways.kube import KubeError
+from scaler.model.plans.recipe import together
 from scaler.model.state import STARTUP_TAINT
-from scaler.plan.recipes import together
-from scaler.steps.workers.register_nodes import REGISTER_NODES
-from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
-from scaler.steps.workers.uncordon import UNCORDON_NODES
-from scaler.verify import daemonsets
+from scaler.nodes.join.steps.register_nodes import REGISTER_NODES
+from scaler.nodes.join.steps.smoke_tests import RUN_SMOKE_TESTS
+from scaler.nodes.join.steps.uncordon import UNCORDON_NODES
+from scaler.smoke_tests import daemonsets
 from tests.fakes.kube import all_well
 from tests.messages import naming, texts
 from tests.unit.cli.admission import ADD, VERIFY, Site, site

@@ -6,17 +6,17 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler import inventory
+from scaler.clients.kube import kubeconfig, manifests
+from scaler.clients.local import text
 from scaler.errors import InputError
-from scaler.gateways import inventory
-from scaler.gateways.inventory import ansible
-from scaler.gateways.kube import kubeconfig, manifests
-from scaler.gateways.local import text
 from scaler.install.reference import stored
+from scaler.inventory import ansible
 from scaler.lint.service import inspect_file
 from tests.messages import naming
 from tests.unit.cli.inventories import invoke_cli, written
 from tests.unit.examples import aliases
-from tests.unit.gateways.inventory.files import HOSTS, VARIABLES
+from tests.unit.inventory.files import HOSTS, VARIABLES
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
 from scaler.cli.main import app
-from scaler.gateways.ansible.templates import render
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ansible.templates import render
+from scaler.clients.ssh import SshResult
+from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.session import Opened, session
 from tests.fakes.ssh import FakeMachine

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.kube import resources
+from scaler.clients.kube import resources
 from scaler.install import node_access
 from tests.fakes.whole_cluster import WholeCluster
 from tests.messages import naming

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.ansible.playbooks import Lost
-from scaler.gateways.ssh import LoginError
+from scaler.clients.ansible.playbooks import Lost
+from scaler.clients.ssh import LoginError
 from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.reboots import FakeReboots

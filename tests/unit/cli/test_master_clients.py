@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.control_plane import api_clients
-from scaler.gateways.ssh import LoginError, SshResult
+from scaler.clients.ssh import LoginError, SshResult
+from scaler.control_plane.api_clients import checks as api_clients
 from tests.fakes.api_clients import report
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.ssh import request_of

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.cli.output.progress import ProgressPrinter
+from scaler.control_plane import may_stop
 from scaler.model.etcd import Alarm
-from scaler.plan import may_stop
-from scaler.plan.quorum import MAX_LAG
+from scaler.model.quorum import MAX_LAG
 from tests.fakes.etcd import FakeEtcd
 from tests.fakes.upgrades import UpgradingCluster
 from tests.fakes.whole_cluster import WholeCluster

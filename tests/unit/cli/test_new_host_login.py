@@ -9,18 +9,18 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
-from scaler.app import trust
-from scaler.app.workers import add as add_node
+from scaler import inventory
+from scaler.access import trust
 from scaler.cli.main import app
+from scaler.clients.ssh import HostKeyError, LoginError, ParamikoSsh
 from scaler.errors import InputError, UnreachableError
-from scaler.gateways import inventory
-from scaler.gateways.ssh import HostKeyError, LoginError, ParamikoSsh
 from scaler.model.inventory import Connection
+from scaler.session import session as sessions
+from scaler.workers.add import planning as add_node
 from tests.fakes import context
 from tests.fakes.session import Opened, session
 from tests.servers.sshd import sshd
-from tests.unit.gateways.inventory.files import write
+from tests.unit.inventory.files import write
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

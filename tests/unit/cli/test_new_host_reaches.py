@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
-from scaler.app.joining.reachability import Comparisons
 from scaler.model.coredns import NO_DNS_LABEL
 from scaler.model.destinations import ClusterNames
+from scaler.nodes.join.reachability import Comparisons
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.coredns import FakeCoreDns
 from tests.fakes.site_network import SITE_SERVER, FakeSiteNetwork
@@ -137,7 +137,7 @@ def test_offline_nothing_outside_the_site_is_contacted(build: Build) -> None:
 
 def test_online_a_public_registry_is_compared(build: Build, monkeypatch: pytest.MonkeyPatch) -> None:
     network = build().network
-    monkeypatch.setattr("scaler.app.joining.reachability.releases.offline", lambda: False)
+    monkeypatch.setattr("scaler.nodes.join.reachability.releases.offline", lambda: False)
     network.zones[SITE_SERVER]["registry.k8s.io"] = "192.0.2.7"
     network.blocked["m2"].add("192.0.2.7")
     assert refusal() == naming("registry.k8s.io:443", "firewall")

@@ -16,11 +16,11 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler.cli.main import app
+from scaler.clients.clock import SystemClock
+from scaler.clients.kube import kubeconfig
+from scaler.clients.local import scaler_process, vault
 from scaler.engine import journal
 from scaler.errors import StepError
-from scaler.gateways.clock import SystemClock
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.local import scaler_process, vault
 from scaler.model.redaction import SECRETS
 from tests.fakes.endpoint import MovingCluster
 from tests.fakes.upgrades import UpgradingCluster

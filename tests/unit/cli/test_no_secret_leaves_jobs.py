@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.local.scaler_process import CommandResult, Commands, Envelope, ErrorDetail
+from scaler.clients.local.scaler_process import CommandResult, Commands, Envelope, ErrorDetail
 from scaler.jobs import history
 from scaler.model.findings import Finding
 from scaler.model.redaction import SECRETS

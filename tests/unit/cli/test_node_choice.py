@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
 from scaler.cli.main import app
-from scaler.gateways.kube import resources
-from scaler.gateways.local.scaler_process import CommandResult, Envelope
+from scaler.clients.kube import resources
+from scaler.clients.local.scaler_process import CommandResult, Envelope
 from scaler.jobs import messages, service
 from scaler.jobs.model import Jobs
+from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, Opened, session
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from scaler.gateways.local.scaler_process import Commands
+    from scaler.clients.local.scaler_process import Commands
 
 SAFE = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 DISABLED = "cluster-autoscaler.kubernetes.io/scale-down-disabled"

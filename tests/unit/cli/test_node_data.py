@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.plan.drain.annotations import DO_NOT_DISRUPT, SAFE_TO_EVICT, SAFE_VOLUMES, SCALE_DOWN_DISABLED
+from scaler.drain.forecast.annotations import DO_NOT_DISRUPT, SAFE_TO_EVICT, SAFE_VOLUMES, SCALE_DOWN_DISABLED
 from tests.messages import naming
 from tests.unit.cli.pools import change, fleet, hang
 from tests.unit.workloads import HOSTNAME, terms

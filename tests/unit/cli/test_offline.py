@@ -20,10 +20,7 @@ from unittest.mock import Mock
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import session, trust
-from scaler.app.inventory import packages
-from scaler.app.offline import importing
-from scaler.app.session import read_cluster, store_of
+from scaler.access import trust
 from scaler.cli.main import app
 from scaler.errors import InputError
 from scaler.install.binaries import worker_binaries
@@ -32,7 +29,10 @@ from scaler.install.reference.images import from_offline_import
 from scaler.lab.images import docker_archive
 from scaler.model.imported_images import ImportedImage
 from scaler.model.versions import facts, newest_row
+from scaler.offline import importing, packages
 from scaler.preflight import probe
+from scaler.session import session
+from scaler.session.session import read_cluster, store_of
 from tests.messages import naming
 
 KUBELET = "kubernetes/v1.36.8/linux-amd64/kubelet"

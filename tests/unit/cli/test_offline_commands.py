@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.local.releases import OFFLINE
-from scaler.gateways.ssh import SshResult
+from scaler.clients.local.releases import OFFLINE
+from scaler.clients.ssh import SshResult
 from scaler.model.imported_images import ImportedImage
 from scaler.model.inventory import Settings
 from tests.fakes import control_plane

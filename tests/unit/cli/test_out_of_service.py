@@ -7,7 +7,7 @@ import math
 
 import pytest
 
-from scaler.gateways.local import process
+from scaler.clients.local import process
 from tests.fakes.controllers import Controllers, before
 from tests.fakes.daemonsets import FakeDaemonSets, is_signalled, node_of, out_of_service
 from tests.fakes.ingress import FakeIngress

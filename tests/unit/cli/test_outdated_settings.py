@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.kube import resources
+from scaler.clients.kube import resources
+from scaler.control_plane.load_balancers.steps import backends
 from scaler.install.settings_record import ANNOTATION
 from scaler.model.machine_pools import MachinePool
-from scaler.steps.load_balancers import backends
 from tests.fakes.whole_cluster import WholeCluster
 from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli, opened, run_json

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.kube import kubeconfig
+from scaler.clients.kube import kubeconfig
 from scaler.model.state import STARTUP_TAINT
 from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.local import terminal
-from scaler.gateways.ssh import ParamikoSsh, SudoError
-from scaler.gateways.ssh.known_hosts import keys_of
+from scaler.clients.local import terminal
+from scaler.clients.ssh import ParamikoSsh, SudoError
+from scaler.clients.ssh.known_hosts import keys_of
 from scaler.model.inventory import Host
 from tests.servers.sshd import ROOT_PASSWORD, sshd
 from tests.terminal import at_terminal
-from tests.unit.gateways.inventory.files import VARIABLES, write
+from tests.unit.inventory.files import VARIABLES, write
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways import inventory
+from scaler import inventory
 from tests.fakes.whole_cluster import WholeCluster
 from tests.node_settings import cluster_with
 from tests.unit.cli.applying import move

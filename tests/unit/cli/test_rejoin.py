@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.kube import resources
+from scaler.clients.kube import resources
 from scaler.model.rejoin import is_stray
 from tests.fakes.whole_cluster import WholeCluster
 from tests.messages import naming

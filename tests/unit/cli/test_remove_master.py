@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from ruamel.yaml import YAML
 
-from scaler.plan.quorum import quorum
-from scaler.steps.etcd.snapshot import SnapshotSaved
+from scaler.control_plane.etcd.snapshot import SnapshotSaved
+from scaler.model.quorum import quorum
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
 from tests.fakes.etcd import FakeEtcd, FakeMember
 from tests.messages import naming
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.etcd import Member
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 
 @pytest.fixture

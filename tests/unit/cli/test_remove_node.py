@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.cli.options import DrainFlags
+from scaler.clients.kube import applied, journals, resources
 from scaler.engine import journal
 from scaler.engine.shared import last_changes
 from scaler.errors import InputError
-from scaler.gateways.inventory import digest
-from scaler.gateways.kube import applied, journals, resources
+from scaler.inventory import digest
 from tests.messages import naming
 from tests.unit.cli.workers import WORKERS, invoke_cli, live
 

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.clients.kube import resources
+from scaler.clients.ssh import SshResult
 from scaler.engine import same_cluster
 from scaler.errors import UnmetError
-from scaler.gateways.kube import resources
-from scaler.gateways.ssh import SshResult
 from tests.fakes.earlier_installation import ForeignHost
 from tests.fakes.whole_cluster import WholeCluster
 from tests.unit.cli.commands import invoke_cli, opened, run_json

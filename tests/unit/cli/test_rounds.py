@@ -9,29 +9,29 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.drivers import power
+from scaler.clients import power
+from scaler.clients.local.scaler_process import CommandResult, Envelope
 from scaler.errors import StepError
-from scaler.gateways.local.scaler_process import CommandResult, Envelope
 from scaler.install.workers import WorkerInstaller
 from scaler.jobs import guards as job_guards
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
 from scaler.maintenance.reboot.steps.hosts import FENCE_HOSTS, WAIT_FOR_BOOT
-from scaler.plan import known_steps
-from scaler.plan.plan import NodeEntries
-from scaler.steps.power.standby import POWER_ON_HOSTS
-from scaler.steps.workers.register_nodes import REGISTER_NODES
+from scaler.model.plans import known_steps
+from scaler.model.plans.plan import NodeEntries
+from scaler.nodes.join.steps.register_nodes import REGISTER_NODES
+from scaler.nodes.power.standby import POWER_ON_HOSTS
 from tests.messages import naming
-from tests.unit.app.workers.powered import Site, scaler, site
 from tests.unit.cli.commands import invoke_cli, run_json
 from tests.unit.cli.pools import PLACES, break_nodes, change, fleet, hang, set_versions, workers
 from tests.unit.engine.faults import KilledError, before
 from tests.unit.jobs.results import STATUS, success
+from tests.unit.workers.powered import Site, scaler, site
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from scaler.gateways.local.scaler_process import Commands
+    from scaler.clients.local.scaler_process import Commands
     from scaler.jobs.history import JobRecord
     from tests.fakes.reboots import FakeReboots
 

@@ -4,13 +4,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app import host_plans
-from scaler.app.control_plane import add as add_master
-from scaler.app.workers import add as add_node
+from scaler import inventory
+from scaler.change import host_plans
+from scaler.control_plane.add import planning as add_master
 from scaler.engine import history
 from scaler.errors import ScalerError
-from scaler.gateways import inventory
-from scaler.plan.changes import changes_of
+from scaler.model.plans.changes import changes_of
+from scaler.workers.add import planning as add_node
 from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes import context
 from tests.messages import naming

@@ -13,13 +13,13 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler import assets
-from scaler.app import session as sessions
 from scaler.cli.main import app
 from scaler.engine import history, journal, lock
 from scaler.engine.events import Event
 from scaler.engine.journal import Journal, runs_dir
 from scaler.errors import InputError
-from scaler.plan.plan import StepSpec
+from scaler.model.plans.plan import StepSpec
+from scaler.session import session as sessions
 from tests.messages import naming
 from tests.unit.engine.journals import done, ended, intent, plan
 
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from scaler.engine.events import Kind
     from scaler.engine.run_summary import Run
-    from scaler.plan.plan import Plan
+    from scaler.model.plans.plan import Plan
 
 CLUSTER = "example"
 MEGABYTE = 1 << 20

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import inventories
-from scaler.app import session as sessions
 from scaler.cli.main import app
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ssh import SshResult
+from scaler.session import inventories
+from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.session import FakeSession, Opened, facts, session
 from tests.messages import naming

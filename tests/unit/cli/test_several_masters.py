@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.etcd import EtcdError
-from scaler.steps.etcd.health import AFTER_CHANGE_SECONDS, HOLD_SECONDS
+from scaler.clients.etcd import EtcdError
+from scaler.control_plane.etcd.health import AFTER_CHANGE_SECONDS, HOLD_SECONDS
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
 from tests.unit.cli.commands import invoke_cli, opened, run_json, unfinished
 from tests.unit.engine.faults import KilledError

@@ -10,16 +10,17 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import new_hosts, trust
-from scaler.app.runs import resume
+from scaler import inventory
+from scaler.access import trust
 from scaler.cli.main import app
 from scaler.cli.options import NewHostFlags
+from scaler.clients.ssh.hops import hop_of
 from scaler.errors import InputError
-from scaler.gateways import inventory
-from scaler.gateways.inventory import preview, writing
-from scaler.gateways.ssh.hops import hop_of
+from scaler.inventory import preview, writing
 from scaler.jobs.cronjob import files
 from scaler.model.inventory import Host
+from scaler.nodes.join import new_hosts
+from scaler.runs import resume
 from tests.interface.shape import assert_keeps
 from tests.servers.openssh import openssh
 from tests.unit.cli.new_hosts import with_inventory

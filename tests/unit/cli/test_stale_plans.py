@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import inventories
-from scaler.app import session as sessions
 from scaler.cli import run_change
 from scaler.cli.main import app
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
 from scaler.model.clouds import MANAGED, CloudCluster
+from scaler.session import inventories
+from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.leaving import inhabit
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from typer.testing import Result
 
-    from scaler.gateways.kube import Kube
+    from scaler.clients.kube import Kube
     from scaler.model.inventory import Cluster
     from tests.fakes.kube import FakeKube
 

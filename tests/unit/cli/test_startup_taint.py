@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.clients.kube import nodes
 from scaler.engine import history
-from scaler.gateways.kube import nodes
 from scaler.model.node_marks import marks_of
-from scaler.plan import known_steps
+from scaler.model.plans import known_steps
 from tests.unit.cli.commands import invoke_cli, opened
 from tests.unit.cli.pools import Pools, change
 from tests.unit.engine.faults import KilledError

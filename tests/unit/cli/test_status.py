@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import inventories
-from scaler.app import session as sessions
 from scaler.cli.main import app
 from scaler.cloud import session, status
 from scaler.model.cloud_status import CloudStatus
+from scaler.session import inventories
+from scaler.session import session as sessions
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
 from tests.fakes.session import Opened
 from tests.messages import naming

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
 from scaler.cli.main import app
-from scaler.gateways.ssh.errors import LoginError, SudoError
+from scaler.clients.ssh.errors import LoginError, SudoError
+from scaler.session import session as sessions
 from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.session import Opened
 from tests.messages import naming
-from tests.unit.app.status.collecting import add_dns
+from tests.unit.status.collecting import add_dns
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -8,16 +8,16 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
+from scaler import inventory
 from scaler.cli.main import app
-from scaler.gateways import inventory
-from scaler.gateways.inventory import ranges
+from scaler.inventory import ranges
 from scaler.model.state import Node
-from scaler.plan import pool_marks
+from scaler.nodes import marks
+from scaler.session import session as sessions
 from tests.messages import naming
 from tests.unit.cli.commands import run_json
 from tests.unit.cli.new_hosts import with_inventory, write_variables
-from tests.unit.gateways.inventory.files import VARIABLES, write
+from tests.unit.inventory.files import VARIABLES, write
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -202,7 +202,7 @@ def test_labels_and_taints_are_on_the_node_and_in_the_inventory(
     cluster = sessions.read_cluster("prod")
     written = cluster.hosts()[host[:2]]
     assert (written.node_labels, [taint.text for taint in written.node_taints]) == (labels, ["gpu=true:NoSchedule"])
-    assert not pool_marks.change_of(cluster, written, Node.model_validate(node)).lines()
+    assert not marks.change_of(cluster, written, Node.model_validate(node)).lines()
 
 
 @pytest.mark.parametrize(

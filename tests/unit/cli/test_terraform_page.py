@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler.gateways import inventory
-from scaler.gateways.ssh.known_hosts import keys_of
+from scaler import inventory
+from scaler.clients.ssh.known_hosts import keys_of
 from tests.fakes.whole_cluster import WholeCluster
 from tests.servers.rig import run_here
 from tests.unit.cli.commands import opened

@@ -12,12 +12,12 @@ import trustme
 import yaml
 
 from scaler.cli.output import jobs_view
-from scaler.gateways import pins
-from scaler.gateways.kube import kubeconfig
+from scaler.clients import pins
+from scaler.clients.kube import kubeconfig
+from scaler.control_plane.load_balancers.steps.update import UPDATE_LOAD_BALANCERS
+from scaler.engine.host_identity import LEAVING_ANNOTATION
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
-from scaler.steps.host_identity import LEAVING_ANNOTATION
-from scaler.steps.load_balancers.update import UPDATE_LOAD_BALANCERS
 from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.reboots import FakeReboots

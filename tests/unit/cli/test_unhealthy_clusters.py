@@ -20,8 +20,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
-from scaler.gateways.kube import resources
-from scaler.gateways.local import scaler_process
+from scaler.clients.kube import resources
+from scaler.clients.local import scaler_process
 from scaler.maintenance.reboot.steps.service import HOLD_SECONDS
 from tests.fakes.endpoint import MovingCluster
 from tests.fakes.lost_responses import lose_responses

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
 from scaler.cli.main import app
 from scaler.engine.lease import Lease
 from scaler.engine.lock import locked
 from scaler.model.holder import Holder
+from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.clock import BEGIN
 from tests.fakes.session import Opened, session

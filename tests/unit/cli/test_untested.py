@@ -9,7 +9,7 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler.cli.main import app
-from scaler.gateways.kube import Kube, NoAnswerError
+from scaler.clients.kube import Kube, NoAnswerError
 from tests.fakes.controllers import Controllers, before
 from tests.fakes.kube import Status, all_well
 from tests.messages import naming

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 from pydantic import SecretStr
 
-from scaler.gateways import inventory
+from scaler import inventory
 from scaler.model.registries import RegistryAccess
 from tests.unit.cli.applying import apply
 from tests.unit.cli.commands import run_json

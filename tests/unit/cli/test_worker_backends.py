@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.kube import resources
-from scaler.gateways.ssh import HostKeyError, JumpHostError, LoginError, SudoError
-from scaler.plan import known_steps
+from scaler.clients.kube import resources
+from scaler.clients.ssh import HostKeyError, JumpHostError, LoginError, SudoError
+from scaler.model.plans import known_steps
 from tests.fakes.ingress import FakeIngress
 from tests.fakes.ssh import returned
 from tests.fakes.whole_cluster import WholeCluster
@@ -23,8 +23,8 @@ from tests.unit.engine.faults import KilledError
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from scaler.clients.ssh import SshResult
     from scaler.errors import UnreachableError
-    from scaler.gateways.ssh import SshResult
     from scaler.model.inventory import Host
 
 Build = Callable[..., FakeIngress]

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from scaler.gateways import inventory
+from scaler import inventory
 from tests.fakes.whole_cluster import WholeCluster
 from tests.unit.cli.commands import opened, run_json
 from tests.unit.cli.operator import kill_before

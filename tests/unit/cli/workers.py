@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import session as sessions
 from scaler.cli.main import app
-from scaler.gateways.kube import resources
+from scaler.clients.kube import resources
+from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.playbooks import Placed

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
+from scaler.clients.kube import KubeError, resources
 from scaler.cloud import cluster_autoscaler, recipes
 from scaler.errors import GuardError, InputError, NotOfferedError
-from scaler.gateways.kube import KubeError, resources
 from scaler.model.drain import Drain
+from scaler.model.plans.pool_plan import NodeMachine
 from scaler.model.pools import Pool
-from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.messages import naming, texts
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.session import CloudSession
-    from scaler.plan.pool_plan import Autoscaler, PoolPlan
+    from scaler.model.plans.pool_plan import Autoscaler, PoolPlan
 
 GROUP = "eks-web-7ac1b2c3-0000-1111-2222-333344445555"
 WEB = Pool(

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, cast
 
 import pytest
 
+from scaler.clients.kube import resources
 from scaler.cloud import remove_nodes, scale
 from scaler.errors import GuardError, InputError
-from scaler.gateways.kube import resources
 from scaler.model.drain import Drain
-from scaler.plan.pool_plan import NodeMachine
+from scaler.model.plans.pool_plan import NodeMachine
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import WEB, FakeCloud
 from tests.fakes.kube import FakeKube
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from scaler.cloud.session import CloudSession
+    from scaler.model.plans.pool_plan import PoolPlan
     from scaler.model.pools import Pool
-    from scaler.plan.pool_plan import PoolPlan
 
 
 class FakeSession:

@@ -11,8 +11,8 @@ import pytest
 from scaler.cloud import recipes, resume
 from scaler.errors import CloudError, NotOfferedError
 from scaler.model.journal_facts import Intent, NodesReported
+from scaler.model.plans.pool_plan import NodeMachine, Wants
 from scaler.model.pools import Autoscaling, Pool
-from scaler.plan.pool_plan import NodeMachine, Wants
 from tests.messages import causes, naming
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.session import CloudSession
     from scaler.engine.run_summary import Run
-    from scaler.plan.pool_plan import PoolPlan
+    from scaler.model.plans.pool_plan import PoolPlan
     from tests.fakes.managed import Managed
 
 WEB = Pool(id="web", name="web", target=3, actual=3, min=0, max=9, state="ready", label="pool", value="web")

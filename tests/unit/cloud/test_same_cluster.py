@@ -17,19 +17,20 @@ import trustme
 import yaml
 from cryptography import x509
 
-from scaler.app.session import opened
 from scaler.autoscaler import poller
 from scaler.cli.output.report import Output, reporting
+from scaler.clients.kube import kubeconfig, lease, manifests, nodes, resources
+from scaler.clients.local.scaler_process import ScalerProcess
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
-from scaler.gateways.kube import endpoint, kubeconfig, lease, manifests, nodes, resources
-from scaler.gateways.local.scaler_process import ScalerProcess
+from scaler.inventory import api_endpoint
+from scaler.session.session import opened
 from tests.fakes.kube import FakeKube, Request, Status
 from tests.messages import naming
 from tests.servers.loopback import LoopbackServer
 from tests.unit import examples
-from tests.unit.app.workers.hooks import cluster_with, hook, removal
 from tests.unit.engine.faults import KilledError
+from tests.unit.workers.hooks import cluster_with, hook, removal
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -178,7 +179,7 @@ def interrupt(managed: Managed) -> None:
         raise KilledError
 
     with pytest.MonkeyPatch.context() as patched:
-        patched.setattr("scaler.gateways.kube.Kube.cordon", kill)
+        patched.setattr("scaler.clients.kube.Kube.cordon", kill)
         with pytest.raises(KilledError):
             managed.scaler(*REMOVE)
 
@@ -281,7 +282,7 @@ def test_later_sessions_and_a_moved_endpoint_keep_the_context(two: Two) -> None:
         with opened(cluster) as session:
             session.begin_planning()
         two.switch()
-        endpoint.change(cluster, "admin_kubeconfig", two.prod.address, other_master.address)
+        api_endpoint.change(cluster, "admin_kubeconfig", two.prod.address, other_master.address)
         with opened(cluster) as session:
             found = nodes(session.kube)
     assert (len(found), other_master.token) == (2, "first")

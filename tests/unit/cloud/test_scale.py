@@ -13,9 +13,9 @@ from scaler.cloud.scale import ScaleOptions, prepare
 from scaler.engine.run import Outcome
 from scaler.errors import InputError, NotOfferedError, PreflightError
 from scaler.model.drain import Drain
+from scaler.model.plans.pool_plan import NodesToVerify
 from scaler.model.pools import Autoscaling
 from scaler.model.sizes import SizeRange
-from scaler.plan.pool_plan import NodesToVerify
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import WEB, FakeCloud
 from tests.fakes.kube import FakeKube
@@ -23,8 +23,8 @@ from tests.messages import naming
 
 if TYPE_CHECKING:
     from scaler.cloud.session import CloudSession
+    from scaler.model.plans.pool_plan import Autoscaler, PoolPlan
     from scaler.model.pools import Pool
-    from scaler.plan.pool_plan import Autoscaler, PoolPlan
 
 
 class FakeSession:

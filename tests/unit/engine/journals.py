@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.engine.events import Event
 from scaler.engine.journal import VERSION, runs_dir
-from scaler.plan.plan import Plan, StepSpec
+from scaler.model.plans.plan import Plan, StepSpec
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import hosts
 

@@ -9,8 +9,8 @@ from unittest import mock
 
 import pytest
 
+from scaler.clients.local.scaler_process import Commands
 from scaler.engine.interrupts import Interrupts
-from scaler.gateways.local.scaler_process import Commands
 from scaler.jobs.running.job_run import ForwardedInterrupts
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from scaler.engine.journal import RESERVED_BYTES, Journal, read_facts
 from scaler.engine.run import Engine
 from scaler.errors import ScalerError
 from scaler.model.journal_facts import MemberAdded
-from scaler.plan import known_steps
-from scaler.plan.step import NoUndo
+from scaler.model.plans import known_steps
+from scaler.model.plans.step import NoUndo
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import RUN, Fakes, hosts
 
@@ -23,10 +23,10 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from pathlib import Path
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.plan import Plan
+    from scaler.model.plans.step import Failures
 
 
 class Noting(NoUndo):

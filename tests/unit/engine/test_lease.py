@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.clients.kube import ForbiddenError, NoAnswerError
+from scaler.clients.kube import lease as kube_lease
 from scaler.engine.lease import Lease, StalePlanError, hold_lease
 from scaler.errors import LockedError, UnreachableError
-from scaler.gateways.kube import ForbiddenError, NoAnswerError
-from scaler.gateways.kube import lease as kube_lease
 from scaler.model.holder import Holder
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.kube import TIMEOUT, FakeKube, Request

@@ -10,7 +10,7 @@ from scaler.engine import history
 from scaler.engine.earlier_runs import earlier_runs
 from scaler.engine.journal import runs_dir
 from scaler.engine.open_runs import open_runs_by_host
-from scaler.plan.plan import StepSpec
+from scaler.model.plans.plan import StepSpec
 from tests.fakes.context import host
 from tests.messages import naming
 from tests.unit.engine.journals import done, ended, intent, plan, written

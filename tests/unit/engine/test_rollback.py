@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import host_plans
-from scaler.app.control_plane import add as add_master
+from scaler.change import host_plans
+from scaler.control_plane.add import planning as add_master
 from scaler.engine.journal import read_facts
 from scaler.engine.own_members import member_ids_added_by_scaler
 from scaler.errors import StepError
-from scaler.plan import known_steps
+from scaler.model.plans import known_steps
 from tests.fakes.control_plane import END, MEMBER, OPENED, REHEARSAL, SERVICE, FakeControlPlane
 from tests.unit.engine.faults import break_step
 
@@ -19,10 +19,10 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
+    from scaler.engine.host_context import StepContext
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 BEFORE = tuple(dict.fromkeys((*REHEARSAL, *MEMBER)))
 AFTER = (*SERVICE, *OPENED, *END)

@@ -10,14 +10,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from scaler.clients.ssh import SshResult
 from scaler.engine.run import Engine, Outcome
 from scaler.errors import AbortedError, LockedError, ScalerError, UnreachableError
-from scaler.gateways.ssh import SshResult
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import Intent, MemberAdded
-from scaler.plan import known_steps
-from scaler.plan.plan import StepSpec
-from scaler.plan.step import NoUndo
+from scaler.model.plans import known_steps
+from scaler.model.plans.plan import StepSpec
+from scaler.model.plans.step import NoUndo
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.ssh import FakeMachine
@@ -26,10 +26,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.engine.events import Event
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.plan import Plan
+    from scaler.model.plans.step import Failures
 
 
 @dataclass

@@ -9,7 +9,7 @@ from scaler.engine import history
 from scaler.engine.events import Event
 from scaler.engine.journal import VERSION, Journal, runs_dir
 from scaler.errors import InputError
-from scaler.plan.plan import StepSpec
+from scaler.model.plans.plan import StepSpec
 from tests.fakes.clock import BEGIN
 from tests.messages import naming
 from tests.unit.engine.journals import STEPS, done, ended, intent, plan, written

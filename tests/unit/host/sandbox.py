@@ -6,7 +6,7 @@ import json
 import shutil
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.ssh import host_script
+from scaler.clients.ssh import host_script
 from tests.fakes.context import host
 from tests.fakes.ssh import ThisMachine
 

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from scaler.gateways import host_sources
+from scaler.clients import host_sources
 from tests.pythons import HOST_PYTHON
 
 ROOT = Path(__file__).parents[3]
 ON_HOSTS = ("scaler/host", "playbooks/library", "playbooks/module_utils")
-STEPS = ("scaler/steps", "scaler/maintenance", "scaler/install", "scaler/facts")
+STEPS = ("scaler/steps", "scaler/maintenance", "scaler/install", "scaler/clients/probes")
 READING_COMMAND = re.compile(
     r'\["(cat|date|find|getent|journalctl|ls|sha256sum|test|true|uname)"|\["systemctl", "(cat|show|is-[\w-]+)"'
     r'|\["containerd", "--version"|\["ip", "route", "show"'
@@ -53,12 +53,12 @@ def test_the_plain_commands_of_steps_only_read() -> None:
     calls = matches(r"(?:ssh\.run\(|(?<!def )run_checked\(\s*\w+,)\s*[\w.]+,\s*(.*)", *STEPS)
     others = {path for path, call in calls if not READING_COMMAND.match(call[1])}
     # base.py defines run_checked.
-    assert others == {"scaler/install/reference/images.py", "scaler/steps/base.py"}
+    assert others == {"scaler/install/reference/images.py", "scaler/engine/host_context.py"}
 
 
 def test_facts_change_no_host() -> None:
     assert not files_with(
-        r"host_script\.(\w*change|start)\b|host_files\.(replace|save|write)|host\.change", "scaler/facts"
+        r"host_script\.(\w*change|start)\b|host_files\.(replace|save|write)|host\.change", "scaler/clients/probes"
     )
 
 

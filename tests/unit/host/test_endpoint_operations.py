@@ -13,7 +13,7 @@ import yaml
 from scaler.host.change import endpoint as script
 from scaler.host.read.endpoint import read_files
 from scaler.maintenance.endpoint.facts import HostKubeconfigs
-from scaler.plan.endpoint_change import EndpointChange
+from scaler.model.plans.endpoint_change import EndpointChange
 from tests.fakes import context
 
 if TYPE_CHECKING:

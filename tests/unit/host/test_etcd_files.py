@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.control_plane.etcd import snapshot_files
 from scaler.errors import IntegrityError
-from scaler.facts import snapshots
 from scaler.host.change.etcd.data_files import commit_all, raise_revision
 from scaler.host.read.etcd.database import summarize
 from scaler.host.read.etcd.log import known_to_raft, read_log
@@ -63,7 +63,7 @@ def test_a_damaged_database_is_read_or_refused(tmp_path: Path) -> None:
         with suppress(ValueError):
             summarize(str(path))
         with suppress(IntegrityError):
-            snapshots.verify(path)
+            snapshot_files.verify(path)
 
 
 def test_a_page_that_is_its_own_child_is_refused(tmp_path: Path) -> None:

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.clients.ssh import host_files
 from scaler.errors import StepError
-from scaler.gateways.ssh import host_files
 from scaler.host.change import files, written
 from scaler.host.common import RECORDS, digest
 from scaler.host.read.records import written_entries

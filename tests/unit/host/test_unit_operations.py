@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.clients.ssh import api_pause
+from scaler.clients.timeouts import set_factor
 from scaler.errors import StepError
-from scaler.gateways.ssh import api_pause
-from scaler.gateways.timeouts import set_factor
 from scaler.host.change.api_server import PLACE
 from scaler.host.change.units import APISERVER
 from tests.fakes.ssh import ThisMachine

@@ -8,8 +8,8 @@ from cryptography import x509
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from ruamel.yaml import YAML
 
+from scaler.init.steps.pki import CREATE_PKI
 from scaler.install import credentials
-from scaler.steps.cluster.pki import CREATE_PKI
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import Fakes, host
 

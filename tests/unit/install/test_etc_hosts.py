@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 import jinja2
 import pytest
 
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ssh import SshResult
 from scaler.host.read.node import cloud_init
 from scaler.install import etc_hosts
 from scaler.maintenance.reboot.steps.hosts import REQUEST_REBOOT
 from scaler.model import entry_lines
-from scaler.plan.plan import NodeEntries
-from scaler.steps.workers.entries import ADD_ENTRIES, REMOVE_ENTRIES
+from scaler.model.plans.plan import NodeEntries
+from scaler.nodes.join.steps.entries import ADD_ENTRIES, REMOVE_ENTRIES
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.ssh import FakeMachine, request_of, returned
 from tests.messages import naming

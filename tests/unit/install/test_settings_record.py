@@ -9,10 +9,11 @@ from typing import Any
 import pytest
 
 from scaler import assets
+from scaler.clients.ansible import templates
 from scaler.errors import InputError
-from scaler.gateways.ansible import templates
-from scaler.gateways.inventory.variables import all_names
-from scaler.install import role_files, settings_record
+from scaler.install import settings_record
+from scaler.inventory import role_files
+from scaler.inventory.variables import all_names
 from tests.fakes.context import cluster, host
 from tests.messages import naming
 

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.local.store import Binary, Store
-from scaler.gateways.ssh import host_script
+from scaler.clients.local.store import Binary, Store
+from scaler.clients.ssh import host_script
 from scaler.install.transfer import FAN_OUT, HostFile, Transfer
 from tests.fakes.agents import Agents, on_loopback
 from tests.fakes.context import settings
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from scaler.gateways.ssh.stream import Stream
+    from scaler.clients.ssh.stream import Stream
 
 pytestmark = pytest.mark.system
 

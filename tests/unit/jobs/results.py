@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from scaler.clients.local.scaler_process import CommandResult, Envelope, ErrorDetail
 from scaler.errors import UnmetError
-from scaler.gateways.local.scaler_process import CommandResult, Envelope, ErrorDetail
 from scaler.model.findings import Finding, FindingKind, of_kind
 from tests.fakes.clock import BEGIN, FakeClock
 

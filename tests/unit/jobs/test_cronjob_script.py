@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from scaler.gateways.local.process import run
+from scaler.clients.local.process import run
 
 SCRIPT = Path(__file__).parents[3] / "scripts" / "cronjob.sh"
 IDENTITY = ("-c", "user.name=ops", "-c", "user.email=ops@example.org")

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler import assets
-from scaler.app.service_user import find_user
+from scaler.access.service_user import find_user
+from scaler.clients.local import process, units
 from scaler.errors import InputError
-from scaler.gateways.local import process, units
 from scaler.jobs import config_file
 from scaler.jobs.model import Jobs
 from scaler.jobs.service import ClusterJobs

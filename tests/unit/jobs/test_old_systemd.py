@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.service_user import ServiceUser, find_user
+from scaler.access.service_user import ServiceUser, find_user
+from scaler.clients.local import units
 from scaler.errors import InputError
-from scaler.gateways.local import units
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
 from scaler.jobs.timers import install

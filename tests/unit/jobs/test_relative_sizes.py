@@ -10,9 +10,9 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler.cli.main import app
+from scaler.clients.local.scaler_process import JOB_VARIABLE, CommandResult, Commands, envelope
 from scaler.engine.lease import Lease
 from scaler.errors import LockedError
-from scaler.gateways.local.scaler_process import JOB_VARIABLE, CommandResult, Commands, envelope
 from scaler.jobs import service
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers, PowerCutError, before
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from pathlib import Path
 
-    from scaler.gateways.clock import Clock
+    from scaler.clients.clock import Clock
     from scaler.jobs.history import JobRecord
 
 RETRY = "on_failure: {retry: 2, after: 1m}"

@@ -12,10 +12,10 @@ from unittest import mock
 
 import pytest
 
+from scaler.clients.local.scaler_process import CommandResult, Commands, Envelope, ErrorDetail
 from scaler.engine import history as run_history
 from scaler.engine import journal, lock
 from scaler.errors import BusyError, UnreachableError
-from scaler.gateways.local.scaler_process import CommandResult, Commands, Envelope, ErrorDetail
 from scaler.jobs import history, messages, service
 from scaler.jobs.model import Jobs
 from scaler.model.findings import Finding
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from pathlib import Path
 
-    from scaler.gateways.clock import Clock
+    from scaler.clients.clock import Clock
     from scaler.jobs.history import JobRecord
     from scaler.jobs.targets import Target
 

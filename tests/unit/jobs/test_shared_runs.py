@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.gateways.local.scaler_process import JOB_VARIABLE
+from scaler.clients.local.scaler_process import JOB_VARIABLE
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
 from tests.fakes.controllers import Controllers, before
@@ -16,7 +16,7 @@ from tests.unit.jobs.results import Scaler
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.gateways.local.scaler_process import Commands
+    from scaler.clients.local.scaler_process import Commands
     from scaler.jobs.history import JobRecord
 
 SCALE = {"do": "scale", "workers": 3}

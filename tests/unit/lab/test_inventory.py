@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from ruamel.yaml import YAML
 
+from scaler import inventory as gateway
 from scaler.cli.options import assignments
 from scaler.errors import InputError
-from scaler.gateways import inventory as gateway
 from scaler.lab import inventory
 from scaler.lab.components.store import IMAGES_VERSION
 from scaler.lab.components.versions import choose

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.clients.local.process import run
 from scaler.errors import InputError, LabError
-from scaler.gateways.local.process import run
 from scaler.lab import pythons
 from scaler.lab.record import LabRecord
 

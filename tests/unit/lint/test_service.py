@@ -4,9 +4,9 @@ from typing import Any, cast
 
 import pytest
 
+from scaler.clients.probes.components import read
+from scaler.clients.probes.components.model import Component, Text
 from scaler.errors import PartialError, PreflightError, UnreachableError
-from scaler.facts.components import read
-from scaler.facts.components.model import Component, Text
 from scaler.lint import service
 from scaler.lint.service import LintReport
 from scaler.model.inventory import Connection, Host

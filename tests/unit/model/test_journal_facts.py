@@ -10,11 +10,11 @@ import pytest
 from pydantic import ValidationError
 
 import scaler
+from scaler.engine.shared.keys import SHARED_KEYS
 from scaler.migrations.rebalancing import AllSuspendedGroups
 from scaler.model import journal_facts as facts
 from scaler.model.journal_facts import Fact, fact_types, parse_fact
 from scaler.model.pools import Operation
-from scaler.plan.catalog.shared import SHARED_KEYS
 from tests.fakes.clock import BEGIN
 from tests.released.shape import RELEASES
 

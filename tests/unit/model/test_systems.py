@@ -7,7 +7,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from scaler import assets
-from scaler.gateways.ansible.templates import render
+from scaler.clients.ansible.templates import render
 from scaler.model import systems
 from tests.golden.templates import VALUES
 

@@ -15,20 +15,20 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scaler import assets
-from scaler.app.control_plane import addition
-from scaler.app.status import collect
 from scaler.autoscaler.externalgrpc.server import Certificates, listen
+from scaler.clients.kube import kubeconfig
+from scaler.clients.ssh import https
+from scaler.control_plane.add import addition
 from scaler.errors import InputError
-from scaler.facts.credentials import ClusterIdentity
-from scaler.gateways.kube import kubeconfig
-from scaler.gateways.ssh import https
 from scaler.host.read import existing, probe
+from scaler.init.steps import pki as pki_steps
 from scaler.install import credentials
+from scaler.nodes.credentials import ClusterIdentity
+from scaler.nodes.join.steps import issue_credentials
 from scaler.pki import alike
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, check_ca, issue
 from scaler.pki.names import check_leaf
-from scaler.steps.cluster import pki as pki_steps
-from scaler.steps.workers import issue_credentials
+from scaler.status import collect
 from tests.certificates import create_ca, saved_on_windows
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.control_plane import FakeControlPlane

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler import assets
-from scaler.gateways.local.process import run
-from scaler.gateways.parallel import Threads
-from scaler.gateways.ssh import host_script, https
+from scaler.clients.local.process import run
+from scaler.clients.parallel import Threads
+from scaler.clients.ssh import host_script, https
 from scaler.pki.certificates import SERVER, CertificateSubject, issue
 from tests.servers.autoscaler import free_port
 from tests.unit.pki.foreign import HERE, NOW, STRICT, STRICT_HOST, Pki, foreign_ca, serving

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.drivers.cni.calico import DRIVER
+from scaler.network.cni.calico import DRIVER
 from scaler.preflight import NewHost, examine
 from tests.fakes.etcd import FakeEtcd
 from tests.fakes.networks import ObjectsApi, clients

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import preflight
-from scaler.gateways.kube import nodes
-from scaler.gateways.ssh import SshResult
+from scaler.clients.kube import nodes
+from scaler.clients.ssh import SshResult
 from scaler.model.network import Network
 from scaler.model.worker_model import placeholder
+from scaler.nodes.join import preflight
 from scaler.preflight import examine, probe
 from tests.fakes.context import hosts
 from tests.fakes.session import session

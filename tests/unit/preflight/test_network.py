@@ -8,8 +8,8 @@ import pytest
 
 from scaler.model.facts import Link, Listener
 from scaler.model.network import Needs, Network
-from scaler.model.proxy import ExistingProxy
 from scaler.preflight import NewHost, examine
+from scaler.preflight.proxy import ExistingProxy
 from tests.messages import naming
 from tests.unit.examples import N1, cluster, facts, node, settings, state
 

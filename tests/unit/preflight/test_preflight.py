@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from scaler.discovery import find_modules
-from scaler.drivers import cni
 from scaler.model.facts import Listener, Reach, Space
 from scaler.model.network import Network
+from scaler.network import cni
 from scaler.preflight import examine
 from scaler.preflight.kernel import CONTROLLERS
 from tests.messages import naming

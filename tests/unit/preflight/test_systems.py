@@ -13,13 +13,13 @@ from hypothesis import HealthCheck, given
 from hypothesis import settings as fuzzing
 from hypothesis import strategies as st
 
-from scaler.app import preflight
-from scaler.gateways.local import releases
+from scaler.clients.local import releases
 from scaler.host.read import system
 from scaler.host.read.transfer.elf import glibc_needed
 from scaler.install.binaries import worker_binaries
 from scaler.model.firewalld import Zone
 from scaler.model.state import NO_CLUSTER
+from scaler.nodes.join import preflight
 from scaler.preflight import HostFinding, examine, probe
 from tests.fakes import context
 from tests.fakes.session import session

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.local import releases
+from scaler.clients.local import releases
 from scaler.lab.components import conda, debian, store, versions
 from scaler.lab.layout import Lab
 from scaler.model.component_versions import parse_requested

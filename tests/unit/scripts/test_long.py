@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from scaler.gateways.local.process import Completed, run
+from scaler.clients.local.process import Completed, run
 from scripts.long import parts
 
 TESTS = Path(__file__).parents[2]

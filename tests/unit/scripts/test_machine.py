@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from scaler.gateways.local.process import Completed, run
+from scaler.clients.local.process import Completed, run
 from scaler.lab import privileges
 from scripts import machine
 from tests.messages import naming

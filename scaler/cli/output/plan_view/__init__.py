@@ -5,26 +5,26 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from scaler.app.change_view import section, view_of
 from scaler.cli.output import findings_view
 from scaler.cli.output.console import out, paragraph
 from scaler.cli.output.plan_view import notes, phases, result, rollback
 from scaler.cli.output.plan_view.edits import planned_edits
+from scaler.engine.change_view import section, view_of
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
+from scaler.model.plans import candidates, known_steps
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.pool_plan import PoolPlan
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import by_host, shown
-from scaler.plan import candidates, known_steps
-from scaler.plan.plan import Plan
-from scaler.plan.pool_plan import PoolPlan
-from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from scaler.app.change_view import ChangeView, PlannedEdit
-    from scaler.app.runs.rollback import PreparedRollback
+    from scaler.engine.change_view import ChangeView, PlannedEdit
     from scaler.model.clouds import CloudCluster
-    from scaler.plan.plan import AnyPlan, StepSpec
+    from scaler.model.plans.plan import AnyPlan, StepSpec
+    from scaler.runs.rollback import PreparedRollback
 
 
 __all__ = ["planned_edits", "show", "show_rollback"]

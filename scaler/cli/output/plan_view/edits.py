@@ -4,16 +4,16 @@ from __future__ import annotations
 
 lazy from collections.abc import Iterable, Iterator, Sequence
 
-from scaler.app.change_view import view_of
+from scaler.engine.change_view import view_of
 from scaler.host.static_routes import UNIT_PATH
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list
-from scaler.plan.step import Tag
-lazy from scaler.app.change_view import PlannedEdit
-lazy from scaler.drivers import lb
+lazy from scaler.engine.change_view import PlannedEdit
+lazy from scaler.engine.host_identity import is_detached
 lazy from scaler.install import installer
 lazy from scaler.model.inventory import Cluster, Host
-lazy from scaler.plan.plan import Plan, StepSpec
-lazy from scaler.steps.host_identity import is_detached
+lazy from scaler.model.plans.plan import Plan, StepSpec
+lazy from scaler.network import load_balancers
 
 
 def planned_edits(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> list[PlannedEdit]:
@@ -64,7 +64,7 @@ def _staying_masters(plan: Plan, cluster: Cluster) -> list[str]:
 
 def _running_balancers(plan: Plan, cluster: Cluster) -> list[str]:
     """Return the names of the load balancers that are neither lost nor left out of the plan."""
-    driver = lb.driver_for(cluster.settings.loadbalancer)
+    driver = load_balancers.driver_for(cluster.settings.loadbalancer)
     down = {*plan.dead, *plan.skipped}
     return [balancer.name for balancer in driver.balancers(cluster) if balancer.name not in down]
 
@@ -89,7 +89,7 @@ def _describe_new_backends(plan: Plan, cluster: Cluster) -> str:
     # Prefer the files that planning found on existing load balancers; otherwise use the driver's fixed path, if any.
     config_paths = ", ".join(plan.balancer_files)
     if not config_paths:
-        driver = lb.driver_for(cluster.settings.loadbalancer)
+        driver = load_balancers.driver_for(cluster.settings.loadbalancer)
         config_paths = driver.configuration
     if config_paths:
         return f"set the backends in {config_paths}, reload"

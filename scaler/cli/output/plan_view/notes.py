@@ -6,18 +6,18 @@ from typing import TYPE_CHECKING
 
 from scaler.model.drain import flag
 from scaler.model.node_marks import Marks
-from scaler.plan import pods
-from scaler.plan.plan import Plan
-from scaler.plan.pool_plan import PoolPlan
-from scaler.plan.step import Tag
-from scaler.steps.workers.prepare_hosts import planned_preparations
+from scaler.model.plans import pods
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.pool_plan import PoolPlan
+from scaler.model.plans.step import Tag
+from scaler.nodes.join.steps.prepare_hosts import planned_preparations
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.app.change_view import ChangeView
+    from scaler.engine.change_view import ChangeView
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
 
 _AFTER_BOOT = "after its boot, add names to /etc/hosts, turn swap off and install packages, if needed"
 

@@ -5,20 +5,20 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.change_view import format_count
 from scaler.cli.output import step_lines
-from scaler.plan import known_steps
-from scaler.plan.plan import Plan
-from scaler.plan.pool_plan import PoolPlan
-from scaler.plan.step import Tag
+from scaler.engine.change_view import format_count
+from scaler.model.plans import known_steps
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.pool_plan import PoolPlan
+from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from scaler.app.change_view import ChangeView
+    from scaler.engine.change_view import ChangeView
     from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import AnyPlan, StepSpec
+    from scaler.model.plans.plan import AnyPlan, StepSpec
 
 # The phases that change one host at a time.
 _SERIAL_PHASES = {"Join etcd", "Leave etcd", "Certificates", "Defragment"}

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.change_view import format_count
 from scaler.cli.output import replacement_view
+from scaler.engine.change_view import format_count
 from scaler.model.inventory import Cluster
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.pool_plan import PoolPlan
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import FEW
-from scaler.plan.plan import Plan
-from scaler.plan.pool_plan import PoolPlan
-from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from scaler.app.change_view import ChangeView
+    from scaler.engine.change_view import ChangeView
     from scaler.model.clouds import CloudCluster
-    from scaler.plan.plan import AnyPlan
-    from scaler.plan.standby import Sizing
+    from scaler.model.plans.plan import AnyPlan
+    from scaler.model.plans.standby import Sizing
 
 
 def describe(view: ChangeView, cluster: Cluster | CloudCluster, arrow: str) -> Iterable[str]:

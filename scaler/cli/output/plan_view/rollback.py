@@ -5,20 +5,20 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from scaler.app.change_view import NO_ROLLBACK
 from scaler.cli.output import replacement_view
+from scaler.engine.change_view import NO_ROLLBACK
 from scaler.engine.undo import has_undo
+from scaler.model.plans import known_steps
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.pool_plan import PoolPlan
+from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list
-from scaler.plan import known_steps
-from scaler.plan.plan import Plan
-from scaler.plan.pool_plan import PoolPlan
-from scaler.plan.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.app.change_view import ChangeView
-    from scaler.plan.plan import AnyPlan
+    from scaler.engine.change_view import ChangeView
+    from scaler.model.plans.plan import AnyPlan
 
 
 def describe(view: ChangeView) -> Iterator[str]:

@@ -13,11 +13,11 @@ import jinja2
 from scaler import __version__
 from scaler.cli.output import hints, step_lines
 from scaler.cli.output.run_report import membership, timeline
+from scaler.clients.local.files import write_atomically
 from scaler.errors import InputError
-from scaler.gateways.local.files import write_atomically
+from scaler.model.plans import known_steps
 from scaler.model.redaction import SECRETS
 from scaler.model.summaries import host_list, shown, similar
-from scaler.plan import known_steps
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence

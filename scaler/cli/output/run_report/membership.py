@@ -9,17 +9,17 @@ from typing import TYPE_CHECKING, NamedTuple
 from pydantic import ValidationError
 
 from scaler.cli.output.run_report.timeline import host_state
-from scaler.model.roster import KEY, Roster
+from scaler.engine.roster import KEY, Roster
+from scaler.model.plans.plan import Plan
+from scaler.model.plans.pool_plan import PoolPlan
 from scaler.model.summaries import host_list, shown
-from scaler.plan.plan import Plan
-from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from scaler.engine.events import Event
     from scaler.engine.run_summary import Run
-    from scaler.plan.plan import AnyPlan
+    from scaler.model.plans.plan import AnyPlan
 
 _ROLES = {"workers": "worker", "masters": "master", "etcd": "etcd member", "loadbalancers": "load balancer"}
 _INCOMPLETE = "incomplete"

@@ -19,12 +19,12 @@ from alibabacloud_cs20151215.client import Client
 from alibabacloud_tea_openapi.utils_models import Config, OpenApiRequest, Params
 from darabonba.runtime import RuntimeOptions
 
+from scaler.clients.timeouts import scaled_int
 from scaler.cloud.poll_data import OldFailures
 from scaler.cloud.providers.ack import errors, responses
 from scaler.cloud.providers.ack.servers import AckServerApi
 from scaler.cloud.read_permissions import try_read, untested
 from scaler.errors import AmbiguousError, CloudError, ConflictError, NotOfferedError, QuotaError
-from scaler.gateways.timeouts import scaled_int
 from scaler.model.pools import Operation, PoolError, Progress
 
 if TYPE_CHECKING:

@@ -17,12 +17,12 @@ from azure.identity import DefaultAzureCredential
 from azure.mgmt.containerservice import ContainerServiceClient
 from azure.mgmt.containerservice.models import AgentPool, AgentPoolDeleteMachinesParameter
 
+from scaler.clients.timeouts import scaled
 from scaler.cloud.driver_checks import must_not_be_newer
 from scaler.cloud.poll_data import ResizeStart
 from scaler.cloud.providers.aks import api
 from scaler.cloud.providers.aks.permissions import permissions
 from scaler.errors import AmbiguousError, CloudError, ConflictError, CredentialsError, InputError, ScalerError
-from scaler.gateways.timeouts import scaled
 from scaler.model.clouds import Aks
 from scaler.model.pools import Operation, PoolError, Progress
 

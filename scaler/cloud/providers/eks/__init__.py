@@ -10,12 +10,12 @@ import shlex
 from datetime import timedelta
 from typing import TYPE_CHECKING, ClassVar
 
+from scaler.clients.clock import wait_while
 from scaler.cloud.providers.eks import copies, progress, responses
 from scaler.cloud.providers.eks.api import EksApi, request_of
 from scaler.cloud.providers.eks.permissions import permissions
 from scaler.cloud.providers.eks.removal import InstanceRemoval
 from scaler.errors import InputError
-from scaler.gateways.clock import wait_while
 from scaler.model.pools import Operation, Progress
 
 if TYPE_CHECKING:

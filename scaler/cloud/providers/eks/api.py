@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any, Literal
 import boto3
 from botocore.config import Config
 
+from scaler.clients.timeouts import scaled
 from scaler.cloud import secrets
 from scaler.cloud.providers.eks import responses
 from scaler.cloud.providers.eks.errors import is_missing, translate
 from scaler.errors import CloudError
-from scaler.gateways.timeouts import scaled
 from scaler.model.clouds import Eks
 
 if TYPE_CHECKING:

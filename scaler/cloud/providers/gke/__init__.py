@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 from google.api_core.exceptions import NotFound
 from google.cloud import container_v1 as container
 
+from scaler.clients.timeouts import scaled
 from scaler.cloud.driver_checks import must_match_name, must_not_be_newer
 from scaler.cloud.poll_data import ResizeStart
 from scaler.cloud.providers.gke.errors import cause_of, duplicate_taint, translate
@@ -35,7 +36,6 @@ from scaler.cloud.providers.gke.pools import (
 from scaler.cloud.providers.gke.rest import TIMEOUT_SECONDS
 from scaler.cloud.retry import code_of
 from scaler.errors import AmbiguousError, CloudError, ConflictError, InputError, ScalerError, UnreachableError
-from scaler.gateways.timeouts import scaled
 from scaler.model.clouds import Gke
 from scaler.model.pools import Operation, Pool, PoolError, Progress
 

@@ -11,7 +11,7 @@ from google.auth.transport.requests import AuthorizedSession
 from pydantic import BaseModel, ConfigDict
 from pydantic.alias_generators import to_camel
 
-from scaler.gateways.timeouts import scaled
+from scaler.clients.timeouts import scaled
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

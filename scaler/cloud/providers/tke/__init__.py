@@ -22,6 +22,7 @@ from tencentcloud.common.profile.http_profile import HttpProfile
 from tencentcloud.tke.v20180525.tke_client import TkeClient as TkeClient2018
 from tencentcloud.tke.v20220501.tke_client import TkeClient as TkeClient2022
 
+from scaler.clients.timeouts import scaled_int
 from scaler.cloud.poll_data import OldFailures
 from scaler.cloud.providers.tke import api, progress, responses
 from scaler.cloud.providers.tke.removal import terminate
@@ -30,7 +31,6 @@ from scaler.cloud.providers.tke.servers import TkeServerApi, master_params
 from scaler.cloud.read_permissions import try_read, untested
 from scaler.cloud.retry import is_refusal, is_temporary
 from scaler.errors import CloudError, CredentialsError, NotOfferedError
-from scaler.gateways.timeouts import scaled_int
 from scaler.model.pools import Operation, Progress
 from scaler.model.servers import ServerSetup
 

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import wait_while
+from scaler.clients.timeouts import limit_text
+from scaler.control_plane import may_stop
+from scaler.control_plane.steps.api_servers import must_be_ready, probe_each
+from scaler.control_plane.steps.restart import HostRestart
+from scaler.engine.host_context import failures_on, hosts_except
 from scaler.errors import ScalerError
-from scaler.gateways.clock import wait_while
-from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.certs.steps import files
 from scaler.maintenance.certs.steps.services import APISERVER, ETCD, Restarts
-from scaler.plan import may_stop
-from scaler.plan.step import NoUndo, Right, Step, Tag
-from scaler.steps.base import failures_on, hosts_except
-from scaler.steps.control_plane.api_servers import must_be_ready, probe_each
-from scaler.steps.control_plane.restart import HostRestart
+from scaler.model.plans.step import NoUndo, Right, Step, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.plan import Plan
+    from scaler.model.plans.step import Failures
 
 API_SECONDS = 90.0
 

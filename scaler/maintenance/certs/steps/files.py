@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from scaler.clients.probes import certificates as facts
+from scaler.clients.ssh import host_script
 from scaler.errors import StepError
-from scaler.facts import certificates as facts
-from scaler.gateways.ssh import host_script
 from scaler.host.change import renewal as script
 from scaler.install.certificates import signer_for, survey
 from scaler.install.credentials import extra_sans_by_path
@@ -19,10 +19,10 @@ from scaler.preflight.parity import sources
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.facts.certificates import HostCertificates
+    from scaler.clients.probes.certificates import HostCertificates
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
     from scaler.pki.renewal import Signer
-    from scaler.steps.base import StepContext
 
 
 class _Result(Value):

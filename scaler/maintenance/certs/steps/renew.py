@@ -4,22 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.ssh import on_each
+from scaler.engine.host_context import hosts_except
 from scaler.errors import ScalerError, UnreachableError
-from scaler.gateways.ssh import on_each
 from scaler.maintenance.certs.steps import files
 from scaler.maintenance.certs.steps.services import Restarts
 from scaler.model.findings import Finding
-from scaler.plan.step import NoUndo, Step, Tag
-from scaler.steps.base import hosts_except
+from scaler.model.plans.step import NoUndo, Step, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
     from datetime import datetime
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.plan import Plan
+    from scaler.model.plans.step import Failures
 
 
 class RenewLocalFiles(Step):

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import wait_while
+from scaler.clients.timeouts import limit_text
 from scaler.errors import StepError
-from scaler.gateways.clock import wait_while
-from scaler.gateways.timeouts import limit_text
 from scaler.host.common import CONTROL_PLANE
 from scaler.host.read.certificates import SERVICES
 from scaler.maintenance.certs.steps import files
 from scaler.model.findings import Finding
-from scaler.steps.units import log_excerpt, restart
+from scaler.session.units.control import log_excerpt, restart
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.facts.certificates import HostCertificates, HostService
+    from scaler.clients.probes.certificates import HostCertificates, HostService
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.steps.base import StepContext
 
 ETCD, APISERVER = "etcd", "kube-apiserver"
 SETTLE_SECONDS = 60.0

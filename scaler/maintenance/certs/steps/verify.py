@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.plan.step import NoUndo
-from scaler.steps.base import hosts_except
-from scaler.steps.workers.one_pod import start_pod
-from scaler.verify.namespace import describe_namespace
+from scaler.engine.host_context import hosts_except
+from scaler.model.plans.step import NoUndo
+from scaler.nodes.join.steps.one_pod import start_pod
+from scaler.smoke_tests.namespace import describe_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.plan import Plan
+    from scaler.model.plans.step import Failures
 
 
 class VerifyRenewal(NoUndo):

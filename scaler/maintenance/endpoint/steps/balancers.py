@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.control_plane.load_balancers.steps import keepalived
+from scaler.control_plane.load_balancers.steps.install import install_balancers, undo_install
+from scaler.engine.host_context import hosts_except
 from scaler.maintenance.endpoint.steps.edits import change_in, is_final
 from scaler.maintenance.endpoint.steps.kubeconfigs import move_all_back
-from scaler.plan.step import Step, Tag
-from scaler.steps.base import hosts_except
-from scaler.steps.load_balancers import keepalived
-from scaler.steps.load_balancers.install import install_balancers, undo_install
+from scaler.model.plans.step import Step, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 
 class SetUpBalancers(Step):

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import wait_while
+from scaler.clients.parallel import catch_error
+from scaler.control_plane import may_stop
+from scaler.control_plane.steps.restart import HostRestart
 from scaler.errors import StepError
-from scaler.gateways.clock import wait_while
-from scaler.gateways.parallel import catch_error
 from scaler.host.change.renewal import format_like
 from scaler.maintenance.certs.steps import files
 from scaler.maintenance.certs.steps.services import APISERVER, restart_service
@@ -14,20 +16,18 @@ from scaler.maintenance.endpoint.facts import TextEdit
 from scaler.maintenance.endpoint.steps import edits
 from scaler.maintenance.endpoint.steps.kubeconfigs import move_all_back
 from scaler.model.journal_facts import RestartIntent, facts_of_type
+from scaler.model.plans.step import Step, Tag
 from scaler.pki import bundles, names
-from scaler.plan import may_stop
-from scaler.plan.step import Step, Tag
-from scaler.steps.control_plane.restart import HostRestart
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from cryptography import x509
 
-    from scaler.facts.certificates import HostCertificates
+    from scaler.clients.probes.certificates import HostCertificates
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 
 # An API server notices a new file at once; before Kubernetes 1.22, within a minute.

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.ssh import host_script
 from scaler.errors import InputError
-from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.maintenance.endpoint.facts import EditKind, TextEdit
     from scaler.model.inventory import Host
-    from scaler.plan.endpoint_change import EndpointChange
-    from scaler.plan.plan import Plan
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.endpoint_change import EndpointChange
+    from scaler.model.plans.plan import Plan
 
 
 def change_in(plan: Plan) -> EndpointChange:

@@ -5,27 +5,28 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.drivers import lb
+from scaler.clients.probes import running
+from scaler.clients.ssh import on_each
+from scaler.control_plane.api_clients import probes as api_clients
+from scaler.control_plane.api_clients.departure import Departure, group_hosts
+from scaler.engine.host_context import hosts_except
 from scaler.errors import ScalerError
-from scaler.facts import api_clients, running
-from scaler.gateways.ssh import on_each
 from scaler.host.read.api_clients import source_address
 from scaler.maintenance.certs.steps.renew import on_reachable
 from scaler.maintenance.endpoint.steps import edits
 from scaler.model.etcd import client_url
 from scaler.model.findings import Finding
+from scaler.model.plans.step import NoUndo
 from scaler.model.state import NO_CLUSTER
-from scaler.plan.departure import Departure, group_hosts
-from scaler.plan.step import NoUndo
-from scaler.steps.base import hosts_except
+from scaler.network import load_balancers
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.endpoint_change import EndpointChange
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.endpoint_change import EndpointChange
+    from scaler.model.plans.step import Failures
 
 
 class FinishMove(NoUndo):
@@ -85,7 +86,7 @@ def _masters_lacking_members(context: StepContext, change: EndpointChange) -> It
 def _direct_clients(context: StepContext, change: EndpointChange) -> set[tuple[str, str]]:
     cluster, port = context.cluster, context.cluster.settings.api_server_port
     masters = [master for master in hosts_except(context.masters, change.away) if change.name not in master.aliases]
-    balancers = [each.name for each in lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)]
+    balancers = [each.name for each in load_balancers.driver_for(cluster.settings.loadbalancer).balancers(cluster)]
     search = Departure(cluster, tuple(masters), {}, {}, {change.name}, {*balancers, *change.former_balancers})
 
     def read(hosts: Sequence[Host]) -> None:

@@ -5,11 +5,13 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from scaler.clients import kube
+from scaler.clients.clock import wait_while
+from scaler.clients.ssh import https
+from scaler.clients.timeouts import limit_text
+from scaler.control_plane.load_balancers.steps.backends import ca_of
+from scaler.engine.host_context import failures_on
 from scaler.errors import StepError
-from scaler.gateways import kube
-from scaler.gateways.clock import wait_while
-from scaler.gateways.ssh import https
-from scaler.gateways.timeouts import limit_text
 from scaler.host.read.certificates import SERVICES
 from scaler.maintenance.certs.steps.renew import on_reachable
 from scaler.maintenance.certs.steps.services import SETTLE_SECONDS, restart_service, was_down_before
@@ -18,19 +20,17 @@ from scaler.maintenance.endpoint.steps import edits
 from scaler.maintenance.rolling.restarts import restart_batches
 from scaler.model.endpoints import split_host_port
 from scaler.model.journal_facts import HostsMoved, facts_of_type
+from scaler.model.plans.step import Step, Tag
 from scaler.model.run_state import RunState
 from scaler.model.summaries import by_host
-from scaler.plan.step import Step, Tag
-from scaler.steps.base import failures_on
-from scaler.steps.load_balancers.backends import ca_of
-from scaler.steps.units import log_excerpt
+from scaler.session.units.control import log_excerpt
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 
 REACH_SECONDS = 10.0

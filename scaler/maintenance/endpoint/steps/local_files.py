@@ -6,29 +6,28 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler.drivers import installer
+from scaler import inventory
+from scaler.clients.local import user_files
+from scaler.engine.host_context import hosts_except
 from scaler.errors import InputError
-from scaler.gateways import inventory
-from scaler.gateways.inventory.editing import variable_edits
-from scaler.gateways.kube import endpoint
-from scaler.gateways.local import user_files
 from scaler.install.reference.endpoint import with_server
+from scaler.inventory import api_endpoint, installers
+from scaler.inventory.editing import variable_edits
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.references import former_servers, mentions
 from scaler.model.endpoints import split_host_port
 from scaler.model.findings import Finding
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.base import hosts_except
-from scaler.steps.cluster.inventory import move_hosts
+from scaler.model.plans.step import NoUndo, Tag
+from scaler.nodes.write_inventory import move_hosts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from pathlib import Path
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.endpoint_change import EndpointChange
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.endpoint_change import EndpointChange
+    from scaler.model.plans.step import Failures
 
 
 def changed_files(cluster: Cluster, change: EndpointChange, new_hosts: Sequence[Host]) -> tuple[str, ...]:
@@ -56,17 +55,17 @@ def _edit(
 ) -> tuple[Cluster, list[Path]]:
     """Return the cluster after the change, and the files that change. Without ``write``, only check the change."""
     target, former = change.applied_to(cluster, new_hosts), former_servers(cluster, change)
-    with endpoint.reporting_file_errors():
+    with api_endpoint.reporting_file_errors():
         model = with_server(cluster.settings, former, change.new)
-        endpoint.write_files(model, write=write)
+        api_endpoint.write_files(model, write=write)
         files = list(model)
-        server = endpoint.server_of(cluster.settings.admin_kubeconfig)
+        server = api_endpoint.server_of(cluster.settings.admin_kubeconfig)
         if former & {server.lower(), f"{server.lower()}:443"}:
-            endpoint.change(cluster, "admin_kubeconfig", server, change.new, write=write)
+            api_endpoint.change(cluster, "admin_kubeconfig", server, change.new, write=write)
             files.append(cluster.settings.admin_kubeconfig)
         unedited = inventory.digest(cluster.hosts_file) == cluster.hosts_digest
         variables = variable_edits.with_endpoint(cluster, target.settings)
-        endpoint.write_files(variables, write=write)
+        api_endpoint.write_files(variables, write=write)
         # The variables can be in the file with the hosts, whose groups are written only if nobody else has edited it.
         digest = inventory.digest(cluster.hosts_file) if unedited else cluster.hosts_digest
         if joining := hosts_except(target.loadbalancers, {host.name for host in cluster.loadbalancers}):
@@ -108,7 +107,7 @@ class WriteEndpoint(NoUndo):
 
 def _manual_edits(cluster: Cluster, change: EndpointChange) -> Iterator[Finding]:
     settings = cluster.settings
-    server = endpoint.server_of(settings.admin_kubeconfig)
+    server = api_endpoint.server_of(settings.admin_kubeconfig)
     if change.new not in {server, f"{server}:443"}:
         yield Finding.action(
             "admin-kubeconfig-unchanged",
@@ -116,7 +115,7 @@ def _manual_edits(cluster: Cluster, change: EndpointChange) -> Iterator[Finding]
             fix=f"let that tunnel or name lead to {change.new}",
             subject=settings.admin_kubeconfig.name,
         )
-    if tool := installer.tool_of(cluster):
+    if tool := installers.tool_of(cluster):
         fix = tool.endpoint_advice.format(host=settings.api_host, port=settings.api_port)
         yield Finding.action("old-endpoint-in-installer", "it has the old endpoint", fix=fix, subject=tool.name)
     for path in settings.network_manifests:

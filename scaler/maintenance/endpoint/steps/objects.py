@@ -9,26 +9,26 @@ import json
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.clients.clock import wait_while
+from scaler.clients.kube import resources
+from scaler.clients.timeouts import limit_text
+from scaler.control_plane.etcd.client_pods import READY_SECONDS, ClientPods, PodRestart
 from scaler.errors import StepError
-from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import resources
-from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.endpoint.steps import references
 from scaler.maintenance.endpoint.steps.edits import change_in
-from scaler.model.etcd_list import ALL_PODS, RESTART_ANNOTATION
 from scaler.model.findings import Finding
 from scaler.model.network import network_driver
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.etcd.client_pods import READY_SECONDS, ClientPods, PodRestart
+from scaler.model.plans.step import NoUndo, Tag
+from scaler.network.etcd_list import ALL_PODS, RESTART_ANNOTATION
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Sequence
 
-    from scaler.gateways.kube import JsonObject, Kube
+    from scaler.clients.kube import JsonObject, Kube
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.endpoint_change import EndpointChange
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.endpoint_change import EndpointChange
+    from scaler.model.plans.step import Failures
 
 STRATEGY_ANNOTATION = "scaler.dev/update-strategy"
 """On a workload whose template has changed, until its pods have restarted: its own updateStrategy, as JSON."""

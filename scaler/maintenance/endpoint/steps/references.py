@@ -11,9 +11,9 @@ from scaler.model.endpoints import join_host_port, split_host_port
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-    from scaler.gateways.kube import JsonObject
+    from scaler.clients.kube import JsonObject
     from scaler.model.inventory import Cluster
-    from scaler.plan.endpoint_change import EndpointChange
+    from scaler.model.plans.endpoint_change import EndpointChange
 
 # The names of such settings. An issuer, an audience or a backend can have the same value, and must keep it.
 _SETTING = (

@@ -4,22 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import wait_while
+from scaler.clients.kube import resources
+from scaler.clients.timeouts import limit_text
+from scaler.control_plane.load_balancers.steps.backends import UP_SECONDS
+from scaler.control_plane.steps.move_endpoint import failure_at
 from scaler.errors import StepError
-from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import resources
-from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.endpoint.steps.edits import change_in
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.control_plane.move_endpoint import failure_at
-from scaler.steps.load_balancers.backends import UP_SECONDS
+from scaler.model.plans.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.gateways.kube import Kube
+    from scaler.clients.kube import Kube
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 
 class WaitForEndpoint(NoUndo):

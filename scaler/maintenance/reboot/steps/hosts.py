@@ -6,36 +6,36 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.drivers import power
+from scaler.clients import power
+from scaler.clients.clock import wait_while
+from scaler.clients.kube import nodes
+from scaler.clients.local.process import last_words
+from scaler.clients.probes import running
+from scaler.clients.ssh import host_script, is_away
+from scaler.clients.timeouts import Exact, limit_text, scaled
+from scaler.control_plane.etcd.health import retry_until_done
+from scaler.control_plane.steps import detour
+from scaler.engine.host_context import failures_on
 from scaler.errors import StepError, UnreachableError
-from scaler.facts import running
-from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import nodes
-from scaler.gateways.local.process import last_words
-from scaler.gateways.ssh import host_script, is_away
-from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.host.change.power import BOOT_ID, LOG
 from scaler.install import etc_hosts
 from scaler.maintenance.reboot.steps.service import hold_api_server, must_be_spared, release_api_server
 from scaler.model.base import Value
 from scaler.model.journal_facts import RebootIntent
+from scaler.model.plans.plan import Reboots
+from scaler.model.plans.step import NoUndo, Step, Tag
 from scaler.model.run_state import RunState
-from scaler.plan.plan import Reboots
-from scaler.plan.step import NoUndo, Step, Tag
-from scaler.steps import units
-from scaler.steps.base import failures_on
-from scaler.steps.control_plane import detour
-from scaler.steps.etcd import pause
-from scaler.steps.etcd.health import retry_until_done
-from scaler.steps.units import failing_units
+from scaler.session.units import api_pause
+from scaler.session.units import control as units
+from scaler.session.units.control import failing_units
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.plan import Plan
+    from scaler.model.plans.step import Failures
 
 READY_SECONDS = 300.0
 _TIMED_OUT = {124, 137}
@@ -164,7 +164,7 @@ def _reboot(context: StepContext, host: Host) -> None:
     stops_member = _has_shared_member(context, host)
     hold_api_server(context, host)
     if stops_member:
-        pause.stop_for_reboot(context, host)
+        api_pause.stop_for_reboot(context, host)
     # The connection may end before the response; the next step finds out what happened.
     with suppress(UnreachableError):
         result = host_script.run_change(context.ssh, host, "power.reboot", {"boot_id": old}, timeout=30)

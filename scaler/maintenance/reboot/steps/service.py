@@ -5,27 +5,28 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from scaler.clients.ssh import host_script
+from scaler.clients.timeouts import limit_text, scaled_int
+from scaler.control_plane import may_stop
+from scaler.control_plane.etcd.health import retry_until_done
+from scaler.control_plane.load_balancers.steps import backends
+from scaler.control_plane.load_balancers.steps.vip import MOVE_VIP, why_vip_stays
+from scaler.control_plane.steps import abilities, detour
+from scaler.control_plane.steps.api_servers import client_for, other_ready_masters
+from scaler.control_plane.steps.restart import HostRestart
 from scaler.errors import StepError
-from scaler.gateways.ssh import host_script
-from scaler.gateways.timeouts import limit_text, scaled_int
 from scaler.model.findings import Finding
+from scaler.model.plans.step import NoUndo, Right, Step, Tag
 from scaler.model.run_state import RunState
-from scaler.plan import may_stop
-from scaler.plan.step import NoUndo, Right, Step, Tag
-from scaler.steps.control_plane import abilities, api_endpoints, detour
-from scaler.steps.control_plane.api_servers import client_for, other_ready_masters
-from scaler.steps.control_plane.restart import HostRestart
-from scaler.steps.etcd.health import retry_until_done
-from scaler.steps.load_balancers import backends
-from scaler.steps.load_balancers.vip import MOVE_VIP, why_vip_stays
+from scaler.session.units import api_endpoints
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.plan import Plan
+    from scaler.model.plans.step import Failures
 
 BACK_SECONDS = 300.0
 # If scaler was killed meanwhile, the API server starts by itself this long after the boot.

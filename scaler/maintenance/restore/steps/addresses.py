@@ -4,26 +4,26 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.drivers import cni
+from scaler.clients.clock import wait_while
+from scaler.clients.kube import resources
+from scaler.clients.ssh import host_script, on_each
 from scaler.errors import ScalerError
-from scaler.facts import installed_node
-from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import resources
-from scaler.gateways.ssh import host_script, on_each
 from scaler.maintenance.restore.steps.nodes import report_repair
 from scaler.maintenance.restore.steps.observe import READ_HOSTS, cni_clients, member_hosts
-from scaler.model.address_records import NetworkPod
 from scaler.model.base import Value
 from scaler.model.findings import Finding
-from scaler.plan.step import NoUndo, Tag
+from scaler.model.plans.step import NoUndo, Tag
+from scaler.network import cni
+from scaler.network.address_records import NetworkPod
+from scaler.nodes.join import installed_node
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from scaler.model.address_records import AddressRecords
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
+    from scaler.network.address_records import AddressRecords
 
 RESTART_SECONDS = 60.0
 

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.control_plane.steps import detour
+from scaler.control_plane.steps.api_servers import must_be_ready
+from scaler.control_plane.steps.place_files import APISERVER
+from scaler.engine.host_context import failures_on
 from scaler.errors import StepError
 from scaler.maintenance.restore.steps.unverified_settings import start_or_revert
-from scaler.plan.step import NoUndo
-from scaler.steps import units
-from scaler.steps.base import failures_on
-from scaler.steps.control_plane import detour
-from scaler.steps.control_plane.api_servers import must_be_ready
-from scaler.steps.control_plane.place_files import APISERVER
+from scaler.model.plans.step import NoUndo
+from scaler.session.units import control as units
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 
 def start_api_server(context: StepContext, host: Host) -> None:

@@ -5,36 +5,36 @@ from __future__ import annotations
 import posixpath
 from typing import TYPE_CHECKING
 
+from scaler.clients.local.store import Binary
+from scaler.clients.probes import etcd_data
+from scaler.clients.ssh import host_script, large_files, on_each
+from scaler.clients.ssh.large_files import RemoteFile
+from scaler.clients.timeouts import seconds_for
+from scaler.control_plane.etcd.bootstrap import end_bootstrap
+from scaler.engine.host_context import failures_on
 from scaler.errors import IntegrityError, ScalerError, StepError
-from scaler.facts import etcd_data
-from scaler.gateways.local.store import Binary
-from scaler.gateways.ssh import host_script, large_files, on_each
-from scaler.gateways.ssh.large_files import RemoteFile
-from scaler.gateways.timeouts import seconds_for
 from scaler.host.change.etcd.restore import ARCHIVE, PROGRAM_SECONDS, SNAPSHOT, SOURCE
 from scaler.host.read.etcd.directories import WORK
 from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.rules import new_revision
+from scaler.model import etcd_versions
 from scaler.model.base import Value
 from scaler.model.etcd import peer_url
 from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles, RestoreRecord
 from scaler.model.journal_facts import DataVerified
+from scaler.model.plans.step import NoUndo, Tag
 from scaler.model.run_state import RunState
 from scaler.model.versions import parts
-from scaler.plan import etcd_versions
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.base import failures_on
-from scaler.steps.etcd.bootstrap import end_bootstrap
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from pathlib import Path
 
-    from scaler.facts.etcd_data import InstalledComponents, InstalledMember
+    from scaler.clients.probes.etcd_data import InstalledComponents, InstalledMember
+    from scaler.engine.host_context import StepContext
     from scaler.model.etcd_data import Restore
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 # A script starts several programs in a row, and may first wait for the script of a killed run.
 _PROGRAMS_PER_SCRIPT = 10

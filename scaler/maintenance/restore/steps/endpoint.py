@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import KubeError
 from scaler.errors import StepError
-from scaler.gateways.kube import KubeError
 from scaler.maintenance.endpoint.steps import objects
 from scaler.maintenance.restore.steps.observe import planned_nodes
 from scaler.model.findings import Finding
-from scaler.plan.endpoint import find_owner
-from scaler.plan.endpoint_change import EndpointChange
-from scaler.plan.step import NoUndo, Tag
+from scaler.model.plans.endpoint import find_owner
+from scaler.model.plans.endpoint_change import EndpointChange
+from scaler.model.plans.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 
 class MoveRestoredObjects(NoUndo):

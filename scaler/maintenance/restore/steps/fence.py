@@ -9,32 +9,32 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION, MAX_PRIORITY
+from scaler.clients.ansible.playbooks import is_lost
+from scaler.clients.parallel import run_each
+from scaler.clients.probes import etcd_data
+from scaler.clients.probes.running import APISERVER
+from scaler.clients.ssh import host_files, on_each
+from scaler.control_plane.load_balancers.steps.backends import driver_clients, driver_of, reachable_balancers
+from scaler.control_plane.load_balancers.steps.install import install_balancers
+from scaler.control_plane.load_balancers.steps.takeover import holds_vip, other_balancers
+from scaler.engine.host_context import failures_on, hosts_except
 from scaler.errors import PreflightError, ScalerError, StepError, UnreachableError
-from scaler.facts import etcd_data
-from scaler.facts.running import APISERVER
-from scaler.gateways.ansible.playbooks import is_lost
-from scaler.gateways.inventory import fenced
-from scaler.gateways.parallel import run_each
-from scaler.gateways.ssh import host_files, on_each
+from scaler.inventory import fenced
 from scaler.maintenance.restore.steps.data import installed_on, restore_of
 from scaler.model import edited_files
 from scaler.model.etcd import client_url
 from scaler.model.findings import Finding
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.base import failures_on, hosts_except
-from scaler.steps.etcd.fence import block
-from scaler.steps.load_balancers.backends import driver_clients, driver_of, reachable_balancers
-from scaler.steps.load_balancers.install import install_balancers
-from scaler.steps.load_balancers.takeover import holds_vip, other_balancers
+from scaler.model.plans.step import NoUndo, Tag
+from scaler.network.load_balancers.on_hosts import KEEPALIVED_CONFIGURATION, MAX_PRIORITY
+from scaler.nodes.fence import block
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 ETCD_SERVERS = "etcd-servers"
 

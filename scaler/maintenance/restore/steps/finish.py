@@ -6,31 +6,31 @@ import shlex
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from scaler.clients import kube
+from scaler.clients.clock import wait_while
+from scaler.clients.kube import KubeError, resources
+from scaler.engine.host_context import failures_on, hosts_except
+from scaler.engine.host_identity import LEAVING_ANNOTATION
 from scaler.errors import StepError
-from scaler.gateways import kube
-from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import KubeError, resources
 from scaler.maintenance.restore.steps import addresses, traffic
 from scaler.maintenance.restore.steps.data import Paths, restore_of, run_script
 from scaler.maintenance.restore.steps.nodes import REPAIRED, join_command, leave_cordoned
 from scaler.maintenance.restore.steps.observe import READ_HOSTS, member_hosts
 from scaler.maintenance.rolling import dns
 from scaler.model.findings import Finding
+from scaler.model.plans.changes import ADD_COMMANDS, REMOVE_COMMANDS
+from scaler.model.plans.endpoint import find_owner
+from scaler.model.plans.step import NoUndo, Tag
+from scaler.model.quorum import tolerance
 from scaler.model.rejoin import RUN_ANNOTATION
-from scaler.plan.changes import ADD_COMMANDS, REMOVE_COMMANDS
-from scaler.plan.endpoint import find_owner
-from scaler.plan.quorum import tolerance
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.base import failures_on, hosts_except
-from scaler.steps.host_identity import LEAVING_ANNOTATION
-from scaler.steps.workers.one_pod import start_pod
+from scaler.nodes.join.steps.one_pod import start_pod
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 ENDPOINT_SECONDS = 30.0
 

@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.workers.running_pods import NOT_CHECKED, KubeletRestarts
+from scaler.clients.kube import nodes
+from scaler.engine.host_context import failures_on
 from scaler.errors import ScalerError, StepError
-from scaler.gateways.kube import nodes
 from scaler.maintenance.restore.steps.nodes import REPAIRED, leave_cordoned
 from scaler.maintenance.restore.steps.observe import READ_HOSTS
 from scaler.model.findings import Finding
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps import units
-from scaler.steps.base import failures_on
-from scaler.steps.rejoin.pods import DELETE_DAEMON_PODS, RESET_POD_NETWORK
+from scaler.model.plans.step import NoUndo, Tag
+from scaler.nodes.rejoin.pods import DELETE_DAEMON_PODS, RESET_POD_NETWORK
+from scaler.nodes.running_pods import NOT_CHECKED, KubeletRestarts
+from scaler.session.units import control as units
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 
 class ReconnectNodes(NoUndo):

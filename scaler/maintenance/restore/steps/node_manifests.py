@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.gateways.kube import resources
+from scaler.clients.kube import resources
+from scaler.engine.host_identity import LEAVING_ANNOTATION
 from scaler.install import node_roles
 from scaler.install.workers import TemplateNodes
 from scaler.model import node_marks
@@ -12,18 +13,17 @@ from scaler.model.machine_pools import POOL_LABEL, labels_and_taints
 from scaler.model.node_marks import Marks
 from scaler.model.rejoin import BEFORE_ANNOTATION, CORDONED, SCHEDULABLE
 from scaler.model.state import MASTER_ROLES
-from scaler.plan import pool_marks
-from scaler.steps.host_identity import LEAVING_ANNOTATION
-from scaler.steps.rejoin.cordons import was_cordoned
-from scaler.steps.workers import kept_marks
-from scaler.steps.workers.register_nodes import joining_node_manifest
+from scaler.nodes import marks as pool_marks
+from scaler.nodes.join.steps import kept_marks
+from scaler.nodes.join.steps.register_nodes import joining_node_manifest
+from scaler.nodes.rejoin.cordons import was_cordoned
 
 if TYPE_CHECKING:
-    from scaler.gateways.kube import JsonObject
+    from scaler.clients.kube import JsonObject
+    from scaler.engine.host_context import StepContext
     from scaler.maintenance.restore.steps.observe import NodeSurvey
     from scaler.model.inventory import Host
     from scaler.model.state import Node
-    from scaler.steps.base import StepContext
 
 _ROLE_KEYS = {"kubernetes.io/role", *(f"node-role.kubernetes.io/{role}" for role in MASTER_ROLES)}
 

@@ -10,37 +10,37 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from scaler.clients.clock import retry
+from scaler.clients.kube import AlreadyExistsError, KubeError, WebhookError, pods, resources
+from scaler.engine.host_identity import LEAVING_ANNOTATION
 from scaler.errors import ScalerError
-from scaler.gateways.clock import retry
-from scaler.gateways.inventory import fenced
-from scaler.gateways.kube import AlreadyExistsError, KubeError, WebhookError, pods, resources
 from scaler.install import node_access
+from scaler.inventory import fenced
 from scaler.maintenance.restore.steps import node_manifests
 from scaler.maintenance.restore.steps.data import restore_of
 from scaler.maintenance.restore.steps.observe import NodeSurvey, planned_nodes
 from scaler.maintenance.restore.steps.records import DELETE_LOST_NODES
 from scaler.model.findings import Finding
+from scaler.model.plans.plan import RecordedIdentity
+from scaler.model.plans.restored_nodes import Presence, plan_repairs
+from scaler.model.plans.step import NoUndo, Tag
 from scaler.model.rejoin import BEFORE_ANNOTATION, CORDONED, RUN_ANNOTATION, SCHEDULABLE
 from scaler.model.run_state import RunState
 from scaler.model.state import ClusterState
 from scaler.model.summaries import without_name
-from scaler.plan.plan import RecordedIdentity
-from scaler.plan.restored_nodes import Presence, plan_repairs
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.host_identity import LEAVING_ANNOTATION
-from scaler.steps.rejoin.cordons import cordoning_run, was_cordoned
-from scaler.steps.workers import kept_marks
-from scaler.steps.workers.keep_out import keep_out
+from scaler.nodes.join.steps import kept_marks
+from scaler.nodes.leave.keep_out import keep_out
+from scaler.nodes.rejoin.cordons import cordoning_run, was_cordoned
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from scaler.gateways.kube import JsonObject
+    from scaler.clients.kube import JsonObject
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
+    from scaler.model.plans.restored_nodes import NodeRepair, ObservedNode
+    from scaler.model.plans.step import Failures
     from scaler.model.state import Node
-    from scaler.plan.restored_nodes import NodeRepair, ObservedNode
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
 
 # The cordoned nodes that this run tests and uncordons, by name.
 REPAIRED: RunState[dict[str, Host]] = RunState(lambda _: {})

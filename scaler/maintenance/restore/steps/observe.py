@@ -4,26 +4,26 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.drivers import cni
+from scaler.clients import kube
+from scaler.clients.parallel import run_each
+from scaler.clients.ssh import on_each
 from scaler.errors import ScalerError
-from scaler.facts import installed_node
-from scaler.gateways import kube
-from scaler.gateways.parallel import run_each
-from scaler.gateways.ssh import on_each
 from scaler.install.node_cidrs import are_from_node_cidrs
 from scaler.install.node_roles import masters_have_role
 from scaler.maintenance.restore.steps.data import restore_of
 from scaler.model.findings import Finding
+from scaler.model.plans.restored_nodes import ObservedNode, Presence, RestoredNodes
 from scaler.model.rejoin import overlaps
 from scaler.model.run_state import RunState
-from scaler.plan.restored_nodes import ObservedNode, Presence, RestoredNodes
-from scaler.verify.peers import PROBE_SECONDS
+from scaler.network import cni
+from scaler.nodes.join import installed_node
+from scaler.smoke_tests.peers import PROBE_SECONDS
 
 if TYPE_CHECKING:
-    from scaler.facts.installed_node import InstalledNode
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import Node
-    from scaler.steps.base import StepContext
+    from scaler.nodes.join.installed_node import InstalledNode
 
 # The hosts that this run has read, by name.
 READ_HOSTS: RunState[dict[str, InstalledNode]] = RunState(lambda _: {})

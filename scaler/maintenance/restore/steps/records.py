@@ -7,25 +7,25 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.gateways.kube import KubeError, applied, journals, lease, nodes, pods, resources
-from scaler.gateways.kube.lease import LeaseChangedError
+from scaler.clients.kube import KubeError, applied, journals, lease, nodes, pods, resources
+from scaler.clients.kube.lease import LeaseChangedError
+from scaler.engine.host_context import hosts_except
 from scaler.maintenance.restore.rules import new_balancers
 from scaler.maintenance.restore.steps.data import restore_of
 from scaler.model.findings import Finding
-from scaler.plan.plan import RecordedIdentity
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps.base import hosts_except
-from scaler.steps.cluster.inventory import move_hosts
-from scaler.steps.workers.delete_nodes import delete_related
-from scaler.steps.workers.network import LEAVE_NETWORK
+from scaler.model.plans.plan import RecordedIdentity
+from scaler.model.plans.step import NoUndo, Tag
+from scaler.nodes.join.steps.network import LEAVE_NETWORK
+from scaler.nodes.leave.delete_nodes import delete_related
+from scaler.nodes.write_inventory import move_hosts
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.gateways.kube.applied import AppliedRecord
+    from scaler.clients.kube.applied import AppliedRecord
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 
 class TakeOverLease(NoUndo):

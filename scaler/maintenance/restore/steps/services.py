@@ -4,8 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.timeouts import limit_text
+from scaler.control_plane.etcd.health import data_difference, retry_until_done
+from scaler.control_plane.steps.api_servers import is_ready
+from scaler.control_plane.steps.network_first import bring_up_network
+from scaler.control_plane.steps.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
+from scaler.engine.host_context import failures_on
 from scaler.errors import StepError
-from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.steps.api_servers import start_api_server
 from scaler.maintenance.restore.steps.data import (
@@ -23,21 +28,16 @@ from scaler.maintenance.restore.steps.unverified_settings import start_or_revert
 from scaler.model.etcd import client_url
 from scaler.model.etcd_data import MemberFiles
 from scaler.model.findings import Finding
-from scaler.plan.quorum import quorum
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps import units
-from scaler.steps.base import failures_on
-from scaler.steps.control_plane.api_servers import is_ready
-from scaler.steps.control_plane.network_first import bring_up_network
-from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
-from scaler.steps.etcd.health import data_difference, retry_until_done
+from scaler.model.plans.step import NoUndo, Tag
+from scaler.model.quorum import quorum
+from scaler.session.units import control as units
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 QUORUM_SECONDS = 60.0
 

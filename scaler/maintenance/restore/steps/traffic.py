@@ -5,24 +5,24 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from scaler.gateways import kube
-from scaler.gateways.clock import wait_while
+from scaler.clients import kube
+from scaler.clients.clock import wait_while
+from scaler.engine.context import UntestedError
 from scaler.maintenance.restore.steps.nodes import REPAIRED, cordon_for_test, leave_cordoned
 from scaler.maintenance.restore.steps.observe import planned_nodes
 from scaler.model.findings import Finding
 from scaler.model.rejoin import BEFORE_ANNOTATION, RUN_ANNOTATION
-from scaler.steps.cluster import dns
-from scaler.steps.context import UntestedError
-from scaler.steps.rejoin.cordons import was_cordoned
-from scaler.steps.workers import one_pod
-from scaler.steps.workers.smoke_tests import run_smoke_tests
-from scaler.verify.peers import candidates
+from scaler.nodes.dns import steps as dns
+from scaler.nodes.join.steps import one_pod
+from scaler.nodes.join.steps.smoke_tests import run_smoke_tests
+from scaler.nodes.rejoin.cordons import was_cordoned
+from scaler.smoke_tests.peers import candidates
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.engine.host_context import StepContext
+    from scaler.model.plans.step import Failures
 
 
 def wait_for_repaired(context: StepContext) -> None:

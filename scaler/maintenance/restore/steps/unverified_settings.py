@@ -11,9 +11,9 @@ from scaler.model.findings import Finding
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
     from scaler.model.settings_change import ServiceGroup
-    from scaler.steps.base import StepContext
 
 
 def start_or_revert(context: StepContext, host: Host, group: ServiceGroup, start: Callable[[], None]) -> None:

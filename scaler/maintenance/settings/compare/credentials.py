@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 from cryptography.x509 import SubjectKeyIdentifier
 from pydantic import ValidationError
 
+from scaler.clients.ansible_reader.client import VaultError
+from scaler.clients.local import safe_yaml, user_files
 from scaler.errors import InputError
-from scaler.gateways.ansible_reader.client import VaultError
-from scaler.gateways.local import safe_yaml, user_files
 from scaler.install.credentials import extra_sans_by_path
 from scaler.maintenance.settings.compare import fixed
 from scaler.maintenance.settings.compare.installation import moved_endpoint

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from scaler.drain.forecast import readmission
 from scaler.maintenance.settings.compare.facts import CNI_CONFIGURATION
 from scaler.maintenance.settings.compare.lines import have_same_effect
 from scaler.maintenance.settings.compare.values import EffectiveValues
 from scaler.model import reservations
 from scaler.model.resources import ONE, Resources, amount
-from scaler.plan.drain import readmission
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

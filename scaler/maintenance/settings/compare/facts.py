@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from pydantic import Field
 
-from scaler.facts.components.collect import SetUp, Unit
-from scaler.facts.components.model import Text
-from scaler.gateways.ssh import host_script
+from scaler.clients.probes.components.collect import SetUp, Unit
+from scaler.clients.probes.components.model import Text
+from scaler.clients.ssh import host_script
 from scaler.maintenance.settings.compare.values import parse_fields
 from scaler.model import profiles
 from scaler.model.base import Value
@@ -19,7 +19,7 @@ from scaler.model.settings_change import ServiceGroup
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.model.inventory import Host
 
 _FAILED = "its files could not be read"

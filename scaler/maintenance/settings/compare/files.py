@@ -8,13 +8,13 @@ import threading
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
+from scaler.clients.ansible_reader.client import VaultError
+from scaler.clients.local import user_files
 from scaler.errors import PreflightError, ScalerError
-from scaler.gateways.ansible_reader.client import VaultError
-from scaler.gateways.local import user_files
 from scaler.host.unit_files import parse_unit
-from scaler.install import role_files
 from scaler.install.binaries import worker_binaries
-from scaler.install.role_files import BundleName, RoleFile
+from scaler.inventory import role_files
+from scaler.inventory.role_files import BundleName, RoleFile
 from scaler.maintenance.settings.compare import facts, lines
 from scaler.maintenance.settings.compare.own_values import OwnValues
 from scaler.model import edited_files
@@ -28,8 +28,8 @@ from scaler.pki import bundles
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from scaler.gateways.local.store import Store
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.local.store import Store
+    from scaler.clients.ssh import Ssh
     from scaler.maintenance.settings.compare.facts import InstalledFile, InstalledHost
     from scaler.model.inventory import Cluster, Host
 

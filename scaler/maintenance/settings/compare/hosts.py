@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
+from scaler.clients.kube import kubeconfig, pods
+from scaler.clients.probes.etcd_data import QUOTA_BYTES
+from scaler.clients.ssh import on_each
 from scaler.errors import InputError, IntegrityError, PreflightError, ScalerError, StepError
-from scaler.facts.etcd_data import QUOTA_BYTES
-from scaler.gateways.kube import kubeconfig, pods
-from scaler.gateways.ssh import on_each
 from scaler.host.unit_files import parse_unit
 from scaler.install.masters import QUOTA
 from scaler.maintenance.settings import outages
@@ -21,19 +20,20 @@ from scaler.model import edited_files
 from scaler.model.findings import Finding, FindingKind
 from scaler.model.settings_change import HostChange
 from scaler.model.summaries import as_lines, host_list
+from scaler.network.load_balancers.on_hosts import KEEPALIVED_CONFIGURATION
 from scaler.preflight import priorities
 from scaler.preflight import settings as own_settings
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-    from scaler.app.session import Session
-    from scaler.facts.components.collect import Unit
-    from scaler.gateways.ssh import Ssh
-    from scaler.install.role_files import RoleFile
+    from scaler.clients.probes.components.collect import Unit
+    from scaler.clients.ssh import Ssh
+    from scaler.inventory.role_files import RoleFile
     from scaler.model.inventory import Cluster, Host
     from scaler.model.settings_change import ServiceGroup
     from scaler.model.state import ClusterState
+    from scaler.session.session import Session
 
 
 class HostComparison(NamedTuple):

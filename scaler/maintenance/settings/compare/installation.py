@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from scaler.drivers.lb import haproxy, local, nginx
-from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
 from scaler.errors import IntegrityError
 from scaler.install.binaries import worker_binaries
 from scaler.maintenance.settings.compare import fixed
@@ -15,11 +13,13 @@ from scaler.model import edited_files
 from scaler.model.component_versions import VARIABLES
 from scaler.model.upgrade import RUNTIME, project_of
 from scaler.model.versions import parts
+from scaler.network.load_balancers import haproxy, local, nginx
+from scaler.network.load_balancers.on_hosts import KEEPALIVED_CONFIGURATION
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.gateways.local.store import Store
+    from scaler.clients.local.store import Store
     from scaler.maintenance.settings.compare.files import HostFiles
     from scaler.model.findings import Finding
     from scaler.model.inventory import Settings

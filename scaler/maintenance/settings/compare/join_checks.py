@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler import preflight
-from scaler.gateways.local import safe_yaml
+from scaler.clients.local import safe_yaml
 from scaler.maintenance.settings.compare.facts import CONFIGURATIONS
 from scaler.maintenance.settings.compare.values import EffectiveValues, parse_fields
 from scaler.model.resources import ONE, amount
@@ -19,7 +19,7 @@ from scaler.preflight import NewHost, kernel, probe
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.clients.ssh import Ssh
     from scaler.maintenance.settings.compare.files import HostFiles
     from scaler.model.facts import HostFacts
     from scaler.model.inventory import Cluster, Host

@@ -11,11 +11,11 @@ from scaler.model import coredns
 from scaler.model.findings import Finding
 from scaler.model.network import REFLECTOR_LABEL
 from scaler.model.settings_change import ForwardChange
-from scaler.plan import pool_marks
-from scaler.verify.dns_placement import KUBECTL
+from scaler.nodes import marks
+from scaler.smoke_tests.dns_placement import KUBECTL
 
 if TYPE_CHECKING:
-    from scaler.gateways.kube import Kube
+    from scaler.clients.kube import Kube
     from scaler.maintenance.settings.compare.files import HostFiles
     from scaler.model.inventory import Settings
     from scaler.model.state import Node
@@ -24,11 +24,11 @@ if TYPE_CHECKING:
 def compare_node(files: HostFiles, node: Node) -> None:
     """Add to ``files`` where the Node will still contradict ``master_is_worker`` or ``cni_reflector`` after apply."""
     settings = files.cluster.settings
-    taints = pool_marks.master_taints(node)
+    taints = marks.master_taints(node)
     if "master" in files.bundles and node.is_master and bool(taints) == settings.master_is_worker:
-        change = f"{taints[0].key}-" if taints else f"{pool_marks.master_taint(settings).key}:NoSchedule"
+        change = f"{taints[0].key}-" if taints else f"{marks.master_taint(settings).key}:NoSchedule"
         advice = f"to follow master_is_worker, run: scaler kubectl -- taint node {node.name} {change}"
-        recorded = pool_marks.recorded_master_is_worker(node)
+        recorded = marks.recorded_master_is_worker(node)
         if recorded is None:
             message = "no record shows whether its taint was changed by hand"
             files.leave_to_operator(Finding.unmet("master-taint-differs", message, fix=advice))

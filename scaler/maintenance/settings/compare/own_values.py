@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from scaler.drivers import lb
-from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
 from scaler.install.masters import QUOTA
 from scaler.maintenance.settings.compare.facts import CNI_CONFIGURATION, ENVIRONMENT_FILES, unit_path
 from scaler.maintenance.settings.compare.values import EffectiveValues
 from scaler.model import backend_lines, edited_files, node_features, profiles
 from scaler.model.etcd import client_url, peer_url
+from scaler.network import load_balancers
+from scaler.network.load_balancers.on_hosts import KEEPALIVED_CONFIGURATION
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -108,7 +108,7 @@ class OwnValues:
 
     def _backends(self) -> Variables:
         """Yield the backends in their order. Those of an edited file matter only if it is overwritten."""
-        file = self._installed.files.get(lb.driver_for(self._cluster.settings.loadbalancer).configuration)
+        file = self._installed.files.get(load_balancers.driver_for(self._cluster.settings.loadbalancer).configuration)
         if file is None or file.text is None:
             return
         if file.edited:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from scaler.facts.components.read import NAMES
+from scaler.clients.probes.components.read import NAMES
 from scaler.lint import rules
 from scaler.lint.rules.values import feature_gates
 from scaler.maintenance.rolling.binaries import NewBinaries
@@ -20,9 +20,9 @@ from scaler.model.upgrade import CONTROLLERS, project_of
 if TYPE_CHECKING:
     from collections.abc import Hashable
 
-    from scaler.facts.components.collect import Unit
-    from scaler.facts.components.model import Component
-    from scaler.gateways.local.store import Store
+    from scaler.clients.local.store import Store
+    from scaler.clients.probes.components.collect import Unit
+    from scaler.clients.probes.components.model import Component
     from scaler.maintenance.settings.compare.files import HostFiles
     from scaler.model.findings import Finding
     from scaler.model.inventory import Host

@@ -8,15 +8,15 @@ import tomllib
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
+from scaler.clients.local import safe_yaml
 from scaler.errors import InputError
-from scaler.gateways.local import safe_yaml
 from scaler.host.unit_files import parse_unit
 from scaler.maintenance.rolling.new_files import parse_component
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from scaler.facts.components.collect import Unit
+    from scaler.clients.probes.components.collect import Unit
 
 PROGRAM = "the program"
 # Versions of containerd's configuration have the same settings under different plugins.

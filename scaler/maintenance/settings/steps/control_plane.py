@@ -2,7 +2,7 @@
 
 from scaler.maintenance.rolling.control_plane import RESTORES, RecoverServices, RollOutServices
 from scaler.maintenance.settings.steps.files import SETTINGS
-from scaler.plan.step import Right, Tag
+from scaler.model.plans.step import Right, Tag
 
 
 class ConfigureServices(RollOutServices):

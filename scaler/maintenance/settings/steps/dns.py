@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import resources
+from scaler.clients.ssh import host_script
 from scaler.errors import StepError
-from scaler.gateways.kube import resources
-from scaler.gateways.ssh import host_script
 from scaler.maintenance.rolling import dns
 from scaler.maintenance.settings import corefile
 from scaler.maintenance.settings.steps.files import SETTINGS
 from scaler.model.coredns import NAME, NAMESPACE
 from scaler.model.names import is_address
-from scaler.plan.step import Failures, NoUndo, Tag
-lazy from scaler.steps.base import StepContext
+from scaler.model.plans.step import Failures, NoUndo, Tag
+lazy from scaler.engine.host_context import StepContext
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -6,18 +6,18 @@ import base64
 import hashlib
 from typing import TYPE_CHECKING
 
+from scaler.control_plane import may_stop
 from scaler.maintenance.rolling.rollout import NewFiles, Rollout
 from scaler.maintenance.settings.compare.facts import IMAGES_SERVICE, unit_path
 from scaler.maintenance.settings.compare.hosts import files_to_write
 from scaler.model.imported_images import IMAGES_ON_HOSTS
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
-from scaler.plan import may_stop
 
 if TYPE_CHECKING:
-    from scaler.install.role_files import RoleFile
+    from scaler.engine.host_context import StepContext
+    from scaler.inventory.role_files import RoleFile
     from scaler.model.inventory import Host
-    from scaler.plan.plan import Plan
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.plan import Plan
 
 
 def settings_in(plan: Plan) -> SettingsChange:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.engine.host_context import StepContext, failures_on
 from scaler.install import settings_record
 from scaler.maintenance.rolling.nodes import RollOutNodes
 from scaler.maintenance.settings.steps.files import SETTINGS, settings_in
 from scaler.model.findings import Finding
-from scaler.plan.step import Failures, NoUndo, Step, Tag
-from scaler.steps.base import StepContext, failures_on
-from scaler.steps.workers import pool_marks
+from scaler.model.plans.step import Failures, NoUndo, Step, Tag
+from scaler.nodes.join.steps import pool_marks
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

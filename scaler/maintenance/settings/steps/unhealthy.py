@@ -8,24 +8,24 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NoReturn
 
-from scaler.app.status.hosts import health_request
-from scaler.drivers.lb import Balancer
+from scaler.clients.kube import nodes
+from scaler.clients.parallel import catch_error
+from scaler.clients.ssh import https
+from scaler.control_plane.etcd.health import retry_until_done
+from scaler.control_plane.host_state import health_request
+from scaler.control_plane.load_balancers.steps import backends
+from scaler.control_plane.steps import clients
+from scaler.control_plane.steps.api_servers import is_ready, why_not_ready
+from scaler.engine.host_context import StepContext, failures_on
 from scaler.errors import StepError
-from scaler.gateways.kube import nodes
-from scaler.gateways.parallel import catch_error
-from scaler.gateways.ssh import https
 from scaler.maintenance.rolling.nodes import READY_SECONDS
 from scaler.maintenance.settings.steps.files import SETTINGS
 from scaler.model.etcd import peer_url
 from scaler.model.findings import Finding
+from scaler.model.plans.step import Failures, NoUndo, Tag
 from scaler.model.summaries import without_name
-from scaler.plan.step import Failures, NoUndo, Tag
-from scaler.steps import units
-from scaler.steps.base import StepContext, failures_on
-from scaler.steps.control_plane import clients
-from scaler.steps.control_plane.api_servers import is_ready, why_not_ready
-from scaler.steps.etcd.health import retry_until_done
-from scaler.steps.load_balancers import backends
+from scaler.network.load_balancers import Balancer
+from scaler.session.units import control as units
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

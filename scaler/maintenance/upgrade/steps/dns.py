@@ -9,14 +9,14 @@ from scaler.maintenance.rolling import dns
 from scaler.maintenance.upgrade.steps.files import use_versions
 from scaler.maintenance.upgrade.steps.rollout import upgrade_in
 from scaler.model import coredns
-from scaler.plan.step import NoUndo, Tag
+from scaler.model.plans.step import NoUndo, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
+    from scaler.model.plans.step import Failures
 
 
 class UpgradeDns(NoUndo):

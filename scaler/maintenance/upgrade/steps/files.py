@@ -5,28 +5,28 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from scaler.gateways import inventory
-from scaler.gateways.ansible.payload import CACHE
-from scaler.gateways.inventory.editing import variable_edits
-from scaler.gateways.kube import endpoint
-from scaler.gateways.local.files import locked_directory
-from scaler.gateways.local.store import add_digests
-from scaler.gateways.ssh import host_script
+from scaler import inventory
+from scaler.clients.ansible.payload import CACHE
+from scaler.clients.local.files import locked_directory
+from scaler.clients.local.store import add_digests
+from scaler.clients.ssh import host_script
+from scaler.engine.host_context import failures_on, hosts_except
 from scaler.install import component_files
 from scaler.install.transfer import HostFile, from_store
+from scaler.inventory import api_endpoint
+from scaler.inventory.editing import variable_edits
 from scaler.maintenance.rolling.rollout import PLAYBOOK
 from scaler.maintenance.upgrade.steps.rollout import UPGRADE, binary_entries, upgrade_in
-from scaler.plan.step import NoUndo, Tag
-from scaler.steps import send_ahead
-from scaler.steps.base import failures_on, hosts_except
+from scaler.model.plans.step import NoUndo, Tag
+from scaler.nodes import send_ahead
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.plans.step import Failures
     from scaler.model.upgrade import Project
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
 
 
 class StageBinaries(NoUndo):
@@ -71,8 +71,8 @@ class StageBinaries(NoUndo):
 
 def write_versions(cluster: Cluster, wanted: Settings, *, write: bool) -> None:
     """Write the versions of ``wanted`` to the inventory; without ``write``, raise InputError if that would fail."""
-    with endpoint.reporting_file_errors():
-        endpoint.write_files(variable_edits.with_versions(cluster, wanted), write=write)
+    with api_endpoint.reporting_file_errors():
+        api_endpoint.write_files(variable_edits.with_versions(cluster, wanted), write=write)
 
 
 def use_versions(context: StepContext, wanted: Settings) -> None:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.clients.kube import nodes
+from scaler.clients.parallel import catch_error
+from scaler.clients.probes.components import collect
+from scaler.control_plane import may_stop
 from scaler.errors import ScalerError, StepError
-from scaler.facts.components import collect
-from scaler.gateways.inventory import node_inputs
-from scaler.gateways.kube import nodes
-from scaler.gateways.parallel import catch_error
 from scaler.install import component_files
+from scaler.inventory import node_inputs
 from scaler.maintenance.rolling.rollout import NewFiles, Rollout
 from scaler.maintenance.upgrade.facts import etcd_cluster_version
 from scaler.maintenance.upgrade.hosts import render_files
@@ -19,18 +20,17 @@ from scaler.model.registries import PASSWORDS_PATH
 from scaler.model.settings_change import HostChange
 from scaler.model.upgrade import COMPONENTS, GROUPS, project_of
 from scaler.model.versions import Parts, minor, parts
-from scaler.plan import may_stop
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
+    from scaler.control_plane.steps.restart import HostRestart
+    from scaler.engine.host_context import StepContext
     from scaler.model.inventory import Host
+    from scaler.model.plans.plan import Plan
+    from scaler.model.plans.step import Failures
     from scaler.model.settings_change import ServiceGroup
     from scaler.model.upgrade import Upgrade
-    from scaler.plan.plan import Plan
-    from scaler.plan.step import Failures
-    from scaler.steps.base import StepContext
-    from scaler.steps.control_plane.restart import HostRestart
 
 
 def upgrade_in(plan: Plan) -> Upgrade:

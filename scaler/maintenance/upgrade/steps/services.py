@@ -3,7 +3,7 @@
 from scaler.maintenance.rolling.control_plane import RESTORES, RecoverServices, RollOutServices
 from scaler.maintenance.rolling.nodes import RollOutNodes
 from scaler.maintenance.upgrade.steps.rollout import UPGRADE
-from scaler.plan.step import Tag
+from scaler.model.plans.step import Tag
 
 
 class UpgradeServices(RollOutServices):

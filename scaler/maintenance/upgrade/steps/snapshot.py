@@ -9,7 +9,7 @@ from scaler.model.upgrade import API_SERVER
 from scaler.model.versions import parts, reached, release
 
 if TYPE_CHECKING:
-    from scaler.steps.base import StepContext
+    from scaler.engine.host_context import StepContext
 
 
 def minors_before_upgrade(context: StepContext) -> str:

@@ -10,14 +10,14 @@ from unittest.mock import patch
 
 import yaml
 
-from scaler.app import session as sessions
+from scaler import inventory
+from scaler.clients.clock import SystemClock
+from scaler.clients.ssh import SshResult
 from scaler.cloud.session import CloudSession
 from scaler.errors import UnreachableError
-from scaler.gateways import inventory
-from scaler.gateways.clock import SystemClock
-from scaler.gateways.ssh import SshResult
 from scaler.model.pools import Pool
-from scaler.steps.workers import smoke_tests
+from scaler.nodes.join.steps import smoke_tests
+from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.managed import LABEL, FakePools, Machine
 from tests.fakes.playbooks import FakePlaybooks

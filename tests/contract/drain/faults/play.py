@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import yaml
 
-from scaler.gateways.clock import wait_while
+from scaler.clients.clock import wait_while
 from tests.contract.drain.faults import machines
 from tests.contract.drain.faults.cluster import Cluster
 from tests.contract.drain.faults.draw import BEFORE_THE_PLAN, Command

@@ -32,7 +32,12 @@ CASE_SECONDS = 900
 CONTROLLERS_AWAY_SECONDS = 20
 # Imported once for all processes; scaler would import them only when a command runs.
 _COMMANDS = (
-    *("scaler.app.change", "scaler.app.locking", "scaler.app.workers.remove", "scaler.maintenance.reboot.planning"),
+    *(
+        "scaler.change.change",
+        "scaler.change.locking",
+        "scaler.workers.remove.planning",
+        "scaler.maintenance.reboot.planning",
+    ),
     *("scaler.cloud.pools", "scaler.cloud.remove_nodes", "scaler.cli.output.outcome", "scaler.cli.output.progress"),
 )
 _PROCESSES = multiprocessing.get_context("forkserver")

@@ -16,7 +16,7 @@ from scaler.engine.events import Event
 from scaler.engine.run import Outcome
 from scaler.errors import PreflightError
 from scaler.model.findings import Finding
-from scaler.plan.plan import Plan, StepSpec
+from scaler.model.plans.plan import Plan, StepSpec
 from scaler.preflight import as_text, on_host
 from tests.declared_plans import ADD_NODE_STEPS
 from tests.unit.examples import cluster, host

@@ -9,8 +9,8 @@ from rich.console import Console
 
 from scaler.cli.output.console import text
 from scaler.cli.output.status_view import view
+from scaler.clients.ssh.login import SLOW_HINT
 from scaler.errors import UNREACHABLE_HINT
-from scaler.gateways.ssh.login import SLOW_HINT
 from scaler.model.status import (
     BackendSnapshot,
     BalancerSnapshot,
@@ -24,7 +24,7 @@ from scaler.model.status import (
     Unknown,
     WorkloadSnapshot,
 )
-from scaler.plan.health import problems
+from scaler.status.health import problems
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 SCREEN = 50

@@ -11,9 +11,9 @@ from scaler.cli.output import runs_view
 from scaler.cli.output.progress import ProgressPrinter
 from scaler.engine import history
 from scaler.engine.events import Event
-from scaler.plan import known_steps
-from scaler.plan.known_steps import step_matches
-from scaler.plan.step import Tag
+from scaler.model.plans import known_steps
+from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans.step import Tag
 from tests.fakes.clock import BEGIN
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.coredns import FakeCoreDns

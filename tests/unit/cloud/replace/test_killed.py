@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.engine.events import Event
-    from scaler.plan.pool_plan import PoolPlan
+    from scaler.model.plans.pool_plan import PoolPlan
 
 pytestmark = pytest.mark.system
 

@@ -9,7 +9,7 @@ import pytest
 
 from scaler.cloud.replace import reorder
 from scaler.engine import history
-from scaler.plan.plan import StepSpec
+from scaler.model.plans.plan import StepSpec
 from tests.messages import naming
 from tests.unit.cloud.replace.pools import AUTOSCALED, REPLACE, unfinished
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.cli.output import pool_outcome
+from scaler.clients import kube
+from scaler.clients.kube import resources
 from scaler.cloud import recipes
 from scaler.cloud.steps import count_nodes
 from scaler.engine.run import Engine
-from scaler.gateways import kube
-from scaler.gateways.kube import resources
+from scaler.model.plans.plan import StepSpec
+from scaler.model.plans.pool_plan import PoolPlan, PoolUnit, Wants
 from scaler.model.pools import PoolSpec
-from scaler.plan.plan import StepSpec
-from scaler.plan.pool_plan import PoolPlan, PoolUnit, Wants
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import WEB, FakeCloud, context
 from tests.fakes.kube import FakeKube

@@ -13,9 +13,9 @@ from scaler.engine.run import Engine
 from scaler.errors import AmbiguousError, ConflictError, ScalerError
 from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.drain import Drain
+from scaler.model.plans.plan import RecordedIdentity
+from scaler.model.plans.pool_plan import NodeMachine
 from scaler.model.pools import Instance, Operation, Pool, PoolError, Progress
-from scaler.plan.plan import RecordedIdentity
-from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.cloud import WEB, FakeCloud, context
 from tests.fakes.kube import FakeKube
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.engine.run import Outcome
-    from scaler.plan.pool_plan import Autoscaler, PoolPlan
+    from scaler.model.plans.pool_plan import Autoscaler, PoolPlan
 
 SETTINGS = MANAGED.validate_python(
     {"kind": "tke", "cluster_name": "prod", "region": "r", "cluster_id": "c", "admin_kubeconfig": "admin.kubeconfig"}

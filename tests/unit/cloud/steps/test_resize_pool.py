@@ -14,7 +14,7 @@ from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import context
 
 if TYPE_CHECKING:
-    from scaler.plan.pool_plan import PoolPlan
+    from scaler.model.plans.pool_plan import PoolPlan
 
 ZONES = ("a", "b", "c")
 

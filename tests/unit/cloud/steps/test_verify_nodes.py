@@ -15,9 +15,9 @@ from scaler.errors import PartialError
 from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.drain import Drain
 from scaler.model.findings import later_of
+from scaler.model.plans.pool_plan import NodesToVerify
 from scaler.model.pools import PoolSpec
-from scaler.plan.pool_plan import NodesToVerify
-from scaler.verify.objects import verification_namespace
+from scaler.smoke_tests.objects import verification_namespace
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import WEB, FakeCloud, context
 from tests.fakes.kube import FakeKube, Request, all_well
@@ -25,7 +25,7 @@ from tests.fakes.kube import FakeKube, Request, all_well
 if TYPE_CHECKING:
     from scaler.cloud.steps.base import CloudContext
     from scaler.engine.run import Outcome
-    from scaler.plan.pool_plan import PoolPlan
+    from scaler.model.plans.pool_plan import PoolPlan
 
 IMAGE = "mirror.local/busybox:1"
 SETTINGS = MANAGED.validate_python(

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from scaler.clients.kube.errors import from_response
 from scaler.cloud import recipes
 from scaler.cloud.steps import base
 from scaler.errors import CloudError, CredentialsError, ScalerError, StillGoingError, ThrottledError, UnreachableError
-from scaler.gateways.kube.errors import from_response
 from tests.fakes.cloud import WEB, context
 from tests.unit.cloud.failures import Service, after
 

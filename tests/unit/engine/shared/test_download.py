@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler import inventory
+from scaler.clients.kube import journals
 from scaler.engine import history
 from scaler.engine.earlier_runs import earlier_runs
 from scaler.engine.shared import content
 from scaler.errors import InputError
-from scaler.gateways import inventory
-from scaler.gateways.kube import journals
 from scaler.install.workers import TemplateWorkers
-from scaler.plan.plan import NodeEntries
+from scaler.model.plans.plan import NodeEntries
 from tests.fakes import context
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers, before

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.clients.kube import NoAnswerError, journals
+from scaler.clients.kube.journals import JournalSummary, StoredJournal, Upload
 from scaler.engine import history
 from scaler.errors import ScalerError
-from scaler.gateways.kube import NoAnswerError, journals
-from scaler.gateways.kube.journals import JournalSummary, StoredJournal, Upload
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.controllers import Controllers, before
 from tests.fakes.kube import FakeKube

@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import host_plans
+from scaler.change import host_plans
+from scaler.clients.kube import journals
+from scaler.clients.kube.journals import JournalSummary
 from scaler.engine import history
 from scaler.engine.events import Event
 from scaler.engine.shared import download, upload
 from scaler.engine.shared.content import Filter
 from scaler.errors import LockedError
-from scaler.gateways.kube import journals
-from scaler.gateways.kube.journals import JournalSummary
-from scaler.plan.known_steps import find as find_step
+from scaler.model.plans.known_steps import find as find_step
 from tests.fakes import context
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.control_plane import FakeControlPlane

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 from scaler_edits import Written  # type: ignore[import-not-found]
 
-from scaler.gateways.ssh import host_script
+from scaler.clients.ssh import host_script
 from scaler.host.change import renewal, units
 from scaler.host.read.certificates import fingerprint
 from scaler.pki.certificates import new_ca

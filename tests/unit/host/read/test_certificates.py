@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.facts import certificates as facts
+from scaler.clients.probes import certificates as facts
 from scaler.host.common import Process
 from scaler.host.read import certificates as script
 from scaler.host.read.components import PLACES

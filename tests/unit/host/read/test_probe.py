@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import trustme
 
-from scaler.gateways.ssh import host_script
+from scaler.clients.ssh import host_script
 from scaler.model.facts import HostFacts
 from tests.fakes.context import host
 from tests.fakes.ssh import ThisMachine

@@ -7,10 +7,10 @@ from datetime import date
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ssh import SshResult
 from scaler.host.read import identity
 from scaler.install.reference import system
-from scaler.plan.plan import FromModel
+from scaler.model.plans.plan import FromModel
 from tests.fakes.context import Fakes, host, hosts
 from tests.fakes.ssh import FakeMachine, FakeSsh, request_of
 from tests.unit.install.reference.workers import model_of, worker

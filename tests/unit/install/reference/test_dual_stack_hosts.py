@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import trustme
 
+from scaler.clients.ssh import SshResult, host_files
 from scaler.errors import PreflightError
-from scaler.gateways.ssh import SshResult, host_files
 from scaler.host.read.files import ACCEPT_RA
 from scaler.install.installer import node_installer
 from scaler.install.reference import master, master_bundle, master_credentials, stored, workers
 from scaler.install.reference.component_files import ComponentFiles, FoundFile
 from scaler.install.workers import POD_CIDRS
+from scaler.model.plans import known_steps
 from scaler.model.power import Power
 from scaler.model.state import Node
 from scaler.pki.certificates import Pair, alternative_names
-from scaler.plan import known_steps
 from tests.fakes.context import Fakes, host
 from tests.fakes.networks import TableSsh
 from tests.fakes.ssh import FakeMachine

@@ -7,8 +7,8 @@ lazy from pathlib import Path
 
 import pytest
 
+from scaler.clients.ssh import SshResult
 from scaler.errors import UnreachableError
-from scaler.gateways.ssh import SshResult
 from scaler.install.reference.binaries import directory
 from scaler.install.reference.images import fetch_images, imported_images
 from scaler.install.reference.workers import copy_from_node

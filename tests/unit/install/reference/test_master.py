@@ -7,6 +7,7 @@ import trustme
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import rsa
 
+from scaler.control_plane.etcd.health import addition_refusal
 from scaler.errors import PreflightError
 from scaler.install.reference import master
 from scaler.install.reference.component_files import ComponentFiles, FoundFile
@@ -16,7 +17,6 @@ from scaler.model import setting_lines
 from scaler.model.etcd import EtcdState, Member, MemberStatus
 from scaler.pki import alike
 from scaler.pki.certificates import Pair, alternative_names
-from scaler.steps.etcd.health import addition_refusal
 from tests.fakes.ssh import FakeSsh
 from tests.unit.examples import N1, N2
 

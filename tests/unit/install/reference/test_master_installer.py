@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from scaler.gateways.ssh.https import HttpResponse
+from scaler.clients.ssh.https import HttpResponse
+from scaler.control_plane.steps.place_files import INITIAL_CLUSTER, install_hosts
 from scaler.install.masters import Installation, TemplateMasters
 from scaler.install.reference.component_files import ComponentFiles, FoundFile
 from scaler.install.reference.master import Part
 from scaler.install.reference.master_bundle import Reference
 from scaler.install.reference.master_installer import ReferenceMasters
-from scaler.steps.control_plane.place_files import INITIAL_CLUSTER, install_hosts
 from tests.fakes.context import CA, Fakes, host
 
 M1, M2 = host("m1", 1), host("m2", 2)

@@ -11,20 +11,20 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.control_plane import route_repair
+from scaler.clients import kube
+from scaler.control_plane.add import route_repair
 from scaler.errors import PreflightError
-from scaler.gateways import kube
 from scaler.host.static_routes import UNIT
 from scaler.host.unit_files import parse_unit
 from scaler.install.reference import master_installer, route_keeper, route_unit, workers
+from scaler.install.reference import routes as master_routes
 from scaler.install.reference.component_files import ComponentFiles
 from scaler.install.reference.master import Part
 from scaler.install.workers import POD_CIDRS
-from scaler.model import master_routes
 from scaler.model.drain import Drain
-from scaler.plan import known_steps
-from scaler.plan.recipes import remove_node
-from scaler.steps.control_plane import routed_masters
+from scaler.model.plans import known_steps
+from scaler.nodes import routed_masters
+from scaler.workers.remove import recipe as remove_node
 from tests.fakes.context import Fakes, host, plan
 from tests.fakes.ssh import FakeMachine, ThisMachine
 from tests.unit import examples
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from scaler.gateways.ssh import SshResult
+    from scaler.clients.ssh import SshResult
     from scaler.model.inventory import Host
 
 M1, M2 = host("m1", 21), host("m2", 22)

@@ -7,21 +7,21 @@ from unittest.mock import Mock
 
 import pytest
 
+from scaler.clients.ssh import LoginError
 from scaler.errors import PreflightError
-from scaler.gateways.ssh import LoginError
 from scaler.install.builds import NodeBuild
 from scaler.install.installer import choose, node_installer
 from scaler.install.node_access import RENEWAL_BINDING
 from scaler.install.reference import binaries, bundle, node_signer
 from scaler.install.reference.workers import AdoptedWorkers, ModelWorkers
 from scaler.install.workers import TemplateWorkers
+from scaler.model.plans import known_steps
+from scaler.model.plans.plan import NodeEntries
 from scaler.model.worker_model import Program
 from scaler.pki import alike
 from scaler.pki.certificates import new_ca
-from scaler.plan import known_steps
-from scaler.plan.plan import NodeEntries
-from scaler.plan.recipes import add_node
 from scaler.preflight import NEXT_STEP
+from scaler.workers.add import recipe as add_node
 from tests.unit import examples
 from tests.unit.install.reference.new_hosts import joining, source
 

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
+from scaler.clients.ssh import LoginError, SshResult
 from scaler.errors import PreflightError, UnreachableError
-from scaler.gateways.ssh import LoginError, SshResult
 from scaler.install.reference import stored
 from scaler.install.reference.build import differences
 from scaler.install.reference.component_files import FoundFile

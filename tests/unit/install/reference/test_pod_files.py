@@ -11,17 +11,17 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from scaler.adopt.workers import Workers, with_pod_files
+from scaler.clients.ssh import SshResult
 from scaler.errors import PreflightError
-from scaler.gateways.ssh import SshResult
 from scaler.host.read import pod_files as script
 from scaler.install.builds import NodeBuild
 from scaler.install.reference import bundle, pod_files, stored
 from scaler.install.reference.build import build
 from scaler.install.reference.workers import ModelWorkers
+from scaler.model.plans.plan import FromModel
 from scaler.model.worker_model import ControlPlane, NodeValues, PodFile
 from scaler.pki import alike
 from scaler.pki.certificates import CLIENT, CertificateSubject, issue, new_ca
-from scaler.plan.plan import FromModel
 from tests.fakes.context import Fakes, host
 from tests.fakes.ssh import FakeMachine, FakeSsh, request_of
 from tests.messages import causes, naming

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.ssh import SshResult, host_files, host_script
+from scaler.clients.ssh import SshResult, host_files, host_script
 from scaler.host import keep_routes
 from scaler.host.unit_files import ParsedUnit, parse_unit
 from scaler.install.installer import node_installer
 from scaler.install.reference import route_keeper, workers
 from scaler.install.reference.component_files import FoundFile
-from scaler.plan import known_steps
+from scaler.model.plans import known_steps
 from tests.fakes.context import Fakes, host
 from tests.fakes.networks import TableSsh
 from tests.unit import examples

@@ -16,7 +16,7 @@ from scaler.install.reference.bundle import with_renewal
 from scaler.model import node_marks
 from scaler.model.state import Node
 from scaler.model.worker_model import NodeValues
-from scaler.plan.pod_cidrs import choose
+from scaler.network.pod_cidrs import choose
 from tests.messages import naming
 from tests.unit.install.reference.workers import CONFIG, OTHER, UNIT, model_of, worker
 from tests.vault import encrypt, give_password

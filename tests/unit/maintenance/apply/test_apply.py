@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app.change import Change
+from scaler.change.change import Change
 from scaler.cli import run_change
 from scaler.cli.main import app
 from scaler.model.machine_pools import MachinePool

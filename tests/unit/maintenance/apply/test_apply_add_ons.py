@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from scaler.gateways.ansible.templates import render
+from scaler.clients.ansible.templates import render
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.coredns import VALUES
 from tests.fakes.ssh import request_of, returned
@@ -19,7 +19,7 @@ from tests.unit.cli.commands import opened, run_json, unfinished
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.gateways.ssh import SshResult
+    from scaler.clients.ssh import SshResult
 
 DIFFERS = 32
 IMAGE = "coredns:1.11.1"

@@ -19,7 +19,7 @@ from tests.unit.cli.new_hosts import with_inventory, write_variables
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.gateways.ssh import SshResult
+    from scaler.clients.ssh import SshResult
     from tests.fakes.session import FakeSession
 
 INI = """\

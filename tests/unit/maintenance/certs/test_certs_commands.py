@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.clients.kube import Kube, NoAnswerError
+from scaler.clients.probes import certificates as certificate_facts
+from scaler.clients.ssh import AccessError
 from scaler.engine.journal import Journal
-from scaler.facts import certificates as certificate_facts
-from scaler.gateways.kube import Kube, NoAnswerError
-from scaler.gateways.ssh import AccessError
 from scaler.model.certificates import HERE
 from scaler.pki import bundles
 from scaler.pki.names import names_in

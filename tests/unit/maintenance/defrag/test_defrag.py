@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.cli.output.progress import ProgressPrinter
+from scaler.clients.etcd import EtcdError
 from scaler.engine import history
-from scaler.gateways.etcd import EtcdError
 from scaler.model.etcd import Alarm
-from scaler.plan.etcd_versions import needed_to_defragment
+from scaler.model.etcd_versions import needed_to_defragment
 from tests.fakes.control_plane import ETCD, FakeControlPlane
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.etcd import FakeMember

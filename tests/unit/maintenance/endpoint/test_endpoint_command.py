@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.clients.kube import resources
+from scaler.control_plane.api_clients import probes as api_clients
 from scaler.engine.journal import Journal
-from scaler.facts import api_clients
-from scaler.gateways.kube import endpoint, resources
+from scaler.inventory import api_endpoint
 from scaler.maintenance.endpoint.steps import finish
 from scaler.pki.certificates import SERVER, CertificateSubject, issue
 from tests.fakes.certificates import certificates_of
@@ -24,8 +25,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
+    from scaler.control_plane.api_clients.model import HostClients
     from scaler.engine.events import Event
-    from scaler.model.api_clients import HostClients
 
     Build = Callable[..., MovingCluster]
 
@@ -73,7 +74,7 @@ def state(cluster: MovingCluster) -> object:
 def must_be_moved(cluster: MovingCluster, new: str = NEW) -> None:
     now = cluster.session().cluster
     assert {server for host in now.workers for server in cluster.servers(host.name)} == {new}
-    assert (now.settings.api_endpoint, endpoint.server_of(now.settings.admin_kubeconfig)) == (new, new)
+    assert (now.settings.api_endpoint, api_endpoint.server_of(now.settings.admin_kubeconfig)) == (new, new)
     assert all(len(cluster.balancers[host.name].sends_to) == len(now.masters) for host in now.loadbalancers)
     assert (cluster.cut_off(), cluster.outages, list(cluster.directory.rglob("endpoint")), unfinished()) == ([],) * 4
 
@@ -292,7 +293,7 @@ def test_bad_endpoints_are_refused_before_any_change(build: Build) -> None:
 
 
 def call_at_each_event(monkeypatch: pytest.MonkeyPatch, tick: Callable[[], None]) -> None:
-    write, replace = Journal.on_event, endpoint.write_files
+    write, replace = Journal.on_event, api_endpoint.write_files
 
     def on_event(journal: Journal, event: Event) -> None:
         write(journal, event)
@@ -305,7 +306,7 @@ def call_at_each_event(monkeypatch: pytest.MonkeyPatch, tick: Callable[[], None]
             tick()
 
     monkeypatch.setattr(Journal, "on_event", on_event)
-    monkeypatch.setattr(endpoint, "write_files", write_files)
+    monkeypatch.setattr(api_endpoint, "write_files", write_files)
 
 
 @pytest.mark.long

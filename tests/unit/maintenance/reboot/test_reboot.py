@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.ssh import SshResult
+from scaler.clients.ssh import SshResult
+from scaler.engine.host_identity import LEAVING_ANNOTATION
 from scaler.maintenance.reboot import facts
-from scaler.steps.host_identity import LEAVING_ANNOTATION
 from tests.fakes.control_plane import APISERVER, KEEPALIVED
 from tests.fakes.controllers import Controllers
 from tests.fakes.webhooks import POD_IP, add_webhook

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.clients.kube import lease
 from scaler.engine import lock
 from scaler.engine.journal import Journal
-from scaler.gateways.kube import lease
 from scaler.model.findings import Finding, FindingKind, later_of
 from tests.fakes.control_plane import CONTROLLERS
 from tests.unit.cli.commands import run_json, unfinished

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.clients.local.scaler_process import JOB_VARIABLE
+from scaler.control_plane.etcd import snapshot_files
 from scaler.errors import InputError
-from scaler.facts import snapshots
-from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from tests.fakes import etcd_files
 from tests.fakes.session import VerifiedStore
 from tests.messages import naming
@@ -62,8 +62,8 @@ def test_a_snapshot_of_another_cluster_or_of_an_empty_etcd_is_refused(cluster: R
         assert refused(cluster, 3, "--snapshot", path)["message"] == naming(path)
     path.write_bytes(etcd_files.snapshot(etcd_files.database(same_ca, 9)))
     record = {"cluster": "test", "cluster_id": "1", "uid": "other", "revision": 9, "etcd_version": "3.4.13", "taken": 0}
-    snapshots.write_record(
-        path, snapshots.SnapshotRecord.model_validate(record | {"sha256": snapshots.verify(path)[1]})
+    snapshot_files.write_record(
+        path, snapshot_files.SnapshotRecord.model_validate(record | {"sha256": snapshot_files.verify(path)[1]})
     )
     assert refused(cluster, 3, "--snapshot", path)["message"] == naming("test", "prod")
 

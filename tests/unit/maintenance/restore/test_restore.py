@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.inventory import fenced
-from scaler.gateways.kube import journals
+from scaler.clients.kube import journals
+from scaler.inventory import fenced
 from tests.fakes.control_plane import APISERVER, ETCD
 from tests.fakes.restore import FIRST_CLUSTER
 from tests.messages import naming

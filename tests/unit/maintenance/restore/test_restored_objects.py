@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.drivers.cni.calico.objects import GROUP
-from scaler.gateways.kube.resources import Resource
+from scaler.clients.kube.resources import Resource
+from scaler.network.cni.calico.objects import GROUP
 from tests.fakes.coredns import FakeCoreDns
 from tests.fakes.node_hosts import NodeHosts
 from tests.messages import naming

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.kube import journals
-from scaler.verify import peers
+from scaler.clients.kube import journals
+from scaler.smoke_tests import peers
 from tests.fakes.controllers import Controllers, before
 from tests.fakes.daemonsets import FakeDaemonSets
 from tests.fakes.large_cluster import COMMANDS, LargeCluster, Meter

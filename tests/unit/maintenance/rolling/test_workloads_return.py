@@ -9,7 +9,7 @@ import pytest
 
 from scaler.model.node_marks import Marks
 from scaler.model.state import Node
-from scaler.steps.workers import kept_marks
+from scaler.nodes.join.steps import kept_marks
 from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli
 from tests.unit.cli.pools import change, fleet

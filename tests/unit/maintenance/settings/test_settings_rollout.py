@@ -10,10 +10,10 @@ import pytest
 
 from scaler.cli.output import plan_view
 from scaler.cli.output.progress import ProgressPrinter
+from scaler.init.steps.objects import CREATE_CLUSTER_OBJECTS
 from scaler.install import settings_record
+from scaler.model.plans.plan import Plan
 from scaler.model.settings_change import FileChange, HostChange, SettingsChange
-from scaler.plan.plan import Plan
-from scaler.steps.cluster.objects import CREATE_CLUSTER_OBJECTS
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.kube import all_well
 from tests.fakes.whole_cluster import WholeCluster

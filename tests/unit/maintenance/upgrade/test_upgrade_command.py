@@ -12,8 +12,8 @@ from typer.testing import CliRunner
 
 from scaler.cli.main import app
 from scaler.cli.output.progress import ProgressPrinter
+from scaler.clients.local.process import run
 from scaler.errors import ScalerError
-from scaler.gateways.local.process import run
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, NODE
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.managed import Managed
@@ -365,7 +365,7 @@ def test_a_new_minor_is_refused_if_the_requests_for_removed_apis_cannot_be_read(
     def forbid(_: object) -> str:
         raise ScalerError("/metrics is forbidden")
 
-    monkeypatch.setattr("scaler.gateways.kube.Kube.metrics", forbid)
+    monkeypatch.setattr("scaler.clients.kube.Kube.metrics", forbid)
     assert refusal(cluster, "--to", NEXT)["hint"] == naming("--allow-removed-apis")
     assert run_json("upgrade", "--to", PATCH, "--plan")["exit_code"] == 0
 
@@ -429,7 +429,7 @@ def test_an_inventory_that_could_not_be_written_is_refused_before_the_first_chan
 def test_published_digests_are_added_by_the_run_and_not_by_the_plan(
     cluster: UpgradingCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("scaler.gateways.local.releases.fetch_digest", lambda *_: "ab" * 32)
+    monkeypatch.setattr("scaler.clients.local.releases.fetch_digest", lambda *_: "ab" * 32)
     manifest = cluster.settings.binaries_manifest
     before = manifest.read_text()
     assert (printed("--to", "1.27.5"), manifest.read_text()) == (naming("6 published digests"), before)
@@ -441,7 +441,7 @@ def test_published_digests_are_added_by_the_run_and_not_by_the_plan(
 @pytest.mark.long
 def test_the_versions_and_the_digests_are_committed(cluster: UpgradingCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
-    monkeypatch.setattr("scaler.gateways.local.releases.fetch_digest", lambda *_: "ab" * 32)
+    monkeypatch.setattr("scaler.clients.local.releases.fetch_digest", lambda *_: "ab" * 32)
     git = ["git", "-C", str(cluster.directory), "-c", "user.name=test", "-c", "user.email=test@localhost"]
     for argv in (["init"], ["add", "hosts.yml", "group_vars", "binaries.txt"], ["commit", "-m", "Begin"]):
         run([*git, *argv])

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from scaler.gateways.ansible.templates import render
+from scaler.clients.ansible.templates import render
 from scaler.model.imported_images import ImportedImage
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.coredns import VALUES

@@ -10,22 +10,22 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.runs.commit import Committer
+from scaler import inventory
+from scaler.change.commit import Committer
+from scaler.clients.local.process import run
 from scaler.errors import InputError
-from scaler.gateways import inventory
-from scaler.gateways.local.process import run
 from scaler.host import disk
 from scaler.install.reference import stored
 from scaler.maintenance.endpoint.steps.local_files import WRITE_ENDPOINT, changed_files
 from scaler.model.findings import later_of
-from scaler.plan.endpoint_change import EndpointChange
+from scaler.model.plans.endpoint_change import EndpointChange
 from tests.fakes.context import Fakes
 from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.steps.base import StepContext
+    from scaler.engine.host_context import StepContext
 
 OLD, NEW, ALL = "10.0.0.5:6443", "10.0.0.100:8443", "group_vars/all/endpoint.yml"
 TO_VIP = EndpointChange(old=OLD, new=NEW, is_vip=True, balancers=("m1", "s1"), installs_balancers=True, on_masters=True)

@@ -12,7 +12,7 @@ import pytest
 from scaler.errors import StepError
 from scaler.maintenance.endpoint.steps.objects import MOVE_OBJECTS, find_objects
 from scaler.model.findings import later_of
-from scaler.plan.endpoint_change import EndpointChange
+from scaler.model.plans.endpoint_change import EndpointChange
 from tests.fakes.context import Fakes, host
 from tests.messages import naming
 

@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.clients.ansible import templates
+from scaler.clients.local.store import Store
 from scaler.errors import PreflightError, UnreachableError
-from scaler.gateways.ansible import templates
-from scaler.gateways.local.store import Store
-from scaler.install import credentials, role_files
+from scaler.install import credentials
+from scaler.inventory import role_files
 from scaler.maintenance.settings.compare.hosts import compare_hosts, files_to_write
 from scaler.model.inventory import Settings
 from scaler.pki.certificates import SERVER, issue, new_ca
@@ -23,8 +24,8 @@ from tests.unit import examples, workloads
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.gateways.ssh import SshResult
-    from scaler.install.role_files import BundleName, RoleFile
+    from scaler.clients.ssh import SshResult
+    from scaler.inventory.role_files import BundleName, RoleFile
     from scaler.model.inventory import Cluster, Host
 
 KUBELET = "/var/lib/kubelet/config.yaml"

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.drivers.cni import PLUGINS
 from scaler.errors import IntegrityError, StepError
+from scaler.network.cni import PLUGINS
 from tests.messages import naming
 from tests.unit.maintenance.settings.compare.installed import KUBELET, InstalledCluster
 

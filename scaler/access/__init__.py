@@ -1,0 +1,1 @@
+"""Give operators and services access to a cluster: host keys, kubeconfigs and kubectl."""

@@ -1,1 +1,0 @@
-"""Implement one use case per command, without Typer and rich."""

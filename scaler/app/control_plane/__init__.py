@@ -1,1 +1,0 @@
-"""Add, remove and replace masters and etcd members, with the checks before each."""

@@ -1,1 +1,0 @@
-"""Use cases on the inventory itself: create it, show it, check it, and complete its digests."""

@@ -1,1 +1,0 @@
-"""What the planning of new workers and of new masters shares."""

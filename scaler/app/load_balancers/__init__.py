@@ -1,1 +1,0 @@
-"""Plan the addition and the removal of load balancers."""

@@ -1,1 +1,0 @@
-"""Add, remove, scale and prepare workers."""

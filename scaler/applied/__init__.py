@@ -1,0 +1,1 @@
+"""Compare an inventory with what was applied last, and with the hosts that run."""

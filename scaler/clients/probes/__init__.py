@@ -1,0 +1,1 @@
+"""Read hosts over SSH, and turn the results into values."""

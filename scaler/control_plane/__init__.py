@@ -1,0 +1,1 @@
+"""Add, remove and replace masters, etcd members and the API's load balancers."""

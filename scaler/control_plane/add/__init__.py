@@ -1,0 +1,1 @@
+"""Add masters and etcd members."""

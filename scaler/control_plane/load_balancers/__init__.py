@@ -1,0 +1,1 @@
+"""Add, remove and check the load balancers in front of the API servers."""

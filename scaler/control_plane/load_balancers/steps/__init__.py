@@ -1,0 +1,1 @@
+"""The steps that install load balancers, update their backends, and move the VIP."""

@@ -1,0 +1,1 @@
+"""Remove masters and etcd members."""

@@ -1,0 +1,1 @@
+"""Replace a master by another one."""

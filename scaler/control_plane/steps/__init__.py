@@ -1,0 +1,1 @@
+"""The steps that install, start, restart and stop the components of a master."""

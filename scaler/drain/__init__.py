@@ -1,0 +1,1 @@
+"""Take nodes out of service and put them back: forecast, eviction and traffic."""

@@ -1,0 +1,1 @@
+"""The steps that cordon nodes, evict their pods, and stop their kubelets."""

@@ -1,1 +1,0 @@
-"""Read facts about hosts: their components, certificates, credentials and network settings."""

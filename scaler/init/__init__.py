@@ -1,0 +1,1 @@
+"""Create the first master of a cluster."""

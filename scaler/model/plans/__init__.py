@@ -1,0 +1,1 @@
+"""Plans, steps and kinds of changes, as values."""

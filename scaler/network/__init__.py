@@ -1,0 +1,1 @@
+"""The drivers of pod networks and of load balancers."""

@@ -1,0 +1,1 @@
+"""What workers, masters and the machines of clouds share as nodes."""

@@ -1,0 +1,1 @@
+"""Keep the cluster's DNS spread over nodes."""

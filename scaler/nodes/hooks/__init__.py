@@ -1,0 +1,1 @@
+"""Run the operator's hooks around changes."""

@@ -1,0 +1,1 @@
+"""Check new hosts, and make them nodes."""

@@ -1,0 +1,1 @@
+"""Check leaving hosts, delete their Nodes, and reset them."""

@@ -1,1 +1,0 @@
-"""Compute plans: pure functions from the current state and the requested change to a plan."""

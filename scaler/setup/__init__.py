@@ -1,0 +1,1 @@
+"""Write, check and show inventories: the commands of scaler inventory."""

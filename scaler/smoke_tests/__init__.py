@@ -1,0 +1,1 @@
+"""Test nodes with pods: after each join, and for scaler verify."""

@@ -1,0 +1,121 @@
+"""Check the network between the pods and hosts of different nodes, and that NetworkPolicies are enforced."""
+
+from __future__ import annotations
+
+from scaler.clients.timeouts import Exact
+from scaler.smoke_tests.checks import (
+    HOST_PORT,
+    NO_OTHER_NODE,
+    PORT,
+    Absent,
+    ApiCheck,
+    CheckContext,
+    Peer,
+    ShellCheck,
+    each_peer,
+    fetch,
+    fetch_pod_name,
+)
+from scaler.smoke_tests.packets import full_sized
+
+# A policy engine watches pods and policies, and then writes its rules.
+_POLICY_SECONDS = 15.0
+
+
+def _fetch_from_host(node: Peer) -> str:
+    label = f"host {node.name} at {node.host_ip}, whose firewall must allow port {HOST_PORT},"
+    return fetch(node.host_ip, label, HOST_PORT)
+
+
+def _network_policy(context: CheckContext) -> str | Absent:
+    if why := context.ready("guarded") or context.ready("ready"):
+        return why
+    name = context.target.name("guarded")
+    address = (context.pod("guarded") or {})["status"]["podIP"]
+    command = fetch_pod_name(address, PORT)
+
+    def allowed() -> bool:
+        return context.run("main", command).strip() == name
+
+    def blocked() -> bool:
+        return context.run("ready", command, "exec").strip() != name
+
+    if not context.until(allowed, _POLICY_SECONDS):
+        return "traffic that a NetworkPolicy allows is blocked"
+    engine = context.target.facts.policy_engine
+    if context.until(blocked, _POLICY_SECONDS if engine else Exact(2.0)):
+        return "" if allowed() else "traffic that a NetworkPolicy allows is blocked"
+    if engine:
+        return f"a NetworkPolicy blocks no traffic, though {engine} is installed"
+    return Absent("no network plugin here enforces NetworkPolicies")
+
+
+CHECKS = (
+    # A NetworkPolicy admits the pods that it names, and no others.
+    ApiCheck("network-policy", "policy", _network_policy, needs=("main", "ready", "guarded")),
+    # A packet as large as the MTU of the pod's interface reaches pods on other nodes, before the path MTU is known.
+    ShellCheck(
+        "full-mtu",
+        "ping",
+        lambda t: each_peer(t, lambda peer: full_sized(peer.pod_ip, f"the pod on {peer.name} at {peer.pod_ip}")),
+        first=True,
+    ),
+    # A packet as large as the MTU of a pod on another node reaches the pod on this node.
+    ShellCheck(
+        "full-mtu-back",
+        "peer-ping",
+        lambda t: full_sized(t.own.pod_ip, f"the pod on {t.own.name} at {t.own.pod_ip}") if t.peers else NO_OTHER_NODE,
+        first=True,
+    ),
+    # Other nodes' hosts reach this node's pods and its host.
+    ShellCheck(
+        "host-reached",
+        "peer-host",
+        lambda t: (
+            f"({fetch(t.own.pod_ip, f'the pod on {t.own.name} at {t.own.pod_ip}')}) && ({_fetch_from_host(t.own)})"
+            if t.peers
+            else NO_OTHER_NODE
+        ),
+        needs=("host",),
+    ),
+    # The host reaches other nodes' pods and hosts.
+    ShellCheck(
+        "host-reaches",
+        "host",
+        lambda t: each_peer(
+            t,
+            lambda peer: (
+                f"({fetch(peer.pod_ip, f'the pod on {peer.name} at {peer.pod_ip}')}) && ({_fetch_from_host(peer)})"
+            ),
+        ),
+        needs=("host",),
+    ),
+    # A pod on this node reaches other nodes' hosts.
+    ShellCheck(
+        "pod-reaches-host",
+        "node",
+        lambda t: each_peer(t, _fetch_from_host),
+        needs=("host",),
+    ),
+    # A pod on another node reaches this node's host.
+    ShellCheck(
+        "pod-reaches-this-host",
+        "peer",
+        lambda t: _fetch_from_host(t.own) if t.peers else NO_OTHER_NODE,
+        needs=("host",),
+    ),
+    # A pod on an existing node reaches the pod on the new node, with full-sized packets.
+    ShellCheck(
+        "reached-from-old-node",
+        "peer",
+        lambda t: fetch(t.own.pod_ip, f"the pod on {t.own.name} at {t.own.pod_ip}") if t.peers else NO_OTHER_NODE,
+        full=False,
+    ),
+    # The pod on the new node reaches a pod on an existing node, with full-sized packets.
+    ShellCheck(
+        "reaches-old-node",
+        "node",
+        lambda t: each_peer(t, lambda peer: fetch(peer.pod_ip, f"the pod on {peer.name} at {peer.pod_ip}")),
+        full=False,
+    ),
+)

@@ -1,1 +1,0 @@
-"""The steps of plans; each describes, applies and undoes one change."""

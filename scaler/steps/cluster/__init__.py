@@ -1,1 +1,0 @@
-"""The steps that create a cluster, and those that end a change."""

@@ -1,1 +1,0 @@
-"""The steps that install, start, restart and stop the control plane on masters."""

@@ -1,1 +1,0 @@
-"""The steps that cordon, drain and uncordon nodes."""

@@ -1,1 +1,0 @@
-"""The steps that change the members of etcd."""

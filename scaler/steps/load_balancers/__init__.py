@@ -1,1 +1,0 @@
-"""The steps that change the backends of load balancers, and move the VIP."""

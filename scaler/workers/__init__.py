@@ -1,0 +1,1 @@
+"""Add, remove, replace and scale the workers of a self-managed cluster."""

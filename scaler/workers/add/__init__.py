@@ -1,0 +1,1 @@
+"""Add workers: scaler add-node."""

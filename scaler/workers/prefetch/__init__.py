@@ -1,0 +1,1 @@
+"""Copy binaries and images to hosts on standby: scaler prefetch."""

@@ -1,0 +1,1 @@
+"""Remove workers: scaler remove-node."""

@@ -1,0 +1,1 @@
+"""Replace a worker by another one: scaler replace-node."""

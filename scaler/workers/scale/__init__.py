@@ -1,0 +1,1 @@
+"""Set the number of workers with the hosts on standby: scaler scale."""
