@@ -1,1 +1,1 @@
-"""Define the commands, one module for each: a command parses options, calls ``scaler.app``, and prints the result."""
+"""Define the commands, one module for each: a command parses options, calls its feature, and prints the result."""

@@ -1,4 +1,4 @@
-"""The changes that create a cluster, and that add and remove masters, etcd members and load balancers."""
+"""The changes that add and remove masters, etcd members and load balancers."""
 
 from scaler.model.plans.changes import ChangeKind, steps_of
 lazy from scaler.control_plane.add import etcd_recipe as add_etcd
@@ -19,8 +19,6 @@ lazy from scaler.control_plane.replace import planning as replace
 lazy from scaler.drain import recipe as drain_recipe
 lazy from scaler.drain.traffic.backends import DELETE_BACKENDS
 lazy from scaler.drain.traffic.end_daemons import END_DAEMON_PODS
-lazy from scaler.init import planning as init
-lazy from scaler.init import recipe as init_recipe
 lazy from scaler.model.plans.step import Step
 lazy from scaler.nodes.dns import recipe as dns
 lazy from scaler.nodes.fence import UPDATE_FENCE
@@ -65,13 +63,6 @@ def _repair_steps() -> list[Step]:
 
 
 CHANGES = (
-    ChangeKind(
-        "init",
-        "new-cluster",
-        replan=lambda: init.replan,
-        group="masters",
-        join_steps=lambda: [*steps_of(init_recipe), PREPARE_HOSTS, *_node_steps()],
-    ),
     ChangeKind(
         "add-master",
         "membership",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 # Each part builds a cluster, changes it and inspects it. These are listed for the features that they import.
-BASIC = ("control_plane", "lab", "runs", "setup", "status", "workers")
+BASIC = ("access", "control_plane", "init", "lab", "runs", "setup", "status", "verify", "workers")
 # The parts that run the commands of each other feature, by its folder in scaler/.
 PARTS = {
     "adopt": "adopt adopt_equal adopt_etcd adopt_faults adopt_killed adopt_masters apply_adopted bastion_adopted certs "

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import scaler
-from scaler import drivers
+from scaler import network
 from scaler.cloud import providers
 from scaler.discovery import find_modules
 from scaler.errors import ScalerError
@@ -180,9 +180,9 @@ def test_every_installer_is_described(name: str) -> None:
 
 
 def test_every_kind_of_driver_is_covered_here() -> None:
-    kinds = {module.name for module in pkgutil.iter_modules(drivers.__path__) if module.ispkg}
+    kinds = {module.name for module in pkgutil.iter_modules(network.__path__) if module.ispkg}
     # worker_backends has no drivers to choose from.
-    assert kinds == {"cni", "installer", "lb", "worker_backends"}
+    assert kinds == {"cni", "load_balancers", "worker_backends"}
 
 
 def test_every_exit_code_and_kind_has_its_heading() -> None:

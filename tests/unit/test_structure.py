@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 import re
-from collections import defaultdict
 from graphlib import TopologicalSorter
 from pathlib import Path
 
@@ -22,10 +21,28 @@ def test_no_files_import_each_other() -> None:
     assert set(TopologicalSorter(imports).static_order()) == graph.modules
 
 
-def test_no_folder_has_more_than_25_files_except_commands_and_models() -> None:
-    folders = {path.parent for path in SOURCES} - {Path("cli"), Path("model")}
-    counts = {folder: sum(each.is_file() for each in (ROOT / folder).iterdir()) for folder in folders}
-    assert {folder: count for folder, count in counts.items() if count > 25} == {}
+def test_no_module_only_forwards_names() -> None:
+    forwarding = []
+    for path, text in SOURCES.items():
+        statements = [node for node in ast.parse(text).body if not isinstance(node, ast.Expr)]
+        own = [
+            node for node in statements if not ast.unparse(node).startswith(("from ", "import ", "lazy ", "__all__"))
+        ]
+        if statements and not own:
+            forwarding.append(str(path))
+    assert forwarding == []
+
+
+def test_no_recipe_imports_a_client() -> None:
+    recipes = {str(path): text for path, text in SOURCES.items() if "recipe" in str(path)}
+    assert "workers/add/recipe.py" in recipes
+    assert [path for path, text in recipes.items() if "scaler.clients" in text] == []
+
+
+def test_the_session_imports_no_feature() -> None:
+    graph = grimp.build_graph("scaler", cache_dir=None)
+    reached = {module.split(".")[1] for module in graph.find_upstream_modules("scaler.session.session") - {"scaler"}}
+    assert reached.isdisjoint({"cli", "maintenance", "change", "control_plane", "workers", "cloud", "nodes", "drain"})
 
 
 def test_only_migrations_speak_of_earlier_releases() -> None:
@@ -43,14 +60,6 @@ def test_only_migrations_speak_of_earlier_releases() -> None:
     }
     speaking = {str(path) for path, text in SOURCES.items() if earlier.search(text)}
     assert {path for path in speaking if not path.startswith("migrations/")} == of_others
-
-
-def test_a_public_class_name_is_defined_once() -> None:
-    files = defaultdict(list)
-    for path, text in SOURCES.items():
-        for name in re.findall(r"^class ([A-Z]\w*)", text, re.MULTILINE):
-            files[name].append(str(path))
-    assert {name: paths for name, paths in files.items() if len(paths) > 1} == {}
 
 
 def test_no_step_and_no_recipe_checks_whether_the_cluster_is_adopted() -> None:

@@ -51,7 +51,8 @@ def check_drain(
     def predict(*, with_all_pods: bool) -> Forecast:
         workload = read_workload(session, state, None if with_all_pods else names)
         workload = with_denials(session.kube, workload, surge.candidates(workload, names, drain))
-        pods = dict(workload.pods) | {node.name: [] for node in stand_ins}
+        pods = dict(workload.pods)
+        pods.update((node.name, []) for node in stand_ins)
         workload = replace(workload, nodes=[*stand_ins, *workload.nodes], pods=pods)
         result = forecast(workload, names, drain)
         # A DaemonSet also runs on the new nodes, so its pods are no obstacle.

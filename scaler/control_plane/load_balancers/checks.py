@@ -124,7 +124,8 @@ def _must_be_supported(target: Cluster) -> None:
     if settings.loadbalancer in {"local", "external"}:
         why = f"with loadbalancer: {settings.loadbalancer}, scaler sets up no shared load balancer"
     elif settings.api_server_port != load_balancers.API_SERVER_PORT:
-        why = f"scaler's load balancers need API servers at port {load_balancers.API_SERVER_PORT}, not {settings.api_server_port}"
+        port = load_balancers.API_SERVER_PORT
+        why = f"scaler's load balancers need API servers at port {port}, not {settings.api_server_port}"
     elif any(master.variables.get("kube_apiserver_anonymous_auth") is False for master in target.masters):
         why = "the health checks of scaler's load balancers need kube_apiserver_anonymous_auth"
     if why:

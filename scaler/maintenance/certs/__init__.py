@@ -1,1 +1,1 @@
-"""``scaler certs renew``: renew certificates. app/certs lists them."""
+"""``scaler certs``: list and renew certificates, and approve those of kubelets."""

@@ -11,8 +11,9 @@ if TYPE_CHECKING:
     from types import ModuleType
 
 _HOST_FEATURES = (
-    "app.workers",
-    "app.control_plane",
+    "init",
+    "workers",
+    "control_plane",
     "maintenance.reboot",
     "maintenance.upgrade",
     "maintenance.settings",

@@ -14,7 +14,13 @@ from tests.pythons import HOST_PYTHON
 
 ROOT = Path(__file__).parents[3]
 ON_HOSTS = ("scaler/host", "playbooks/library", "playbooks/module_utils")
-STEPS = ("scaler/steps", "scaler/maintenance", "scaler/install", "scaler/clients/probes")
+STEPS = (
+    *(
+        f"scaler/{package}"
+        for package in ("maintenance", "init", "control_plane", "workers", "nodes", "drain", "engine")
+    ),
+    *("scaler/session/units", "scaler/install", "scaler/clients/probes"),
+)
 READING_COMMAND = re.compile(
     r'\["(cat|date|find|getent|journalctl|ls|sha256sum|test|true|uname)"|\["systemctl", "(cat|show|is-[\w-]+)"'
     r'|\["containerd", "--version"|\["ip", "route", "show"'
@@ -52,7 +58,7 @@ def test_no_step_holds_a_script_that_changes_a_host() -> None:
 def test_the_plain_commands_of_steps_only_read() -> None:
     calls = matches(r"(?:ssh\.run\(|(?<!def )run_checked\(\s*\w+,)\s*[\w.]+,\s*(.*)", *STEPS)
     others = {path for path, call in calls if not READING_COMMAND.match(call[1])}
-    # base.py defines run_checked.
+    # host_context.py defines run_checked.
     assert others == {"scaler/install/reference/images.py", "scaler/engine/host_context.py"}
 
 

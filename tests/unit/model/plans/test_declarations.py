@@ -121,7 +121,9 @@ def test_shared_code_compares_no_name_of_a_change() -> None:
     comparisons = [
         f"{name}: {ast.unparse(node)}"
         # The commands that add and replace hosts may know their own names.
-        for name, text in sources(r"engine/|jobs/|cli/output/|steps/|app/(?!\w+/(add|replace)\.py)")
+        for name, text in sources(
+            r"(?!.*(add|replace)/planning|.*recipe)(engine|jobs|cli/output|runs|status|change|control_plane|workers|nodes|drain|applied|session)/"
+        )
         for node in ast.walk(ast.parse(text))
         if isinstance(node, ast.Compare | ast.MatchValue) and named.search(ast.unparse(node))
     ]
