@@ -14,7 +14,7 @@ from hypothesis import settings
 from scaler.clients.ansible_reader.client import READERS
 from scaler.clients.local import user_files
 from scaler.clients.ssh.typed_passwords import TYPED
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -36,7 +36,7 @@ from scaler.inventory import role_values
 from scaler.inventory.variables import types
 from scaler.migrations import node_variables
 from scaler.model import edited_files, node_features, profiles
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 _KINDS = ("template", "src", "content", "binary", "link")
 _RECEIPT = "/var/lib/scaler/receipt.json"

@@ -4,34 +4,37 @@ from __future__ import annotations
 
 import shutil
 from collections import ChainMap
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
+from itertools import count
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import ValidationError
 
-from scaler import inventory
-from scaler.adopt import (
-    files,
-    hosts,
-    installer,
-    updates,
-)
+from scaler.adopt import files, hosts, installer
 from scaler.adopt.compare import differences, of_workers
 from scaler.adopt.hosts import Login
+from scaler.adopt.model import Variable
 from scaler.adopt.service import NoApiServerError, copy_host_keys, fetch_keys, read_cluster, with_login
 from scaler.clients.local import git_ignore
-from scaler.clients.local.files import private_directory
+from scaler.clients.local.files import private_directory, replace, write_atomically
 from scaler.clients.silence import is_silent
 from scaler.clients.ssh.known_hosts import copy_other_hosts
 from scaler.engine import lock
 from scaler.errors import InputError, UnreachableError
+from scaler.host import disk
 from scaler.install.reference import stored
-from scaler.inventory import connections
+from scaler.inventory import connections, reading, writing
 from scaler.inventory.api_endpoint import reporting_file_errors
+from scaler.inventory.editing.yaml_file import YamlFile
+from scaler.inventory.sources import SourceKind, Sources, kind_of
 from scaler.model.base import input_error
 from scaler.model.findings import Finding
-from scaler.model.inventory import Connection
+from scaler.model.inventory import Cluster, Connection, Host
+from scaler.model.summaries import host_list
 from scaler.session.inventories import directory_of
+from scaler.session.refused_commands import CONTROL_PLANE
+lazy from scaler.adopt.commands import Command
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -67,10 +70,10 @@ def refresh(
     Nothing is changed, except for .gitignore, an installer that the inventory lacks, and what the ``choices`` ask for.
     """
     place = directory or directory_of(name)
-    written = inventory.read(place)
+    written = reading.read(place)
     warnings = _ignore_secrets(written)
     fields = _login_fields(written, options)
-    readdressed = updates.readdressed_hosts(written, hosts.parse_ssh_addresses(choices.ssh_addresses))
+    readdressed = readdressed_hosts(written, hosts.parse_ssh_addresses(choices.ssh_addresses))
     choices = choices._replace(existing=written)
     edits_hosts = readdressed or choices.loadbalancers or choices.installer_inventory
     may_find_keys = edits_hosts or fields != options.passwords
@@ -85,7 +88,7 @@ def refresh(
                 copy_other_hosts(private / "known_hosts", written.settings.known_hosts)
             for message in _apply_choices(written, found, readdressed, choices):
                 progress(message)
-    cluster = installer.record(inventory.read(place), found.variables, progress, warnings.append)
+    cluster = installer.record(reading.read(place), found.variables, progress, warnings.append)
     warnings += fetch_keys(with_login(_without(cluster, found.skipped), fields), choices, progress)
     warnings += found.skipped.values()
     if choices.installer_inventory or cluster.settings.installer != written.settings.installer:
@@ -163,11 +166,11 @@ def _apply_choices(cluster: Cluster, found: Adopted, readdressed: Sequence[Host]
             why = skipped.message if skipped else "it is no host of the running cluster"
             raise InputError(f"--ssh-address {host.name}: {why}", hint="correct the option, or set its ansible_host")
     if found.named_balancers and (choices.loadbalancers or choices.installer_inventory):
-        yield from updates.add_load_balancers(cluster, found.named_balancers, found.variables, found.commands)
+        yield from add_load_balancers(cluster, found.named_balancers, found.variables, found.commands)
     if readdressed:
-        yield updates.set_ssh_addresses(cluster, readdressed, addresses)
+        yield set_ssh_addresses(cluster, readdressed, addresses)
     if choices.administrator:
-        yield updates.replace_kubeconfig(cluster, (found.directory / "admin.kubeconfig").read_bytes())
+        yield replace_kubeconfig(cluster, (found.directory / "admin.kubeconfig").read_bytes())
     if choices.reference and found.workers.model:
         yield stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model)
         if cluster.settings.adopted and not cluster.settings.worker_model:
@@ -180,3 +183,74 @@ def _without(cluster: Cluster, addresses: Collection[str]) -> Cluster:
     masters = tuple(host for host in cluster.masters if host.address not in addresses)
     etcd = tuple(host for host in cluster.etcd if host.address not in addresses)
     return cluster.model_copy(update={"masters": masters or cluster.masters, "etcd": etcd or cluster.etcd})
+
+
+def readdressed_hosts(cluster: Cluster, given: Mapping[str, str]) -> list[Host]:
+    """Return the hosts that get another address for SSH; raises InputError if scaler could not write it."""
+    changed = []
+    for host in cluster.hosts().values():
+        target = given.get(host.name) or given.get(host.address)
+        if target in {None, host.connection.address}:
+            continue
+        place = Sources(cluster.hosts_file, cluster.directory).place("ansible_host", host.listed_as or host.name)
+        if kind_of(cluster.hosts_file) is not SourceKind.YAML or not place.startswith(f"{cluster.hosts_file}:"):
+            raise InputError(
+                f"--ssh-address {host.name}: scaler cannot edit its address in {place or cluster.hosts_file}",
+                hint=f"set ansible_host to {target} and node_ip to {host.address} there; nothing was written",
+            )
+        connection = host.connection.model_copy(update={"address": target})
+        node_ip = None if host.by_dns else host.address
+        changed.append(host.model_copy(update={"connection": connection, "node_ip": node_ip}))
+    return changed
+
+
+def set_ssh_addresses(cluster: Cluster, hosts: Sequence[Host], addresses: Mapping[str, str]) -> str:
+    """Write the addresses for SSH of ``hosts``, and their ``addresses`` in the cluster; return a message."""
+    file = YamlFile(cluster.hosts_file.read_bytes().decode())
+    for host in hosts:
+        name = host.listed_as or host.name
+        for place in list(file.places(name)):
+            if "ansible_host" in file.keys((*place, name)):
+                file.set_variable(place, name, "node_ip", addresses[host.name])
+                file.set_variable(place, name, "ansible_host", host.connection.address)
+    replace(cluster.hosts_file, str(file).encode())
+    return f"wrote ansible_host of {host_list([host.name for host in hosts])} to {cluster.hosts_file}"
+
+
+def add_load_balancers(
+    cluster: Cluster, hosts: Sequence[Host], variables: Sequence[Variable], commands: Sequence[Command]
+) -> Iterator[str]:
+    """Add ``hosts`` to the load balancers, with their VIP, and allow the commands that lacked them; yield messages."""
+    known = {host.name for host in cluster.loadbalancers}
+    if new := [host for host in hosts if host.name not in known]:
+        writing.move(cluster, new, "loadbalancers")
+        yield f"added {host_list([host.name for host in new])} to the load balancers in {cluster.hosts_file}"
+    settings = cluster.settings
+    changed = [each for each in variables if each.name == "vip" and each.value == settings.api_host != settings.vip]
+    allowed = {command.name for command in commands if command.supported and command.name in CONTROL_PLANE}
+    if new and allowed & settings.refused_commands.keys():
+        refused = {name: why for name, why in settings.refused_commands.items() if name not in allowed}
+        changed.append(Variable(name="refused_commands", value={**refused}, source="scaler adopt"))
+    if changed:
+        path = files.set_variables(cluster.directory, changed)
+        yield f"wrote {' and '.join(each.name for each in changed)} to {path}"
+
+
+def replace_kubeconfig(cluster: Cluster, content: bytes) -> str:
+    """Write the administrator's kubeconfig, keep a copy of the old one, and return a message."""
+    settings = cluster.settings
+    path = settings.admin_kubeconfig
+    git_ignore.ignore_credentials(cluster)
+    git_ignore.must_be_untracked(path)
+    if not path.exists():
+        write_atomically(path, content, mode=0o600)
+        return f"wrote {path}"
+    if path.read_bytes() == content:
+        return f"{path} is up to date"
+    # That directory is kept out of git and out of the pods of jobs.
+    disk.make_directories(settings.pki_dir, 0o700)
+    names = (settings.pki_dir / f"{path.name}.{number}" for number in count(1))
+    old = next(name for name in names if not name.exists())
+    write_atomically(old, path.read_bytes(), mode=0o600)
+    replace(path, content)
+    return f"replaced {path}; the old file is {old}"

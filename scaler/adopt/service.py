@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import TypeAdapter, ValidationError
 
-from scaler import inventory
 from scaler.adopt import (
     balancer_hosts,
     checks,
@@ -46,6 +45,7 @@ from scaler.drain.worker_backends.survey import SURVEY
 from scaler.errors import UNREACHABLE_HINT, InputError, PreflightError, UnreachableError
 from scaler.install.reference import stored
 from scaler.inventory import connections
+from scaler.inventory import reading as inventory_reading
 from scaler.inventory.installers.inventory import read as read_inventory
 from scaler.model import versions
 from scaler.model.base import input_error
@@ -160,7 +160,7 @@ def adopt(
             if choices.known_hosts and choices.known_hosts.is_file():
                 copy_host_keys(choices.known_hosts, partial / "known_hosts", progress)
             progress("checking the new inventory")
-            cluster = inventory.read(partial)
+            cluster = inventory_reading.read(partial)
             warnings = [*found.warnings, *installer.warnings(cluster)]
             warnings += fetch_keys(with_login(cluster, login.passwords), choices, progress)
     finally:
@@ -169,7 +169,7 @@ def adopt(
             with suppress(OSError):
                 parent.rmdir()
     found = found._replace(directory=target, warnings=tuple(warnings))
-    return with_obstacles(found, with_login(inventory.read(target), login.passwords), login, progress)
+    return with_obstacles(found, with_login(inventory_reading.read(target), login.passwords), login, progress)
 
 
 def with_obstacles(found: Adopted, cluster: Cluster, login: Login, progress: Callable[[str], None]) -> Adopted:

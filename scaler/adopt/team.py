@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 import shutil
 from collections import Counter
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from scaler import inventory
-from scaler.adopt import files, hosts, installer, service, team_groups
+from scaler.adopt import files, hosts, installer, service
 from scaler.adopt.balancer_hosts import NamedBalancer
 from scaler.adopt.model import Variable
 from scaler.clients.ansible_reader.client import READERS, VaultError
@@ -21,23 +21,31 @@ from scaler.clients.ssh.hops import real_address
 from scaler.clients.timeouts import set_factor
 from scaler.errors import InputError
 from scaler.host import disk
-from scaler.inventory import groups, selection
+from scaler.inventory import ansible, groups, reading, selection
 from scaler.inventory.hosts import NAMES as HOST_NAMES
 from scaler.inventory.sources import files_of
 from scaler.model.findings import Finding
+from scaler.model.inventory import Host
 from scaler.model.names import MAX_NAME, canonical
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from scaler.adopt.hosts import Accept, Login
     from scaler.adopt.service import Adopted, Choices
-    from scaler.inventory import Inspected
+    from scaler.inventory.reading import Inspected
     from scaler.model.inventory import Cluster, Host
 
 _GENERIC_NAMES = {"ansible", "hosts", "inventories", "inventory"}
 _SOURCE = "the inventory"
+# Where several groups have the same hosts, the name decides.
+_HINTS = {
+    "masters": re.compile(r"master|control|(^|[_-])cp($|[_-])", re.IGNORECASE),
+    "etcd": re.compile(r"etcd", re.IGNORECASE),
+    "workers": re.compile(r"work|node|minion|agent", re.IGNORECASE),
+    "loadbalancers": re.compile(r"(^|[_-])lbs?($|[_-])|balanc|haproxy|keepalived", re.IGNORECASE),
+}
 
 
 class TeamInventory(NamedTuple):
@@ -74,12 +82,12 @@ def find(name: str, login: Mapping[str, Any]) -> TeamInventory | None:
     if place is None or (place.is_dir() and (places.own_file(place).exists() or cloud_variables.is_managed(place))):
         return None
     is_whole = place.is_dir() and (place.resolve() in _configured(place) or not places.inventory_files(place))
-    options = inventory.ReadOptions(login=login, whole_directory=is_whole)
+    options = ansible.ReadOptions(login=login, whole_directory=is_whole)
     try:
-        found = inventory.inspect(place, options._replace(every_host=True))
+        found = reading.inspect(place, options._replace(every_host=True))
     except VaultError:
         # Hosts outside the cluster may have another password.
-        found = inventory.inspect(place, options)
+        found = reading.inspect(place, options)
     configured = _configured(found.directory)
     is_directory = found.directory.resolve() in configured or (
         place.is_dir() and found.path.resolve() not in configured
@@ -127,7 +135,7 @@ def adopt(
         found = service.read_cluster(master.connection.address, name, partial, login, accept, progress, choices, at)
         if choices.known_hosts and choices.known_hosts.is_file():
             service.copy_host_keys(choices.known_hosts, partial / "known_hosts", progress)
-        layout, warnings = _layout(team, inventory.read(partial), resolved)
+        layout, warnings = _layout(team, reading.read(partial), resolved)
         shutil.rmtree(partial / "group_vars")
         (partial / places.HOSTS_FILE).unlink()
         found = found._replace(variables=(*map(_in_place, found.variables), *layout))
@@ -135,7 +143,7 @@ def adopt(
         write_atomically(partial / places.OWN_FILE, files.variables_file(variables, found.refused).encode())
     progress("checking the inventory")
     try:
-        cluster = service.with_login(inventory.read(team.found.path), login.passwords)
+        cluster = service.with_login(reading.read(team.found.path), login.passwords)
         warnings += [*installer.warnings(cluster), *_not_joined(cluster, found)]
         warnings += service.fetch_keys(cluster, choices, progress)
     except BaseException:
@@ -188,7 +196,7 @@ def _with_logins(login: Login, team: TeamInventory, master: Host, resolved: Mapp
 
 def _balancers(team: TeamInventory) -> Iterator[NamedBalancer]:
     listing = team.found.raw.evaluated.groups
-    for group in team_groups.balancer_groups(listing):
+    for group in balancer_groups(listing):
         for host in filter(None, map(team.by_name.get, groups.members(listing, group))):
             yield NamedBalancer(host.connection.address, host.node_ip or "", group)
 
@@ -209,13 +217,13 @@ def _layout(team: TeamInventory, running: Cluster, resolved: Mapping[str, str]) 
     present = {role: list(filter(None, members)) for role, members in names.items()}
     arch = running.settings.kubernetes_arch
     of_hosts = {
-        name: team_groups.lacking_variables(host, team.by_name[name], resolved.get(name, ""), arch)
+        name: lacking_variables(host, team.by_name[name], resolved.get(name, ""), arch)
         for host in running.hosts().values()
         if (name := listed_as[host.name])
     }
     values: dict[str, Any] = {
         "inventory_file_name": "." if path.is_dir() else path.name,
-        "inventory_groups": team_groups.match(team.found.raw.evaluated.groups, team.found.raw.group_names, present),
+        "inventory_groups": match(team.found.raw.evaluated.groups, team.found.raw.group_names, present),
         "inventory_hosts": {name: lacking for name, lacking in of_hosts.items() if lacking},
         "inventory_login": dict(team.login),
         "inventory_ignored": sorted(
@@ -258,3 +266,56 @@ def _not_joined(cluster: Cluster, found: Adopted) -> Iterator[Finding]:
         if names := [host.name for host in members if host.name not in found.groups[role]]:
             message = f"{host_list(names)}: listed under '{cluster.group_name(role)}', but not in the cluster"
             yield Finding.action("host-not-joined", message, fix=f"scaler {command} {' '.join(names)}")
+
+
+def balancer_groups(inventory: Mapping[str, Any]) -> list[str]:
+    """Return the groups whose names suggest load balancers."""
+    return list(filter(_HINTS["loadbalancers"].search, inventory))
+
+
+def match(
+    inventory: Mapping[str, Any], known: Mapping[str, str], running: Mapping[str, Sequence[str]]
+) -> dict[str, str | list[str]]:
+    """Return the group of ``inventory`` for each role that is not under its ``known`` name; without one, its hosts.
+
+    ``running`` has the hosts of each role by their names in the inventory.
+    """
+    members = {name: set(groups.members(inventory, name)) for name in inventory.keys() - {"all", "ungrouped"}}
+    found: dict[str, str | list[str]] = {}
+    for role, hint in _HINTS.items():
+        hosts, listed = set(running[role]), members.get(known[role], set())
+        # Hosts that are listed, but have not joined yet, do no harm.
+        if hosts <= listed and (hosts or not listed or role == "workers"):
+            continue
+        ignored = set(running["masters"]) if role == "workers" else set()
+        same = [name for name in sorted(members) if hosts and members[name] - ignored == hosts]
+        named = list(filter(hint.search, same))
+        if not named and role != "masters" and hosts == set(running["masters"]):
+            # A stacked etcd and the load balancers on the masters follow the masters' group.
+            found[role] = found.get("masters", known["masters"])
+        else:
+            found[role] = _choose(inventory, named or same, members, role) or sorted(hosts)
+    return found
+
+
+def _choose(inventory: Mapping[str, Any], names: Collection[str], members: Mapping[str, set[str]], role: str) -> str:
+    """Return the one of the nested groups ``names`` that new hosts should join; empty if the choice is not clear."""
+    fewest = min((len(members[name]) for name in names), default=0)
+    smallest = {name for name in names if len(members[name]) == fewest}
+    if role == "workers":
+        # The team may add further child groups of workers.
+        fitting = smallest - {child for name in smallest for child in inventory[name]["children"]}
+    else:
+        # A new master must be in every group that the others are in.
+        fitting = {name for name in smallest if smallest.isdisjoint(inventory[name]["children"])}
+    return fitting.pop() if len(fitting) == 1 else ""
+
+
+def lacking_variables(running: Host, listed: Host, resolved: str, usual_arch: str) -> dict[str, str]:
+    """Return what the inventory does not say about the ``running`` host; ``resolved`` is its DNS name's address."""
+    found = {} if running.name == listed.name else {"node_name": running.name}
+    if running.address not in {listed.address, resolved if listed.by_dns else ""}:
+        found["node_ip"] = running.address
+    if running.arch and running.arch != usual_arch:
+        found["kubernetes_arch"] = running.arch
+    return found

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
+lazy from collections.abc import Iterator
+
+import yaml
 
 from scaler.applied.working_copy import read_text
-from scaler.change import plain_secrets
+from scaler.clients.local import vault
 from scaler.clients.local.git import FileHistory, WorkTree
 from scaler.clients.local.process import ProcessError
 from scaler.errors import InputError, ScalerError
@@ -16,6 +20,8 @@ from scaler.inventory.sources import files_of
 from scaler.model.findings import Finding, as_error, refuse
 from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.step import Tag
+from scaler.model.redaction.forms import is_password_name, passwords_in_file, passwords_of_logins
+from scaler.model.redaction.variables import leaves
 from scaler.model.summaries import host_list, shown
 from scaler.nodes import node_variables
 
@@ -26,6 +32,9 @@ if TYPE_CHECKING:
     from scaler.engine.events import Event
     from scaler.model.inventory import Cluster
     from scaler.model.plans.plan import Plan
+
+
+_NO_SECRETS = {"", "!vault", "!unsafe", "true", "false", "null", "~"}
 
 
 class InventoryEdits(NamedTuple):
@@ -98,8 +107,8 @@ class Committer:
         leaks = []
         for file in self._tree.changed(self._files):
             text = read_text(file)
-            secrets = plain_secrets.find(text)
-            if secrets and (new := secrets - plain_secrets.find(FileHistory(file).text_at("HEAD"))):
+            secrets = find_plain_secrets(text)
+            if secrets and (new := secrets - find_plain_secrets(FileHistory(file).text_at("HEAD"))):
                 leak = Finding.loss(
                     "secret-in-commit",
                     f"--commit would put a new password, token or key into git as plain text{_place(text, new)}",
@@ -163,3 +172,21 @@ def _place(text: str, secrets: Collection[str]) -> str:
         if any(secret in line for secret in secrets):
             return f" (line {number})"
     return ""
+
+
+def find_plain_secrets(text: str) -> set[str]:
+    """Return the secrets in ``text``, also in its comments; without values of Ansible Vault, lookups and switches."""
+    unquoted = re.sub(r"[\"'\n]", " ", text)
+    found = {*passwords_in_file(text), *passwords_of_logins(unquoted), *_named_values(text)}
+    return {secret for secret in found - _NO_SECRETS if not secret.lstrip("\"'").startswith(("{{", vault.HEADER))}
+
+
+def _named_values(text: str) -> Iterator[str]:
+    """Yield the whole value of each key and option that names a secret; it may have blanks or span lines."""
+    variables = None
+    with suppress(yaml.YAMLError):
+        variables = yaml.load(text, Loader=yaml.BaseLoader)  # noqa: S506 - it reads all values as text
+    for leaf in leaves(variables) if isinstance(variables, dict) else ():
+        name, value = leaf.whole
+        if is_password_name(name):
+            yield value

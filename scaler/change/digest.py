@@ -14,12 +14,13 @@ from pathlib import Path
 
 from pydantic import BaseModel, SecretStr
 
-from scaler.model import certificates, clouds, etcd_data, inventory, node_marks, pools, power, redaction, worker_model
+from scaler.model import certificates, clouds, etcd_data, inventory, node_marks, pools, power, worker_model
 from scaler.model.drain import Drain
 from scaler.model.plans.endpoint_change import EndpointChange
 from scaler.model.plans.plan import AnyPlan, CombinedPlan, FromModel, Plan
 from scaler.model.plans.standby import Sizing
 from scaler.model.plans.step import Tag
+from scaler.model.redaction import forms
 from scaler.model.upgrade import HostUpgrade
 
 LENGTH = 16
@@ -104,7 +105,7 @@ def _canonical(value: object, checkout: Path, name: str = "", *, of_inventory: b
         ]
     if isinstance(value, list | tuple | set | frozenset):
         return sorted((_canonical(item, checkout) for item in value), key=lambda item: json.dumps(item, sort_keys=True))
-    if value is None or isinstance(value, Path | SecretStr) or (of_inventory and redaction.SECRET_NAME.search(name)):
+    if value is None or isinstance(value, Path | SecretStr) or (of_inventory and forms.SECRET_NAME.search(name)):
         return None
     # The command of a hook may name a file of the checkout.
-    return redaction.redact(str(value).replace(f"{checkout}/", "./")) if of_inventory else str(value)
+    return forms.redact(str(value).replace(f"{checkout}/", "./")) if of_inventory else str(value)

@@ -16,8 +16,8 @@ lazy from scaler.maintenance.reboot import checks, planning
 lazy from scaler.maintenance.reboot.repair import RepairOptions, limit, next_plan
 lazy from scaler.model.durations import of_option
 lazy from scaler.model.plans.plan import Reboots
-lazy from scaler.model.redaction import SECRETS
 lazy from scaler.model.redaction.commands import words_of
+lazy from scaler.model.redaction.known import SECRETS
 lazy from scaler.workers.scale.rounds import WorkerRounds
 
 _REBOOT = """Examples:

@@ -13,7 +13,7 @@ lazy from pydantic import SecretStr
 from scaler.errors import InputError
 lazy from scaler.clients.local import user_files
 lazy from scaler.cloud.servers.planning import AddServerOptions
-lazy from scaler.model.redaction import SECRETS
+lazy from scaler.model.redaction.known import SECRETS
 lazy from scaler.model.servers import ServerSetup
 
 

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud import cluster_autoscaler, pool_rules, recipes, sizes, zones
+from scaler.cloud import cluster_autoscaler, pool_rules, sizes, zones
 from scaler.cloud.machines import alive
+from scaler.cloud.recipes import removal as recipes_removal
+from scaler.cloud.recipes import resize
 from scaler.model.plans.pool_plan import NodeMachine
 from scaler.model.pools import Instance
 
@@ -70,7 +72,7 @@ def scale(session: CloudSession, before: FuturePool, wanted: str | SizeRange, op
         plan = _plan_shrink(session, before, size, options, limits)
     else:
         settled = size == pool.target
-        plan = recipes.grow(session.name, pool, size, autoscaler=options.autoscaler, limits=limits, settled=settled)
+        plan = resize.grow(session.name, pool, size, autoscaler=options.autoscaler, limits=limits, settled=settled)
     # Only its refusal matters here: nobody reads this plan.
     cluster_autoscaler.with_warning(session, [pool], plan)
     if plan.wants.autoscaling:
@@ -84,8 +86,8 @@ def _plan_shrink(
     pool = before.pool
     pool_rules.must_allow_removal(pool, size, options.autoscaler, limits)
     leaving = {machine.id.lower(): NodeMachine.from_instance(pool, machine) for machine in before.machines[size:]}
-    removal = recipes.MachineRemoval(leaving, {pool.id: pool}, identities={}, pods=())
-    return recipes.shrink(
+    removal = recipes_removal.MachineRemoval(leaving, {pool.id: pool}, identities={}, pods=())
+    return recipes_removal.shrink(
         session.name, removal, options.drain, max_unavailable=1, autoscaler=options.autoscaler, limits=limits
     )
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from itertools import chain
 from typing import TYPE_CHECKING, Protocol
 
-from scaler.cloud import losses, recipes
+from scaler.cloud import losses
 from scaler.cloud.providers import Rebalancing
+from scaler.cloud.recipes import extra_steps
 from scaler.engine import history
 from scaler.migrations.rebalancing import read_changes
 from scaler.model.findings import Finding
@@ -48,7 +49,7 @@ def of_uneven_zones(session: _Session, pool: Pool, crowded: Sequence[str], drain
 def with_steps(session: _Session, plan: PoolPlan, pools: Iterable[Pool]) -> PoolPlan:
     """Return ``plan`` with the step before its first cordon, if the cloud may rebalance one of ``pools``."""
     rebalances = isinstance(session.cloud, Rebalancing) and any(len(pool.zones) > 1 for pool in pools)
-    return recipes.suspend_rebalancing(plan) if rebalances and plan.has_step(Tag.TERMINATES) else plan
+    return extra_steps.suspend_rebalancing(plan) if rebalances and plan.has_step(Tag.TERMINATES) else plan
 
 
 def left_suspended(session: _Session) -> list[str]:

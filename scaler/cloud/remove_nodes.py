@@ -6,10 +6,12 @@ import shlex
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.clients import kube
-from scaler.cloud import cluster_autoscaler, pool_rules, rebalancing, recipes
+from scaler.cloud import cluster_autoscaler, pool_rules, rebalancing
 from scaler.cloud.machines import Machines, failed_beyond_size, holding_a_place, prepaid_impact
 from scaler.cloud.own_nodes import must_have_own_nodes
-from scaler.cloud.recipes import MachineRemoval
+from scaler.cloud.recipes import extra_steps
+from scaler.cloud.recipes import removal as recipes_removal
+from scaler.cloud.recipes.removal import MachineRemoval
 from scaler.cloud.servers.kept import with_kept_servers
 from scaler.cloud.session import api_version
 from scaler.drain.check import check_drain
@@ -159,7 +161,7 @@ def _plan(
     for pool_id, size in removal.sizes().items():
         cluster_autoscaler.must_be_switchable(session, pools[pool_id], options.autoscaler)
         pool_rules.must_allow_removal(pools[pool_id], size, options.autoscaler, options.limits)
-    plan = recipes.shrink(
+    plan = recipes_removal.shrink(
         session.name,
         removal,
         options.drain,
@@ -167,7 +169,7 @@ def _plan(
         autoscaler=options.autoscaler,
         limits=options.limits,
     )
-    plan = recipes.with_hooks(plan, session.cluster.settings.hooks)
+    plan = extra_steps.with_hooks(plan, session.cluster.settings.hooks)
     plan = with_kept_servers(session.cloud, session.kube, plan, pools.values(), keep=options.keep)
     plan = rebalancing.with_steps(session, plan, pools.values())
     return cluster_autoscaler.with_warning(session, pools.values(), plan)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud import rebalancing, recipes
+from scaler.cloud import rebalancing
+from scaler.cloud.recipes import removal
 from scaler.cloud.replace import runs as replacements
 from scaler.engine import history
 from scaler.errors import InputError
@@ -29,4 +30,4 @@ def prepare(session: CloudSession, name: str) -> PoolPlan:
             hint=known.next_step(run) or f"scale the pool to the size before it: scaler runs show {run.name}",
         )
     terminating = known.incomplete_hosts(run) - undoable
-    return rebalancing.with_warning(session, recipes.keep_nodes(plan, run.name, undoable, terminating))
+    return rebalancing.with_warning(session, removal.keep_nodes(plan, run.name, undoable, terminating))

@@ -12,16 +12,19 @@ from typing import TYPE_CHECKING
 from scaler.clients import pins
 from scaler.clients.clock import SystemClock
 from scaler.clients.kube import Kube
-from scaler.cloud import open_drains, providers, rebalancing, secrets
+from scaler.cloud import providers, rebalancing, secrets
 from scaler.cloud.providers import DriverContext
 from scaler.cloud.replace import reorder
 from scaler.cloud.retry import Calls
 from scaler.cloud.steps import drains
 from scaler.cloud.steps.base import CloudContext
 from scaler.cloud.steps.suspend_rebalancing import SUSPENDED_GROUPS
+from scaler.engine import history
+from scaler.engine.open_runs import open_runs_by_host
 from scaler.engine.runner import Runner
 from scaler.errors import InputError, NotOfferedError
 from scaler.inventory.cloud_inventory import must_have_kubeconfig
+from scaler.model.journal_facts import DrainBegun, DrainedNode, DrainEnded
 from scaler.model.plans.pool_plan import PoolPlan
 from scaler.nodes.hooks import steps as hooks
 
@@ -135,7 +138,7 @@ class CloudSession(Runner):
             version=api_version(self.kube),
         )
         context[SUSPENDED_GROUPS] = rebalancing.left_suspended(self) if run else []
-        context[drains.OPEN_DRAINS] = open_drains.read(plan) if run else {}
+        context[drains.OPEN_DRAINS] = read_open_drains(plan) if run else {}
         return context
 
 
@@ -165,3 +168,29 @@ def kubectl_of(cluster: CloudCluster) -> Path:
     if program is None:
         raise InputError(f"there is no program {cluster.settings.kubectl}", hint="set kubectl in the inventory")
     return Path(program)
+
+
+def read_open_drains(plan: PoolPlan) -> dict[str, DrainedNode]:
+    """Return the open drains of the unfinished runs that ``plan`` takes over, by node."""
+    all_runs = history.runs(plan.cluster)
+    own_hosts = {host.name for host in plan.hosts}
+    taken_over: set[str] = set()
+    for host, runs in open_runs_by_host(all_runs).items():
+        continues_last_run = runs[-1].name in {plan.resumes, plan.rolls_back}
+        if host in own_hosts or continues_last_run:
+            taken_over.update(run.name for run in runs)
+
+    drains: dict[str, DrainedNode] = {}
+    for run in all_runs:
+        is_taken_over = run.name in taken_over
+        if not drains and not is_taken_over:
+            # It can neither begin nor end one of these drains.
+            continue
+        for fact in run.facts:
+            if isinstance(fact, DrainEnded):
+                drains.pop(fact.drain_ended, None)
+            elif isinstance(fact, DrainBegun) and is_taken_over:
+                node = fact.drain_begun
+                # A journal from the cluster is not trusted with what a hook acts on.
+                drains[node.name] = DrainedNode(name=node.name) if run.is_copy else node
+    return drains

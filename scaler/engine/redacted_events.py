@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.engine.shared.redacted import CHANGED_LINES, SHELL_LINES
-from scaler.model.redaction import SECRETS
-from scaler.model.redaction.known import USER_VARIABLES
+from scaler.model.redaction.known import SECRETS, USER_VARIABLES
 
 if TYPE_CHECKING:
     from scaler.engine.events import Event
 
 # Begins a command that has lost a secret; no shell would run the rest.
 HIDDEN_COMMAND = "exit 1 # redacted: "
+# These have changed lines of files. A later run compares the hosts again, and does not read them.
+CHANGED_LINES = {"settings_change": "hosts", "upgrade": "hosts"}
+# These run on hosts.
+SHELL_LINES = {"reboot": "command"}
 
 
 def without_secrets(event: Event) -> Event:

@@ -12,7 +12,8 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from scaler.inventory import role_files
-from scaler.model import node_features, redaction
+from scaler.model import node_features
+from scaler.model.redaction import forms
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -96,8 +97,8 @@ def _without_secrets(name: str, value: object) -> object:
         return {key: _without_secrets(key, inner) for key, inner in value.items()}
     if isinstance(value, list):
         return [_without_secrets(name, inner) for inner in value]
-    if not isinstance(value, bool) and redaction.SECRET_NAME.search(name):
-        return redaction.HIDDEN
+    if not isinstance(value, bool) and forms.SECRET_NAME.search(name):
+        return forms.HIDDEN
     if isinstance(value, str):
-        return redaction.redact(value, redaction.secrets_in(value))
+        return forms.redact(value, forms.secrets_in(value))
     return value

@@ -7,12 +7,3 @@ knows which hosts need which. ``groups``, ``layout`` and ``connections`` transla
 
 ``editing`` changes the text of the files, and ``preview`` reads such an edit before it is written.
 """
-
-from scaler.clients.local.places import HOSTS_FILE, find
-from scaler.inventory.ansible import ReadOptions
-from scaler.inventory.groups import GROUPS
-from scaler.inventory.reading import Inspected, inspect, read
-from scaler.inventory.sources import digest
-from scaler.inventory.writing import leave, move
-
-__all__ = ["GROUPS", "HOSTS_FILE", "Inspected", "ReadOptions", "digest", "find", "inspect", "leave", "move", "read"]

@@ -14,7 +14,7 @@ from scaler.clients.timeouts import set_factor
 from scaler.errors import InputError, all_mistakes
 from scaler.model.base import input_error
 from scaler.model.clouds import BINARY, KINDS, MANAGED, Ack, Aks, CloudCluster, Eks, Gke, Tke
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

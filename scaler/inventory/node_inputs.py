@@ -17,7 +17,7 @@ from scaler.clients.ansible.role_variables import role_defaults
 from scaler.clients.local import user_files
 from scaler.errors import InputError
 from scaler.model import worker_files
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 from scaler.model.registries import CERTS_DIRECTORY
 
 if TYPE_CHECKING:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections.abc import Mapping
+from difflib import get_close_matches
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -14,7 +16,7 @@ from scaler.clients.local import text
 from scaler.clients.local.places import inventory_of, own_file, passed_over
 from scaler.clients.timeouts import set_factor
 from scaler.errors import InputError, ScalerError, all_mistakes
-from scaler.inventory import ansible, groups, host_values, hosts, ignored, scopes, sources, unused_files
+from scaler.inventory import ansible, groups, host_values, hosts, ignored, scopes, sources
 from scaler.inventory.ansible import ReadOptions
 from scaler.inventory.groups import GROUPS
 from scaler.inventory.selection import PATHS, REQUIRED
@@ -22,11 +24,12 @@ from scaler.model import imported_images
 from scaler.model.base import input_error
 from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster, Host, Settings
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 from scaler.model.summaries import FEW, host_list, shown
+lazy from scaler.inventory.sources import Sources
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from scaler.inventory.ansible import RawInventory
 
@@ -34,6 +37,8 @@ if TYPE_CHECKING:
 
 # What differs between hosts with the same mistake: the value that was given, any quoted text, numbers and addresses.
 _VALUES = re.compile(r"\(given: .*|'[^']*'|\"[^\"]*\"|\S*\d\S*")
+_SHOWN = 10
+_FIX = "rename or delete what is not used"
 
 
 class Inspected(NamedTuple):
@@ -127,7 +132,7 @@ def _inspect(found: RawInventory) -> Inspected:
         *chosen.warnings,
         *files.warnings,
         *files.layout.missing_hosts(groups.members(output, "all"), files.own_file),
-        *unused_files.check(output, files),
+        *check_unused_files(output, files),
     ]
     by_group = {group: members[group] for group in GROUPS}
     others = ignored.hosts(output, found.evaluated.addresses, built)
@@ -251,3 +256,32 @@ def _build_settings(found: RawInventory, by_host: Variables) -> Settings:
         places = {name: found.place(name, host) for name, (host, _) in first.items()} | found.files.own_places
         home = directory / "group_vars" / "all.yml" if found.files.own is None else found.files.own_file
         raise input_error(str(home), e, places=places, model=Settings) from e
+
+
+def check_unused_files(inventory: Mapping[str, Any], files: Sources) -> Iterator[Finding]:
+    """Yield the warnings; raises the mistake in a file whose owner only Ansible's output ``inventory`` shows."""
+    owners = {
+        "group_vars": {*groups.GROUPS, *inventory},
+        "host_vars": {"localhost", *groups.members(inventory, "all")},
+    }
+    unused = []
+    for path, name in files.unmatched.items():
+        if name in owners[path.parent.name]:
+            if path in files.deferred:
+                raise files.deferred[path]
+        # The files of the working directory may be for other inventories.
+        elif path.parents[1] == files.directories[0]:
+            unused.append((path, name))
+    for path, name in unused[:_SHOWN]:
+        kind = path.parent.name.removesuffix("_vars")
+        message = f"{path} is ignored: the inventory has no {kind} '{name}'"
+        yield Finding.action("file-without-owner", message, fix=_suggestion(path, name, owners) or _FIX)
+    if len(unused) > _SHOWN:
+        message = f"{len(unused) - _SHOWN} more files in group_vars and host_vars belong to no group or host"
+        yield Finding.action("file-without-owner", message, fix=_FIX)
+
+
+def _suggestion(path: Path, name: str, owners: Mapping[str, set[str]]) -> str:
+    directory = next((each for each, names in owners.items() if name in names), path.parent.name)
+    near = get_close_matches(name.lower(), owners[directory], n=1)
+    return f"did you mean {directory}/{near[0]}{'' if path.is_dir() else '.yml'}?" if near else ""

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import InputError
 from scaler.inventory import hosts
 from scaler.model.inventory import Settings
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

@@ -20,7 +20,7 @@ from scaler.jobs.actions import (
     VerifyNodes,
 )
 from scaler.model.drain import argument, flag
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -10,8 +10,8 @@ from zoneinfo import ZoneInfo
 
 from oncalendar import BaseIterator
 
-from scaler import inventory
 from scaler.errors import InputError
+from scaler.inventory import writing
 from scaler.inventory.editing.moves import CannotEditError
 from scaler.jobs import config_file, due, secrets
 from scaler.jobs.actions import AddNode, Reboot, RemoveNode, Scale, VerifyNodes
@@ -174,9 +174,9 @@ def edit_problems(action: Action, cluster: Cluster) -> Iterator[InputError]:
         return
     try:
         if leaving := [host for host in named if host in cluster.workers and not isinstance(action, AddNode)]:
-            inventory.leave(cluster, leaving, [], ["workers"], write=False)
+            writing.leave(cluster, leaving, [], ["workers"], write=False)
         if joining := [host for host in named if host in cluster.standby]:
-            inventory.move(cluster, joining, "workers", write=False)
+            writing.move(cluster, joining, "workers", write=False)
     except CannotEditError as e:
         yield e
     except InputError:

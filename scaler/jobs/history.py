@@ -17,7 +17,7 @@ from scaler.errors import AbortedError, BusyError, GuardError, NotNowError, Scal
 from scaler.migrations import job_records
 from scaler.model.base import AliasedValue, Value
 from scaler.model.findings import Finding, FindingKind, of_kind
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

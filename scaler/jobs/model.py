@@ -9,13 +9,13 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, model_validator
 
-from scaler.jobs.actions import Action, Apply, Scale
-from scaler.jobs.cluster_kind import why_unsupported
+from scaler.jobs.actions import Action, AddNode, Apply, Certs, Defrag, Reboot, Repair, SaveSnapshot, Scale
 from scaler.jobs.dates import Dates
 from scaler.jobs.paths import AbsolutePath
 from scaler.jobs.schedule.time_zones import zones
 from scaler.jobs.targets import Target
 from scaler.model.base import Value, WrittenValue
+from scaler.model.clouds import BINARY
 from scaler.model.durations import Seconds
 
 Day = Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
@@ -209,3 +209,32 @@ class Jobs(Value):
             )
             for name, job in self.jobs.items()
         )
+
+
+def why_unsupported(action: Action, kind: str, *, rolls_back: bool) -> str:
+    """Return why a job cannot run ``action`` on a cluster of ``kind``, or an empty string if it can."""
+    if kind == BINARY:
+        return _why_only_managed(action)
+    cluster = f"the cluster is of kind {kind}"
+    why = ""
+    match action:
+        case Reboot() | Repair() | Apply() | SaveSnapshot() | Defrag() | Certs():
+            why = f"action {action.do} is for self-managed clusters, and {cluster}"
+        case AddNode():
+            why = f"add-node takes hosts of self-managed clusters, and {cluster}; use scale with pool and to"
+        case Scale() if action.workers is not None:
+            why = f"scale with workers is for self-managed clusters, and {cluster}; use pool and to"
+        case Scale(pool=None):
+            why = f"scale without a pool is for self-managed clusters, and {cluster}; add pool"
+        case Scale(partial=True):
+            why = f"partial applies to hosts on standby, and {cluster}; leave it out"
+        case _ if rolls_back:
+            why = f"on_failure: roll-back is for self-managed clusters, and {cluster}; scale has rollback: true"
+    return why
+
+
+def _why_only_managed(action: Action) -> str:
+    if not isinstance(action, Scale):
+        return ""
+    keys = action.model_dump(include={"min", "max", "autoscaler", "rollback", "verify"}, exclude_defaults=True)
+    return f"{' and '.join(keys)}: for pools of managed clusters, and the cluster is of kind binary" if keys else ""

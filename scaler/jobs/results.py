@@ -4,13 +4,18 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
+lazy from pathlib import Path
+
+from pydantic import Field, ValidationError
 
 from scaler.clients.local.files import write_atomically
 from scaler.errors import BusyError, ScalerError
-from scaler.jobs import history, messages, metrics, notified
+from scaler.jobs import history, messages, metrics
+from scaler.jobs.history import JobRecord
+from scaler.model.base import Value
 from scaler.model.findings import Finding
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -38,11 +43,11 @@ class Reporter:
         own = self.settings.for_job(record.job)
         record = record.without_secrets()
         record = _with_more(record, self._write_metrics(record))
-        earlier = notified.load(record)
+        earlier = load_deliveries(record)
         deliveries, errors = {}, {}
         for target in own.notify:
             name = target.display_name
-            deliveries[name] = earlier.get(name, notified.Deliveries()).without_solved(record)
+            deliveries[name] = earlier.get(name, Deliveries()).without_solved(record)
             news = deliveries[name].news(record)
             if not messages.is_wanted(record, target.when, has_news=bool(news)):
                 continue
@@ -52,7 +57,7 @@ class Reporter:
         record = _with_more(record.model_copy(update={"notified": errors}), _failed_notifications(errors))
         try:
             history.write(record, keep=own.keep)
-            notified.save(record, deliveries)
+            save_deliveries(record, deliveries)
         except OSError as e:
             message = f"the record cannot be written: {e.strerror}"
             place = history.directory(record.cluster, record.job)
@@ -104,3 +109,59 @@ def _failed_notifications(errors: Mapping[str, str]) -> list[Finding]:
         for target, error in errors.items()
         if error
     ]
+
+
+def _key(finding: Finding) -> tuple[str, str]:
+    return finding.cause, finding.subject
+
+
+def _keys(record: JobRecord) -> set[tuple[str, str]]:
+    return set(map(_key, record.open_findings))
+
+
+class Deliveries(Value):
+    """The causes and subjects that one target has ``received``, and the findings that it has ``missed``."""
+
+    received: frozenset[tuple[str, str]] = frozenset()
+    missed: tuple[Finding, ...] = ()
+
+    def news(self, record: JobRecord) -> list[Finding]:
+        """Return what the target has yet to receive; a later run need not find again what it has missed."""
+        latest = {_key(each): each for each in (*self.missed, *record.open_findings)}
+        return [finding for key, finding in latest.items() if key not in self.received]
+
+    def without_solved(self, record: JobRecord) -> Deliveries:
+        """Forget the problems that ``record`` no longer has, so that they are news if they return."""
+        # A run that has ended early does not show that a problem is solved.
+        if not record.has_completed:
+            return self
+        return self.model_copy(update={"received": self.received & _keys(record)})
+
+    def after(self, record: JobRecord, *, is_delivered: bool) -> Deliveries:
+        """Return the state after an attempt to notify the target about ``record``."""
+        if is_delivered:
+            return Deliveries(received=self.received | _keys(record))
+        return Deliveries(received=self.received, missed=tuple(self.news(record)))
+
+
+class _File(Value):
+    version: Literal[1] = 1
+    targets: dict[str, Deliveries] = Field(default={})
+
+
+def _path(record: JobRecord) -> Path:
+    # Each file in this directory that ends with .json is a record.
+    return history.directory(record.cluster, record.job) / "notified"
+
+
+def load_deliveries(record: JobRecord) -> dict[str, Deliveries]:
+    """Return the deliveries to each target of the job of ``record``; none if they cannot be read."""
+    with suppress(OSError, ValidationError):
+        return _File.model_validate_json(_path(record).read_bytes()).targets
+    return {}
+
+
+def save_deliveries(record: JobRecord, targets: dict[str, Deliveries]) -> None:
+    """Save the deliveries to each of the ``targets`` of the job of ``record``."""
+    if targets != load_deliveries(record):
+        write_atomically(_path(record), _File(targets=targets).model_dump_json().encode(), mode=0o600)

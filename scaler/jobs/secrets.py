@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from scaler.clients.local.text import encoding_of
 from scaler.errors import InputError
 from scaler.jobs.actions import Reboot
-from scaler.model.redaction import SECRETS
 from scaler.model.redaction.commands import words_of
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from scaler.jobs.model import Jobs

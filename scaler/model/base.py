@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from pydantic import BaseModel, ConfigDict, ValidationError, model_validator
 
 from scaler.errors import InputError
-from scaler.model.redaction import HIDDEN, SECRETS
-from scaler.model.redaction.forms import without_logins
+from scaler.model.redaction.forms import HIDDEN, without_logins
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -5,11 +5,10 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler import inventory
 from scaler.clients import kube
 from scaler.errors import GuardError, InputError, ScalerError
 from scaler.install import settings_record
-from scaler.inventory import api_endpoint
+from scaler.inventory import api_endpoint, sources
 from scaler.inventory.editing import variable_edits
 from scaler.migrations import node_variables as migration
 from scaler.model import node_features, profiles
@@ -110,13 +109,13 @@ def write(session: Session, plan: Plan) -> None:
     before, values = session.cluster, _values_to_write(session)
     if not values:
         return
-    is_current = inventory.digest(before.hosts_file) == before.hosts_digest
+    is_current = sources.digest(before.hosts_file) == before.hosts_digest
     try:
         _write(before, values, write=True)
     except InputError:
         return
     # The variables can be in the file with the hosts, whose groups are written only if nobody else has edited it.
-    digest = inventory.digest(before.hosts_file) if is_current else before.hosts_digest
+    digest = sources.digest(before.hosts_file) if is_current else before.hosts_digest
     unwritten = tuple(name for name in before.unwritten_variables if name not in values)
     session.use(before.model_copy(update={"hosts_digest": digest, "unwritten_variables": unwritten}))
     if session.has_api and not plan.creates_cluster:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler import inventory
 from scaler.engine.host_context import hosts_except
-from scaler.inventory import installers
+from scaler.inventory import groups as inventory_groups
+from scaler.inventory import installers, writing
 from scaler.inventory.installers.base import RoleChange
 from scaler.model.plans.step import NoUndo, Tag
 
@@ -88,8 +88,8 @@ def move_hosts(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bo
         return cluster.hosts_digest
     tool = installers.tool_of(cluster)
     if tool is None or not installers.is_shared(cluster, tool):
-        return inventory.move(cluster, hosts, group, write=write)
-    return inventory.move(
+        return writing.move(cluster, hosts, group, write=write)
+    return writing.move(
         cluster,
         hosts,
         group,
@@ -127,15 +127,15 @@ class RemoveFromInventory(NoUndo):
         cluster = context.cluster
         existing, dead = _kept_and_deleted(context.plan, cluster, hosts)
         groups = _groups_to_leave(context.plan, cluster)
-        digest = cluster.hosts_digest if cluster.listed else inventory.leave(cluster, existing, dead, groups)
+        digest = cluster.hosts_digest if cluster.listed else writing.leave(cluster, existing, dead, groups)
         out = {host.name for host in hosts}
         lost = {host.name for host in dead}
         # The steps for the next host of this run need the updated cluster.
         update = {
             name: tuple(h for h in getattr(cluster, name) if h.name not in (out if name in groups else lost))
-            for name in inventory.GROUPS
+            for name in inventory_groups.GROUPS
         }
-        kept = {host.name for name in inventory.GROUPS for host in update[name]}
+        kept = {host.name for name in inventory_groups.GROUPS for host in update[name]}
         update["standby"] = (*update["standby"], *(host for host in existing if host.name not in kept))
         context.cluster = cluster.model_copy(update={"hosts_digest": digest, **update})
         return {}
@@ -149,8 +149,8 @@ def check_removals(plan: Plan, cluster: Cluster) -> None:
         # A removed host stays in the file, as a standby host or in its other groups. Only a lost host is deleted.
         kept_in_file, deleted_from_file = _kept_and_deleted(plan, cluster, hosts)
         groups_to_remove_from = _groups_to_leave(plan, cluster)
-        # inventory.leave removes hosts from groups. With write=False it only raises the error that the edit would.
-        inventory.leave(cluster, kept_in_file, deleted_from_file, groups_to_remove_from, write=False)
+        # writing.leave removes hosts from groups. With write=False it only raises the error that the edit would.
+        writing.leave(cluster, kept_in_file, deleted_from_file, groups_to_remove_from, write=False)
 
 
 def _kept_and_deleted(plan: Plan, cluster: Cluster, hosts: Sequence[Host]) -> tuple[list[Host], list[Host]]:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler import inventory
 from scaler.clients.ansible_reader.client import VaultError
 from scaler.errors import InputError, all_mistakes
+from scaler.inventory import ansible, reading
 from scaler.model.findings import Finding
 from scaler.session import session
 from scaler.session.inventories import place_of
@@ -20,7 +20,7 @@ def read_cluster(name: str) -> tuple[Cluster, list[Finding]]:
     try:
         return session.read_cluster(name), []
     except VaultError:
-        found = inventory.inspect(place_of(name), inventory.ReadOptions(without_vault=True))
+        found = reading.inspect(place_of(name), ansible.ReadOptions(without_vault=True))
     encrypted = ", ".join(found.raw.evaluated.skipped)
     if found.cluster is None:
         raise InputError(

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from scaler.errors import InputError
 from scaler.inventory import role_files
 from scaler.model.findings import Finding
-from scaler.model.redaction import redact
+from scaler.model.redaction.forms import redact
 from scaler.model.registries import PASSWORDS_PATH
 from scaler.preflight import Check, NewHost
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.inventory import preview
-from scaler.model.redaction import SECRETS
-from scaler.model.redaction.known import HIDDEN_USER, USER_VARIABLES, has_placeholder
+from scaler.model.redaction.known import HIDDEN_USER, SECRETS, USER_VARIABLES, has_placeholder
 from scaler.nodes import logins
 
 if TYPE_CHECKING:

@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from scaler import inventory
 from scaler.clients import dns, tls
 from scaler.clients.ansible.playbooks import RunnerPlaybooks
 from scaler.clients.clock import SystemClock
@@ -32,7 +31,8 @@ from scaler.engine.runner import Runner, new_run_id
 from scaler.errors import InputError, NotOfferedError, ScalerError
 from scaler.install.binaries import kubectl_binary
 from scaler.install.installer import choose as choose_installer
-from scaler.inventory import api_endpoint
+from scaler.inventory import api_endpoint, sources
+from scaler.inventory import reading as inventory_reading
 from scaler.migrations.node_variables import NodeReading
 from scaler.model.endpoints import join_host_port
 from scaler.model.findings import Finding
@@ -290,7 +290,7 @@ def read_cluster(name: str) -> Cluster:
             f"cluster {managed.name} is of kind {managed.settings.kind}: its machines are the cloud's",
             hint="its nodes change by add-node --pool, scale, remove-node and pool",
         )
-    cluster = inventory.read(place_of(name))
+    cluster = inventory_reading.read(place_of(name))
     _must_have_drivers(cluster)
     return cluster
 
@@ -341,7 +341,7 @@ def opened_with_failover(cluster: Cluster) -> Iterator[Session]:
 
 def must_be_current(cluster: Cluster) -> None:
     """Raise StalePlanError if the inventory's file of hosts has changed since ``cluster`` was read."""
-    if inventory.digest(cluster.hosts_file) != cluster.hosts_digest:
+    if sources.digest(cluster.hosts_file) != cluster.hosts_digest:
         raise StalePlanError(f"{cluster.hosts_file} was changed after it was read", hint="run the same command again")
 
 

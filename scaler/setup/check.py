@@ -7,14 +7,13 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler import inventory
 from scaler.access import trust
 from scaler.clients.kube import kubeconfig, manifests
 from scaler.clients.local import releases, user_files
 from scaler.clients.parallel import catch_error
 from scaler.clients.ssh.hops import hop_of
 from scaler.errors import InputError, ScalerError, all_mistakes
-from scaler.inventory import role_files
+from scaler.inventory import reading, role_files
 from scaler.inventory.cloud_inventory import must_have_kubeconfig
 from scaler.model.findings import Finding
 from scaler.model.plans.endpoint import find_single_point
@@ -109,9 +108,9 @@ def _check_managed(cluster: CloudCluster, mistakes: Sequence[ScalerError], warni
     return Checked(cluster, (*mistakes, *tracked), warnings=(*warnings, *not_ignored))
 
 
-def inspect(name: str) -> inventory.Inspected:
+def inspect(name: str) -> reading.Inspected:
     """Read as much as possible of the self-managed cluster ``name``; an unknown driver is one of its mistakes."""
-    found = inventory.inspect(place_of(name))
+    found = reading.inspect(place_of(name))
     if found.cluster is None:
         return found
     settings = found.cluster.settings

@@ -13,14 +13,14 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import jinja2
 
-from scaler import assets, inventory
+from scaler import assets
 from scaler.clients.local import git_ignore, releases, safe_yaml
 from scaler.clients.local.files import new_directory, write_atomically
 from scaler.clients.local.places import roots
 from scaler.clients.local.ssh_arguments import way_of_options
 from scaler.clients.ssh.hops import real_address
 from scaler.errors import InputError
-from scaler.inventory import connections, host_lists
+from scaler.inventory import connections, host_lists, reading
 from scaler.inventory.editing.literals import as_text
 from scaler.inventory.variables import all_names, unknown
 from scaler.model.endpoints import join_host_port
@@ -250,7 +250,7 @@ def write(directory: Path, draft: Draft) -> Cluster:
         for name, text in texts.items():
             write_atomically(fresh / name, text.encode(), mode=0o600 if name == "admin.kubeconfig" else 0o644)
         try:
-            cluster = inventory.read(fresh)
+            cluster = reading.read(fresh)
         except InputError as e:
             raise InputError(e.message.replace(f"{fresh}/", ""), hint=e.hint or "nothing was written") from e
         # --set can name other places.

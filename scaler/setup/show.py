@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.model.findings import Finding
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 from scaler.session.addresses import unresolved
 
 if TYPE_CHECKING:
-    from scaler.inventory import Inspected
+    from scaler.inventory.reading import Inspected
     from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Host
 

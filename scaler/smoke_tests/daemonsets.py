@@ -10,7 +10,7 @@ from pydantic import AliasPath, Field
 from scaler.clients.kube import resources
 from scaler.errors import ScalerError
 from scaler.model.pods import Pod, PodMeta, PodSpec
-from scaler.model.redaction import redact
+from scaler.model.redaction.forms import redact
 from scaler.model.scheduling import tolerates
 from scaler.model.state import ApiObject
 

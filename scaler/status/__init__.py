@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 
 from cryptography import x509
 
-from scaler import inventory
 from scaler.clients.kube import kubeconfig, lease
 from scaler.clients.parallel import catch_error, run_each, timeout_error
 from scaler.clients.silence import is_silent
@@ -21,7 +20,7 @@ from scaler.control_plane.host_state import SECONDS, HostSnapshot
 from scaler.control_plane.load_balancers.moves import left_out_hosts
 from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
-from scaler.inventory import fenced
+from scaler.inventory import fenced, sources
 from scaler.model import membership
 from scaler.model.etcd import client_url
 from scaler.model.findings import Finding, FindingKind, of_kind
@@ -131,7 +130,7 @@ def error(status: Status, found: Sequence[Finding]) -> ScalerError | None:
 
 def has_changed(cluster: Cluster) -> bool:
     """Return whether the inventory has changed since it was read."""
-    return inventory.digest(cluster.hosts_file) != cluster.hosts_digest
+    return sources.digest(cluster.hosts_file) != cluster.hosts_digest
 
 
 def _combine(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -13,17 +14,20 @@ from scaler.control_plane.endpoint import lost_owner
 from scaler.engine.host_identity import LEAVING_ANNOTATION
 from scaler.engine.shared.download import download
 from scaler.errors import ScalerError, UnreachableError
+from scaler.install import settings_record
 from scaler.install.node_cidrs import are_from_node_cidrs
 from scaler.model import traffic_signal
 from scaler.model.pod_addresses import AddressedPod, SharedAddress, find_shared
 from scaler.model.pods import released_on
 from scaler.model.rejoin import RUN_ANNOTATION
+from scaler.model.state import Node
 from scaler.model.status import DnsOnOneNode, DnsSnapshot, MasterSnapshot, NodeSettings, NodeSnapshot, WorkloadSnapshot
 from scaler.network import cni
-from scaler.nodes.join import pod_addresses
+from scaler.nodes import marks
+from scaler.nodes.join import outdated_settings, pod_addresses
 from scaler.pki.approval import Waiting, waiting
 from scaler.smoke_tests import dns_placement
-from scaler.status import settings as status_settings
+lazy from scaler.model.inventory import Cluster
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -38,6 +42,7 @@ if TYPE_CHECKING:
 # The timeout of one request: what a master that is down costs, and enough for one that is only busy.
 _REQUEST_SECONDS = 8
 _SYSTEM = (resources.DEPLOYMENTS, resources.DAEMON_SETS, resources.SERVICES, resources.ENDPOINTS, resources.LEASES)
+_RECORDS = frozenset({settings_record.ANNOTATION, marks.ANNOTATION})
 
 
 @dataclass
@@ -120,7 +125,7 @@ def inspect(session: Session, snapshot: ApiSnapshot, fenced_hosts: Sequence[Host
         _node(node, hosts.get(node.name), pending.get(node.name, Waiting()), strays.get(node.name, {}))
         for node in found
     )
-    snapshot.settings = status_settings.compare(cluster, found)
+    snapshot.settings = compare_settings(cluster, found)
 
 
 def _find_strays(
@@ -222,3 +227,17 @@ def dns(system: Sequence[dict[str, Any]], address: str) -> DnsSnapshot:
         for each in subset.get("addresses") or ()
     }
     return DnsSnapshot(service=service, endpoints=len(behind))
+
+
+def compare_settings(cluster: Cluster, nodes: Sequence[Node]) -> NodeSettings:
+    """Compare ``nodes`` with the inventory; labels and taints count only on Nodes that have a record of scaler."""
+    masters = {host.name for host in cluster.masters}
+    hosts = {host.name: host for host in (*cluster.workers, *cluster.masters)}
+    differing = []
+    for node in filter(outdated_settings.is_established, nodes):
+        if node.name not in hosts or _RECORDS.isdisjoint(node.metadata.annotations):
+            continue
+        change = marks.change_of(cluster, hosts[node.name], node, master=node.name in masters)
+        if not change.is_record_only:
+            differing.append(node.name)
+    return outdated_settings.compare(cluster, nodes).model_copy(update={"other_labels_or_taints": tuple(differing)})

@@ -8,7 +8,7 @@ import pytest
 
 from scaler.clients.local.process import run
 from scaler.smoke_tests.checks import NOT_THERE
-from scaler.smoke_tests.packets import full_sized
+from scaler.smoke_tests.checks.network import full_sized
 from tests.golden.privileges import UNPRIVILEGED
 
 pytestmark = pytest.mark.skipif(

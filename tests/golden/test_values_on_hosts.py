@@ -18,8 +18,9 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scaler import assets, inventory
+from scaler import assets
 from scaler.errors import InputError
+from scaler.inventory import reading
 from scaler.model.runtime import proxy_url
 from scaler.setup.show import without_secrets
 from tests.golden.templates import VALUES, rendered
@@ -60,7 +61,7 @@ def read_with(directory: Path, **variables: Any) -> Any:
     shutil.copytree(assets.INVENTORIES / "example", directory / "c")
     with (directory / "c" / "group_vars" / "all.yml").open("a", encoding="utf-8") as file:
         file.write(yaml.safe_dump(variables))
-    return inventory.read(directory / "c")
+    return reading.read(directory / "c")
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import inventory
+from scaler.inventory import reading, writing
 from scaler.lab.layouts import LabLayout
 from tests.lab.foreign import Foreign, started
 from tests.lab.judge import assert_cluster_works
@@ -33,7 +33,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
 
 
 def balancers(cluster: Foreign) -> list[str]:
-    return [host.name for host in inventory.read(cluster.home / "prod").loadbalancers]
+    return [host.name for host in reading.read(cluster.home / "prod").loadbalancers]
 
 
 def test_a_worker_joins_right_after_the_first_master_has_failed(cluster: Foreign) -> None:
@@ -45,8 +45,8 @@ def test_a_worker_joins_right_after_the_first_master_has_failed(cluster: Foreign
 
 def test_an_ex_lb_on_standby_is_no_spare_and_refresh_takes_it_back(cluster: Foreign) -> None:
     assert balancers(cluster) == ["lb1"]
-    listed = inventory.read(cluster.home / "prod")
-    inventory.leave(listed, listed.loadbalancers, (), ["loadbalancers"])
+    listed = reading.read(cluster.home / "prod")
+    writing.leave(listed, listed.loadbalancers, (), ["loadbalancers"])
     code, result = cluster.json("scale", "--workers=3", "--plan", "--cluster=prod")
     assert code == 4, result
     assert result["error"]["message"] == naming("lb1", "l4lb.service")

@@ -18,7 +18,7 @@ from scaler.clients.kube import (
     kubeconfig,
     resources,
 )
-from scaler.install.reference import permissions
+from scaler.install.reference import master_installer
 from scaler.install.workers import signing_request
 from scaler.pki.approval import CLIENT_SIGNER
 from scaler.pki.certificates import CertificateSubject, new_key, request
@@ -56,7 +56,7 @@ def access(admin: Kube, kubelet: Kube, name: str) -> tuple[bool, bool]:
             pass
         return True
 
-    return may_create(node), may_create(csr) and permissions.may_renew(admin, name)
+    return may_create(node), may_create(csr) and master_installer.may_renew(admin, name)
 
 
 def test_a_removed_node_stays_out_until_it_is_added_again(cluster: Cluster, tmp_path: Path) -> None:

@@ -15,10 +15,10 @@ import pytest
 import yaml
 from scaler_edits import Written  # type: ignore[import-not-found]
 
-from scaler import inventory
 from scaler.engine import history
 from scaler.engine.shared.download import ALL, download
 from scaler.host.change import renewal
+from scaler.inventory import reading
 from scaler.nodes import last_certificates
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
@@ -44,7 +44,7 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture(scope="module")
 def cluster() -> Cluster:
-    return inventory.read(INVENTORY)
+    return reading.read(INVENTORY)
 
 
 @pytest.mark.parametrize("path", JOURNALS, ids=lambda path: path.stem)

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler import inventory
 from scaler.install.reference import stored
+from scaler.inventory import reading
 from tests.released.conftest import scaler
 from tests.released.shape import RELEASES, contains
 
@@ -31,7 +31,7 @@ def _places(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_an_adopted_inventory_and_its_worker_model_are_read_whole() -> None:
-    cluster = inventory.read(ADOPTED)
+    cluster = reading.read(ADOPTED)
     assert {name: host.address for name, host in cluster.hosts().items()} == {
         "m1": "10.213.0.2",
         "n1": "10.213.0.3",

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler import inventory
 from scaler.control_plane.etcd import snapshot_files
 from scaler.engine import history
+from scaler.inventory import reading
 from tests.released.journals import assert_read_whole
 from tests.released.shape import RELEASES, contains
 
@@ -50,7 +50,7 @@ def test_the_record_of_a_snapshot_is_read_whole(path: Path) -> None:
 
 @pytest.mark.ansible
 def test_the_inventory_is_read_whole() -> None:
-    cluster = inventory.read(INVENTORY)
+    cluster = reading.read(INVENTORY)
     addresses = {name: f"10.213.0.{number}" for number, name in enumerate(("m1", "m2", "m3", "n1", "n2"), 2)}
     assert {name: host.address for name, host in cluster.hosts().items()} == addresses
     assert [host.name for host in cluster.loadbalancers] == ["m1", "m2", "m3"]

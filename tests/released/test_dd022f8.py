@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import inventory
 from scaler.engine import history
+from scaler.inventory import reading
 from tests.fakes.controllers import Controllers
 from tests.fakes.daemonsets import FakeDaemonSets, out_of_service
 from tests.fakes.whole_cluster import WholeCluster
@@ -59,7 +59,7 @@ def test_a_run_that_was_killed_after_its_drain_is_resumed(tmp_path, monkeypatch,
 
 @pytest.mark.ansible
 def test_the_inventory_is_read_with_the_variables_of_its_groups() -> None:
-    cluster = inventory.read(RELEASE / "inventories" / "demo")
+    cluster = reading.read(RELEASE / "inventories" / "demo")
     names = ("lb1", "lb2", "m1", "m2", "m3", "n1", "n2", "n3")
     addresses = {name: f"10.213.0.{number}" for number, name in enumerate(names, 2)}
     assert {name: host.address for name, host in cluster.hosts().items()} == addresses

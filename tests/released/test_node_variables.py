@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import inventory
 from scaler.clients import kube
 from scaler.clients.ssh import SshResult
 from scaler.install import settings_record
+from scaler.inventory import reading
 from scaler.inventory.editing import variable_edits
 from scaler.nodes import node_variables
 from scaler.nodes.join import outdated_settings
@@ -86,11 +86,11 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Site:
 def test_an_inventory_gets_three_lines_and_keeps_all_others(released: Path, tmp_path: Path) -> None:
     shutil.copytree(released, tmp_path / "copy")
     file = tmp_path / "copy/group_vars/all.yml"
-    contents = variable_edits.with_unset(inventory.read(tmp_path / "copy"), OF_LEGACY)
+    contents = variable_edits.with_unset(reading.read(tmp_path / "copy"), OF_LEGACY)
     assert list(contents) == [file]
     assert contents[file].replace(LEGACY_LINES, "") == file.read_text()
     file.write_text(contents[file])
-    assert inventory.read(tmp_path / "copy").settings.model_dump(include=set(UNSET)) == OF_LEGACY
+    assert reading.read(tmp_path / "copy").settings.model_dump(include=set(UNSET)) == OF_LEGACY
 
 
 def test_a_null_gets_the_value_in_its_own_line(site: Site) -> None:

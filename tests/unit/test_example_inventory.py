@@ -11,8 +11,8 @@ import pytest
 from pydantic import BaseModel
 from ruamel.yaml import YAML
 
-from scaler import assets, inventory
-from scaler.inventory import hosts
+from scaler import assets
+from scaler.inventory import hosts, reading
 from scaler.model.inventory import Connection, Settings
 
 if TYPE_CHECKING:
@@ -67,7 +67,7 @@ def _model_defaults() -> dict[str, Any]:
 
 @pytest.mark.ansible
 def test_the_example_is_an_inventory() -> None:
-    cluster = inventory.read(EXAMPLE)
+    cluster = reading.read(EXAMPLE)
     assert cluster.name == "example"
     assert [host.name for host in cluster.standby] == ["w2", "w3"]
     assert cluster.hosts()["w3"].connection.port == 2222
@@ -80,7 +80,7 @@ def test_the_example_reads_with_every_variable_set(tmp_path: Path) -> None:
     # No two hosts can have the same name or address.
     everything = re.sub(r"^# (?!node_ip6?:|node_name:)([a-z0-9_]+: .+)$", r"\1", TEXT, flags=re.MULTILINE)
     (whole / "group_vars" / "all.yml").write_text(everything, encoding="utf-8")
-    cluster = inventory.read(whole)
+    cluster = reading.read(whole)
     assert cluster.settings.master_is_worker is False
     assert cluster.masters[0].variables["haproxy_maxconn"] == 20000
 

@@ -17,7 +17,7 @@ from rich.console import Console, Group
 from rich.text import Text
 
 from scaler.cli.output import hints
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

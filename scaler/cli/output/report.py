@@ -24,7 +24,7 @@ from scaler.cli.output import findings_view, hints, streams
 from scaler.clients import pins
 from scaler.errors import NOT_WRITABLE_ERRNOS, AbortedError, FileError, NotNowError, ScalerError, UnmetError
 from scaler.model.findings import Finding, FindingKind, as_error, later_of, of_kind, warnings_of
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 from scaler.model.summaries import shown
 lazy from scaler.change.change import PlanDigest
 lazy from scaler.cli.output.console import err

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.clients.local import places
 from scaler.errors import InputError
-from scaler.model.redaction import SECRETS
 from scaler.model.redaction.forms import HIDDEN, SHORTEST
+from scaler.model.redaction.known import SECRETS
 from scaler.model.registries import ENVIRONMENT_LOOKUP
 
 if TYPE_CHECKING:

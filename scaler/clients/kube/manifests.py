@@ -13,7 +13,7 @@ from scaler.clients.local.process import run
 from scaler.clients.local.store import cache_dir
 from scaler.clients.timeouts import scaled_int
 from scaler.errors import InputError
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.clients.local import terminal
 from scaler.clients.timeouts import Exact, limit_text, scaled
 from scaler.errors import InputError, ScalerError
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

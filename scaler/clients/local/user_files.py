@@ -13,7 +13,7 @@ from scaler.clients.ansible_reader.client import VaultError, locked
 from scaler.clients.local import text, vault
 from scaler.clients.local.files import write_atomically
 from scaler.errors import InputError
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -18,7 +18,7 @@ from scaler.clients.local.process import last_words
 from scaler.clients.ssh.errors import JumpHostError
 from scaler.clients.timeouts import scaled
 from scaler.errors import UnreachableError
-from scaler.model.redaction import redact
+from scaler.model.redaction.forms import redact
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -10,7 +10,7 @@ from pydantic import SecretStr
 from scaler.clients.local import terminal
 from scaler.clients.ssh.errors import SudoError
 from scaler.clients.ssh.sudo import check_sudo_password, needs_password
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     import paramiko

@@ -10,7 +10,7 @@ from itertools import batched
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, rebalancing
-from scaler.cloud.recipes import step_for
+from scaler.cloud.recipes.common import step_for
 from scaler.cloud.replace import effects
 from scaler.cloud.servers.kept import with_kept_servers
 from scaler.cloud.steps.check_capacity import CHECK_CAPACITY

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from scaler.cloud import recipes
+from scaler.cloud.recipes import extra_steps
 from scaler.errors import StepError
 from scaler.model.plans.pool_plan import PoolPlan
 from scaler.model.plans.step import Tag
@@ -77,7 +77,7 @@ def _rest(plan: PoolPlan, swaps: Mapping[str, str], run: str) -> PoolPlan:
     nodes = plan.steps[position].hosts
     pools = [host.name for host in plan.hosts if host.what == "pool"]
     unfinished = {*pools, *nodes, *later_nodes(plan, nodes[0])}
-    remaining = (*recipes.restart_round(plan.steps[:position], nodes, pools), *plan.steps[position:])
+    remaining = (*extra_steps.restart_round(plan.steps[:position], nodes, pools), *plan.steps[position:])
     steps = [_with_exchanged_hosts(spec, exchanged) for spec in remaining]
     if growth := plan.wants.growth:
         sizes = {exchanged.get(name, name): size for name, size in growth.sizes.items() if name in unfinished}

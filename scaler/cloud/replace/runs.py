@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud import recipes
+from scaler.cloud.recipes import extra_steps
 from scaler.cloud.replace import one_node, whole_pool
 from scaler.cloud.replace.recipe import ReplaceOptions, ReplaceRequest
 from scaler.cloud.steps.replacement import parts_of
@@ -122,7 +122,7 @@ def _plan(
     earlier = {run.name for run in _runs_that_replace(all_runs, replacement.is_same)}
     request = ReplaceRequest(replacement, options, earlier, rolls_back)
     plan = whole_pool.plan(session, request, replacement.new) if replacement.new else one_node.plan(session, request)
-    return recipes.with_hooks(plan, session.cluster.settings.hooks)
+    return extra_steps.with_hooks(plan, session.cluster.settings.hooks)
 
 
 def _replacement_of(run: Run | None) -> Replacement | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.recipes import ADDS_ONLY, step_for
+from scaler.cloud.recipes.common import ADDS_ONLY, step_for
 from scaler.cloud.steps.add_servers import ADD_SERVERS, VERIFY_SERVERS
 from scaler.model.plans.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.control_plane.add import addition, master_nodes, repair_recipe, route_repair
+from scaler.clients import kube
+from scaler.control_plane.add import addition, master_nodes, repair_recipe
 from scaler.control_plane.etcd import clients_planning, watch
 from scaler.control_plane.etcd import health as etcd_health
 from scaler.control_plane.load_balancers import files as balancer_files
@@ -16,11 +18,16 @@ from scaler.control_plane.steps.api_servers import why_not_ready
 from scaler.engine import down_balancers
 from scaler.engine.own_members import member_ids_added_by_scaler
 from scaler.errors import PreflightError
+from scaler.install.reference import master_routes
 from scaler.model import membership as rows
+from scaler.model.findings import Finding
+from scaler.model.inventory import Host
 from scaler.model.membership import RowKind
 from scaler.model.plans.changes import ADD_COMMANDS
+from scaler.model.plans.plan import NodeEntries, Plan
 from scaler.session import addresses
 from scaler.session.refusals import must_be_possible
+from scaler.session.session import Session
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -73,7 +80,7 @@ def _plan(session: Session, group: Group, hosts: Sequence[Host], progress: Calla
     plan = repair_recipe.plan(change, cluster, hosts, wrong_lists, all_ready=not unready, later=warnings)
     if group == "masters":
         plan = master_nodes.add_to_plan(session, plan, hosts, progress)
-        plan = route_repair.add_to_plan(session, plan, hosts)
+        plan = with_route_repair(session, plan, hosts)
     plan = clients_planning.add_to_plan(session, plan)
     changing = () if plan.empty else tuple(hosts)
     plan = session.with_skipped_balancers(plan.model_copy(update={"hosts": changing}))
@@ -146,3 +153,17 @@ def _read_backends(context: StepContext, unready: Collection[str]) -> Iterator[M
         # A ready master that gets no connections counts as missing, so that the plan updates this load balancer.
         names = [name for name in is_up if is_up[name] or name not in ready_masters]
         yield rows.backends(balancer, names)
+
+
+def with_route_repair(session: Session, plan: Plan, hosts: Sequence[Host]) -> Plan:
+    """Return ``plan`` with the step that repairs the routes of the masters ``hosts``, if they need that."""
+    if not session.cluster.settings.adopted:
+        return plan
+    repairs = master_routes.plan_repair(session.ssh, session.cluster, kube.inspect(session.kube), hosts)
+    if not repairs:
+        return plan
+    warnings = [
+        Finding.impact("routes-repaired", f"its routes change: {master_routes.describe(changes)}", subject=name)
+        for name, changes in repairs.items()
+    ]
+    return repair_recipe.with_routes(plan, NodeEntries(master_routes=repairs)).with_warnings(*warnings)

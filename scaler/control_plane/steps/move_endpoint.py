@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler import inventory
 from scaler.clients.clock import wait_while
 from scaler.clients.kube import lease
 from scaler.clients.kube.errors import TunnelError
 from scaler.clients.timeouts import limit_text
 from scaler.control_plane.steps.api_servers import READY_SECONDS
 from scaler.errors import ScalerError, StepError
-from scaler.inventory import api_endpoint
+from scaler.inventory import api_endpoint, sources
 from scaler.model.findings import Finding
 from scaler.model.plans.step import Step, Tag
 
@@ -96,11 +95,11 @@ def _must_answer(context: StepContext, server: str) -> None:
 
 def _change(context: StepContext, setting: Setting, old: str, new: str) -> None:
     cluster = context.cluster
-    unedited = inventory.digest(cluster.hosts_file) == cluster.hosts_digest
+    unedited = sources.digest(cluster.hosts_file) == cluster.hosts_digest
     api_endpoint.change(cluster, setting, old, new)
     if setting == "api_endpoint":
         # The variable can be in the file with the hosts, which a later step writes only if nobody else has.
-        digest = inventory.digest(cluster.hosts_file) if unedited else cluster.hosts_digest
+        digest = sources.digest(cluster.hosts_file) if unedited else cluster.hosts_digest
         context.cluster = with_endpoint(cluster, new).model_copy(update={"hosts_digest": digest})
 
 

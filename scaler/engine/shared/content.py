@@ -16,7 +16,8 @@ from scaler.engine.events import Event
 from scaler.engine.shared.keys import LOCAL_KEYS, SHARED_KEYS, SHARED_MAPPINGS
 from scaler.model.journal_facts import parse_fact
 from scaler.model.plans.changes import find_change
-from scaler.model.redaction import SECRETS, redact
+from scaler.model.redaction.forms import redact
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Collection

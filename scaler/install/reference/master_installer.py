@@ -3,11 +3,12 @@
 # ruff: noqa: ARG002 - each implementation uses only some arguments of the interface
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import reduce
 from typing import TYPE_CHECKING, Any
 
 from scaler import preflight
-from scaler.clients.kube import kubeconfig
+from scaler.clients.kube import Kube, kubeconfig
 from scaler.clients.local import user_files
 from scaler.clients.probes import running
 from scaler.clients.probes.components import collect
@@ -27,7 +28,6 @@ from scaler.install.reference import (
     master_bundle,
     master_credentials,
     master_routes,
-    permissions,
     pod_files,
     route_unit,
     stored,
@@ -310,7 +310,7 @@ def _prepare_node(
     _check_kubelet_user(session.kube, part, model)
     warnings: list[Finding] = []
     source = workers.copy_from_node(session, model, state, original, progress, warn=warnings.append)
-    if not permissions.may_renew(session.kube, hosts[0].name):
+    if not may_renew(session.kube, hosts[0].name):
         message = "this run adds the missing RBAC binding that lets kubelets renew certificates"
         warnings.append(Finding.impact("renewal-binding-added", message))
     source = workers.with_pod_cidrs(source, cluster, state, hosts)
@@ -327,4 +327,28 @@ def _check_kubelet_user(kube: Kube, part: Part, model: WorkerModel | None) -> No
     user, groups = identity(part.setup.text(part.setting("kubelet-client-certificate")))
     # Without a configuration file a kubelet allows everything by default.
     if user and model and model.kubelet.config and not any("AlwaysAllow" in each for each in model.texts.values()):
-        permissions.must_reach_kubelets(kube, user, groups)
+        must_reach_kubelets(kube, user, groups)
+
+
+def must_reach_kubelets(kube: Kube, user: str, groups: Sequence[str]) -> None:
+    """Raise PreflightError if kubelets would refuse an API server that authenticates as ``user``."""
+    if not _may_create(kube, user, groups, resource="nodes", subresource="proxy"):
+        raise PreflightError(
+            f"the API server's user {user} may not use kubelets: kubectl logs and exec would fail",
+            hint="scaler kubectl -- create clusterrolebinding kubelet-api "
+            f"--clusterrole=system:kubelet-api-admin --user={user}",
+        )
+
+
+def may_renew(kube: Kube, node: str) -> bool:
+    """Return whether the cluster approves a kubelet's request for its next client certificate."""
+    attributes = {
+        "group": "certificates.k8s.io",
+        "resource": "certificatesigningrequests",
+        "subresource": "selfnodeclient",
+    }
+    return _may_create(kube, f"system:node:{node}", ["system:nodes"], **attributes)
+
+
+def _may_create(kube: Kube, user: str, groups: Sequence[str], **attributes: str) -> bool:
+    return kube.allows(user, [*groups, "system:authenticated"], verb="create", **attributes)

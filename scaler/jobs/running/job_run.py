@@ -8,14 +8,17 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from scaler.clients import pins
+from scaler.engine import history
 from scaler.engine.interrupts import Interrupts
+from scaler.engine.journal import is_open, journal_paths
+from scaler.engine.shared import index
 from scaler.errors import (
     NotNowError,
     ScalerError,
 )
 from scaler.jobs import due
 from scaler.jobs import history as job_history
-from scaler.jobs.running.journals import JournalCache
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -24,7 +27,6 @@ if TYPE_CHECKING:
 
     from scaler.clients.clock import Clock
     from scaler.clients.local.scaler_process import Commands
-    from scaler.engine import history
     from scaler.engine.run_summary import Run
     from scaler.jobs.history import CommandRecord, Health, JobRecord
     from scaler.jobs.model import NamedJob
@@ -139,3 +141,31 @@ class JobRun:
         # A full disk must not hide what the job has done: its result is still reported, and names the disk.
         with suppress(OSError):
             job_history.write(self.record)
+
+
+class JournalCache:
+    """The history of a cluster, which is parsed again only after a change."""
+
+    def __init__(self, cluster: str) -> None:
+        self._cluster = cluster
+        self._history = history.History([])
+        self._parsed_version: object = None
+
+    def read(self) -> history.History:
+        """Return the present runs of the cluster."""
+        # The version is taken first, so that a journal that grows while it is parsed is parsed again next time.
+        version = self._version()
+        if version != self._parsed_version:
+            self._history = history.History(history.runs(self._cluster))
+            self._parsed_version = version
+        return self._history
+
+    def _version(self) -> object:
+        """Return a value that changes whenever the result of ``history.runs`` may change."""
+        journals = {}
+        for path in journal_paths(self._cluster):
+            # Another process may prune journals meanwhile.
+            with suppress(OSError):
+                status = path.stat()
+                journals[path] = (status.st_size, status.st_mtime_ns, is_open(path))
+        return journals, index.read(self._cluster), pins.identities()

@@ -27,7 +27,7 @@ from scaler.jobs.running.calls import (
 from scaler.jobs.running.job_run import ForwardedInterrupts, JobRun
 from scaler.model.durations import as_text
 from scaler.model.findings import FindingKind, as_error, of_kind
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -10,10 +10,13 @@ from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from scaler.clients.clock import wait_while
-from scaler.clients.timeouts import Exact
-from scaler.jobs import due
+from scaler.clients.timeouts import Exact, scaled
+from scaler.errors import ScalerError
+from scaler.jobs import argv, due
 from scaler.jobs import history as job_history
-from scaler.jobs.running import reports, runner
+from scaler.jobs.running import runner
+from scaler.jobs.running.job_run import JobRun
+from scaler.model.findings import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -26,6 +29,7 @@ if TYPE_CHECKING:
 # No try begins this close to the job's limit, or to its next time.
 _MARGIN = timedelta(minutes=5)
 _PAUSE = Exact(60)
+_SECONDS = 60.0
 
 
 def run_and_report(
@@ -37,7 +41,7 @@ def run_and_report(
     empty_record = first.record
     while True:
         runner.run_job(run, previous)
-        reports.write(run)
+        write_reports(run)
         if not _has_another_try(run, first.record.began):
             return reporter.report(run.record)
         with run.interrupts.listening():
@@ -70,3 +74,24 @@ def _has_another_try(run: JobRun, began: datetime) -> bool:
     if job.enabled and (next_time := next(due.times(run.named, began + _MARGIN), None)):
         end = min(end, next_time)
     return run.clock.now() + _MARGIN < end
+
+
+def write_reports(run: JobRun) -> None:
+    """Write the reports if the job wants them, and add them to its record. A failure does not fail the job."""
+    if not run.named.job.report:
+        return
+    record = run.record
+    for each in run.runs_since(record.began):
+        path = job_history.directory(run.cluster, record.job) / f"{record.id}.{each.name}.html"
+        try:
+            why = run.commands.run(
+                argv.report(each.name, str(run.directory), str(path)), seconds=scaled(_SECONDS)
+            ).message
+        except ScalerError as e:
+            why = e.message
+        if why:
+            message = f"the report of run {each.name} was not written: {why}"
+            fix = f"scaler runs show {each.name} --html {each.name}.html --cluster {run.quoted_directory}"
+            run.add_findings(Finding.action("report-not-written", message, fix=fix))
+        else:
+            run.note(reports=(*run.record.reports, str(path)))

@@ -2,25 +2,29 @@
 
 from __future__ import annotations
 
+import hashlib
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
+lazy from pathlib import Path
 
-from scaler import inventory
 from scaler.applied import record
 from scaler.applied.groups import cluster_after, names_by_group, with_groups
 from scaler.applied.review import InventoryReview
 from scaler.change.change import Proposal
+from scaler.clients.local.files import sha256
 from scaler.control_plane.steps.move_endpoint import with_endpoint
 from scaler.control_plane.steps.restart_api_servers import POSTPONED_RESTART
 from scaler.engine import history
 from scaler.errors import GuardError, PartialError
-from scaler.maintenance.apply.fingerprint import fingerprint_files
+from scaler.inventory import node_inputs, sources
 from scaler.maintenance.apply.inventory import read_differences
 from scaler.maintenance.apply.planning import RoundPlanner
 from scaler.maintenance.settings.planning import left_out
 from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.findings import Finding
+from scaler.model.inventory import Cluster
+from scaler.model.plans.plan import CombinedPlan
 from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list, shown
 from scaler.nodes.join.steps.prepare_hosts import planned_preparations
@@ -187,7 +191,7 @@ class Applier:
         for move in finished.plan.endpoint_moves:
             if move.setting == "api_endpoint" and cluster.listed:
                 # The run has written the variable, maybe into the file of hosts.
-                digest = inventory.digest(cluster.hosts_file)
+                digest = sources.digest(cluster.hosts_file)
                 listed = with_endpoint(cluster.listed, move.new).model_copy(update={"hosts_digest": digest})
                 cluster = with_groups(listed, names_by_group(cluster))
         self.session.use(cluster_after(cluster, finished.plan))
@@ -230,3 +234,27 @@ def left_out_of(result: CombinedResult) -> list[Finding]:
                 Finding.unmet("held-by-unfinished-run", f"run {open_run.run} is unfinished", fix=open_run.next)
             )
     return findings
+
+
+def fingerprint_files(cluster: Cluster, plan: CombinedPlan) -> str:
+    """Return a hash of the user's files that new hosts get; the plan itself has only their variables."""
+    digests: dict[Path, str] = {}
+    lines = []
+    for part in plan.rounds:
+        for host in part.joining:
+            for path, source in node_inputs.files_in_group(cluster, host, part.adds_to).items():
+                if source not in digests:
+                    digests[source] = _digest_of(source)
+                lines.append(f"{host.name} {path} {digests[source]}")
+    if not lines:
+        return ""
+    # The hash is slow, because the files may have passwords.
+    return hashlib.scrypt("\n".join(sorted(lines)).encode(), salt=cluster.name.encode(), n=1 << 14, r=8, p=1).hex()
+
+
+def _digest_of(file: Path) -> str:
+    try:
+        return sha256(file)
+    except OSError:
+        # The round that needs the file reports that.
+        return ""

@@ -2,34 +2,49 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
+
+lazy from cryptography import x509
 
 from scaler.clients import kube
 from scaler.clients.ssh import is_unanswered, on_each
 from scaler.control_plane.load_balancers import plan_checks
 from scaler.control_plane.load_balancers.checks import with_checks
+from scaler.control_plane.load_balancers.moves import unfinished_error
 from scaler.control_plane.load_balancers.steps.backends import read_backends
+from scaler.engine import history
 from scaler.engine.host_context import hosts_except
-from scaler.errors import GuardError, InputError, ScalerError
+from scaler.engine.journal import state_dir
+from scaler.engine.undo import commit_reason
+from scaler.errors import GuardError, InputError, PreflightError, ScalerError, UnreachableError
+from scaler.install.certificates import signer_for, survey
 from scaler.inventory import preview
-from scaler.maintenance.endpoint import facts, masters, recipe, target, unfinished
+from scaler.maintenance.certs.planning import unusable_hosts
+from scaler.maintenance.endpoint import facts, recipe, target
+from scaler.maintenance.endpoint.steps.certificates import has_name, served_certificate
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.local_files import changed_files
 from scaler.maintenance.endpoint.steps.objects import find_objects
 from scaler.model import summaries
+from scaler.model.endpoints import split_host_port
 from scaler.model.findings import Finding
+from scaler.model.inventory import Cluster, Host
+from scaler.model.plans.endpoint_change import EndpointChange
+from scaler.model.plans.plan import Plan
 from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import by_host, host_list
 from scaler.network import balancer_host
+from scaler.pki import bundles
 from scaler.session import direct_api
+from scaler.session.session import Session
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
     from scaler.model.plans.endpoint_change import EndpointChange
-    from scaler.model.plans.plan import Plan
     from scaler.session.session import Session
 
 
@@ -44,7 +59,7 @@ def prepare(
     wanted = _keep_foreign_balancers(session, wanted)
     if wanted.on_masters and wanted.installs_balancers:
         wanted = wanted.model_copy(update={"balancers": tuple(host.name for host in hosts_except(hosts, away))})
-    earlier, change = unfinished.continued(cluster, wanted)
+    earlier, change = continued_move(cluster, wanted)
     if change.old == change.new:
         _must_keep_balancers(cluster, change)
     update = {"away": away, "runtime_restarts": tuple(cluster.hosts()) if allow_runtime_restart else ()}
@@ -56,7 +71,7 @@ def replan(session: Session, intended: Plan, *, progress: Callable[[str], None])
     """Return the plan for the rest of the ``intended`` move."""
     change = change_in(intended)
     away = direct_api.connect(session)
-    _, change = unfinished.continued(session.cluster, change)
+    _, change = continued_move(session.cluster, change)
     if (present := session.cluster.settings.api_endpoint) not in {change.old, change.new}:
         raise InputError(f"that run began at {change.old}, and api_endpoint is {present} now", hint="scaler runs list")
     return _plan(session, change.model_copy(update={"away": away}), intended.hosts, progress)
@@ -109,7 +124,7 @@ def _plan(
     cluster = session.cluster
     serving = hosts_except(cluster.masters, change.away)
     progress("reading the certificates of " + host_list(master.name for master in serving))
-    lacking = masters.without_name(session, serving, change)
+    lacking = masters_without_name(session, serving, change)
     nodes = [*cluster.working(), *_workers_on_standby(session), *serving]
     progress("reading the kubeconfigs of " + host_list(host.name for host in nodes))
     results = on_each(nodes, partial(facts.inspect, session.ssh))
@@ -219,3 +234,64 @@ def _findings(cluster: Cluster, change: EndpointChange, lacking: Sequence[str]) 
                 fix=f"keep it out of {change.new} until a second run has added that name",
                 subject=master.name,
             )
+
+
+def masters_without_name(session: Session, masters: Sequence[Host], change: EndpointChange) -> list[str]:
+    """Return the ``masters`` whose certificate lacks the new name; raises an error if scaler cannot add the name."""
+    cluster = session.cluster.model_copy(update={"masters": tuple(masters), "etcd": ()})
+    read = survey(session.ssh, session.clock, cluster, (), state_dir() / cluster.name)
+    for error in read.away.values():
+        raise error
+    unusable_hosts(cluster, read)
+    served = {master.name: served_certificate(read.found[master.name]) for master in masters}
+    if change.old != change.new and not change.installs_balancers:
+        _must_lead_to(session, change.new, list(served.values()))
+    lacking = {name: each for name, each in served.items() if not has_name(each, change.name)}
+    signer = signer_for(session.ssh, session.clock, cluster, read)
+    for name, certificate in lacking.items():
+        if certificate is None or not signer.can_sign(certificate):
+            raise PreflightError(
+                f"{name}: the API server's certificate lacks {change.name}, "
+                "and the key of its CA is neither in pki_dir nor on a master",
+                hint=f"copy the key into {cluster.settings.pki_dir}, "
+                "or install certificates with that name on all masters; nothing was changed",
+            )
+    return list(lacking)
+
+
+def _must_lead_to(session: Session, endpoint: str, certificates: Sequence[x509.Certificate | None]) -> None:
+    """Refuse an ``endpoint`` that presents other certificates than the masters; clusters can share a CA."""
+    hint = f"let it forward TCP, without ending TLS, to port {session.cluster.settings.api_server_port} of the masters"
+    # Each connection may reach another backend.
+    for _ in range(2 * len(certificates) + 2):
+        try:
+            shown = bundles.certificates(session.certificate_at(*split_host_port(endpoint)))
+        except UnreachableError as e:
+            raise PreflightError(e.message, hint=f"{hint}; nothing was changed") from e
+        if not shown or shown[0] not in certificates:
+            raise PreflightError(
+                f"another cluster or server answers at {endpoint}: no master of {session.name} has its certificate",
+                hint=f"{hint}; nothing was changed",
+            )
+
+
+def continued_move(cluster: Cluster, wanted: EndpointChange) -> tuple[str, EndpointChange]:
+    """Return the unfinished run and its change, or no run and ``wanted``; raises GuardError for another goal."""
+    known = history.History(history.runs(cluster.name))
+    for run in reversed(known.unfinished()):
+        if not isinstance(run.plan, Plan) or run.plan.endpoint is None:
+            continue
+        change = run.plan.endpoint
+        if not _has_same_goal(change, wanted):
+            raise unfinished_error(known, run, change.new)
+        committed = any(commit_reason(run.plan, steps, steps) for steps in run.completed.values())
+        return run.name, change.model_copy(update={"confirmed": change.confirmed or committed})
+    return "", wanted
+
+
+def _has_same_goal(change: EndpointChange, wanted: EndpointChange) -> bool:
+    # A run that was killed while it wrote the inventory has left the new endpoint there, with the old group.
+    same_hosts = change.on_masters or wanted.old == wanted.new or set(change.balancers) == set(wanted.balancers)
+    # With --address, the operator names no hosts.
+    same_hosts |= not (change.installs_balancers or wanted.installs_balancers)
+    return change.new == wanted.new and same_hosts

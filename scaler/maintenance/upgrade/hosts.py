@@ -20,8 +20,7 @@ from scaler.maintenance.upgrade import facts
 from scaler.maintenance.upgrade.versions import containerd_successors
 from scaler.model import component_versions, containerd_config, edited_files, node_features, profiles
 from scaler.model.findings import Finding
-from scaler.model.redaction import redact
-from scaler.model.redaction.forms import without_generated_words
+from scaler.model.redaction.forms import redact, without_generated_words
 from scaler.model.registries import PASSWORDS_PATH
 from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, RUNTIME, HostUpgrade, project_of
 from scaler.model.versions import minor, parts, release

@@ -4,8 +4,3 @@
 a user's command. ``known`` remembers the secrets that this process has read, and hides them. ``redact`` is stricter,
 for text from hosts and for digests.
 """
-
-from scaler.model.redaction.forms import HIDDEN, SECRET_NAME, redact, secrets_in
-from scaler.model.redaction.known import SECRETS
-
-__all__ = ["HIDDEN", "SECRETS", "SECRET_NAME", "redact", "secrets_in"]

@@ -16,7 +16,7 @@ from scaler.model.findings import Finding
 from scaler.model.hooks import UNDO
 from scaler.model.journal_facts import Fact, HookRan
 from scaler.model.plans.step import NoUndo, Step, Tag
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence

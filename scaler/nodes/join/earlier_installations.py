@@ -8,25 +8,27 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
+lazy from collections.abc import Sequence
 
 from scaler import preflight
 from scaler.clients import kube
 from scaler.clients.probes import node_parts
+from scaler.clients.ssh import Ssh, host_script
 from scaler.engine import history, host_identity, same_cluster
 from scaler.errors import PreflightError, ScalerError
 from scaler.host.common import COMPONENTS
 from scaler.migrations import removals
 from scaler.model.aside import Aside
+from scaler.model.base import Value
 from scaler.model.findings import Finding
 from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.nodes import local_balancer
 from scaler.nodes.credentials import is_below
-from scaler.nodes.join import earlier_installation
 from scaler.preflight import HostFinding, leftovers, nat_rules, routes
+lazy from scaler.model.inventory import Host
 
 if TYPE_CHECKING:
-    from scaler.nodes.join.earlier_installation import EarlierInstallation
     from scaler.nodes.local_balancer import LocalBalancer
     from scaler.preflight import NewHost
     from scaler.session.session import Session
@@ -58,7 +60,7 @@ def _has_foreign_installation(new: NewHost) -> bool:
 
 
 def _examine_foreign(session: Session, new: NewHost) -> list[HostFinding]:
-    found = earlier_installation.read(session.ssh, new.host, new.facts.leftovers)
+    found = read_installation(session.ssh, new.host, new.facts.leftovers)
     if found.running:
         fix = f"it runs {', '.join(found.running)}: remove the host from its cluster first, or reinstall it"
         return _refusals(session, new, fix)
@@ -128,7 +130,7 @@ def _plan_aside(session: Session, new: NewHost, balancer: LocalBalancer | None, 
         services.append(balancer.unit)
     return Aside(
         paths=paths,
-        units=earlier_installation.active_units(session.ssh, new.host, services),
+        units=active_units(session.ssh, new.host, services),
         # A removal deletes these too, but a service of the installation or a reboot can bring them back.
         routes=routes.of_former_node(new) if was_removed else (),
         rule_deletions=nat_rules.of_former_node(new) if was_removed else (),
@@ -170,3 +172,36 @@ def _after(new: NewHost, aside: Aside, *, frees_port: bool) -> NewHost:
         "routes": tuple(route for route in facts.routes if route not in aside.routes),
     }
     return new._replace(facts=facts.model_copy(update=changes))
+
+
+class RemovalRecord(Value):
+    """From which cluster scaler has removed which machine, and when by the host's clock."""
+
+    version: Literal[1]
+    cluster_uid: str | None
+    machine_id: str
+    at: float
+
+
+class EarlierInstallation(Value):
+    """The components that are ``running``, when a file was last written, and the host's record of a ``removal``."""
+
+    running: tuple[str, ...] = ()
+    written_at: float = 0
+    removal: RemovalRecord | None = None
+
+
+class _ActiveUnits(Value):
+    units: tuple[str, ...]
+
+
+def read_installation(ssh: Ssh, host: Host, paths: Sequence[str]) -> EarlierInstallation:
+    """Return the installation whose files are at ``paths`` on ``host``."""
+    failed = "its earlier installation cannot be read"
+    return host_script.read(ssh, host, "node.earlier.read", {"paths": paths}, EarlierInstallation, failed=failed)
+
+
+def active_units(ssh: Ssh, host: Host, units: Sequence[str]) -> tuple[str, ...]:
+    """Return the ``units`` that run or are enabled."""
+    failed = "the state of its units cannot be read"
+    return host_script.read(ssh, host, "units.read_active", {"units": units}, _ActiveUnits, failed=failed).units

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import hashlib
+import re
+from collections.abc import Collection
 from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Literal
 
 from scaler import preflight
 from scaler.clients.parallel import Threads
-from scaler.clients.ssh import on_each
+from scaler.clients.ssh import Ssh, on_each
 from scaler.errors import ScalerError
 from scaler.host.read.transfer.elf import glibc_needed
 from scaler.install.binaries import worker_binaries
@@ -18,9 +20,9 @@ from scaler.install.workers import node_ca
 from scaler.inventory import fenced
 from scaler.model import versions
 from scaler.model.aside import Aside
+from scaler.model.inventory import Host
 from scaler.nodes import host_checks, returned_hosts
 from scaler.nodes.join import earlier_installations, former_balancer, node_samples, preparation, reachability
-from scaler.nodes.join.routes import site_routes
 from scaler.nodes.networks import NetworkSnapshot
 from scaler.preflight import (
     HostFinding,
@@ -50,6 +52,7 @@ if TYPE_CHECKING:
 _SAMPLED_PER_GROUP = 2
 # These checks resolve names, so they decide only after a preparation has added its lines to /etc/hosts.
 _NEED_NAMES = frozenset({"reach", "images"})
+_POD_ROUTE = re.compile(r" dev (cni|cbr|veth|kube-|cali|tunl|vxlan|wireguard|flannel|cilium|lxc|weave)| proto bird\b")
 
 
 def system_findings(errors: Mapping[str, ScalerError]) -> list[HostFinding]:
@@ -353,3 +356,13 @@ def _with_fixes(session: Session, plan: Plan, findings: Sequence[HostFinding], t
     missing_program_findings = host_checks.missing_balancers(session.ssh, session.cluster, plan)
     preparations = preflight.preparations([*findings, *missing_program_findings])
     return preparation.add_step(plan, preparations, to_boot)
+
+
+def site_routes(ssh: Ssh, host: Host, node_addresses: Collection[str]) -> set[str]:
+    """Return the destinations of the IPv4 and IPv6 routes that use neither a node as gateway nor a pod interface."""
+    lines = ssh.run(host, ["ip", "route", "show", "table", "all"], timeout=10).out.splitlines()
+    return {
+        line.split()[0]
+        for line in filter(str.strip, lines)
+        if not (_POD_ROUTE.search(line) or any(hop in node_addresses for hop in re.findall(r" via (\S+)", line)))
+    }

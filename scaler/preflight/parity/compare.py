@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.clients.probes.running import APISERVER, ETCD
 from scaler.host.read import parity
 from scaler.model.names import is_address
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 from scaler.pki import bundles, names
 from scaler.preflight.parity.setups import as_text
 

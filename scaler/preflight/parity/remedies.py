@@ -15,7 +15,7 @@ import yaml
 from scaler.clients.ansible.etcd_settings import SECTIONS
 from scaler.clients.probes.running import ETCD
 from scaler.clients.ssh.hops import with_real_login
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 from scaler.model.setting_lines import with_word
 from scaler.preflight.parity import compare
 from scaler.preflight.parity.setups import as_text

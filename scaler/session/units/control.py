@@ -13,7 +13,8 @@ from scaler.errors import ScalerError, StepError
 from scaler.install.installer import node_installer
 from scaler.model.base import Value
 from scaler.model.logs import before_restart, cause
-from scaler.model.redaction import SECRETS, redact
+from scaler.model.redaction.forms import redact
+from scaler.model.redaction.known import SECRETS
 from scaler.model.run_state import RunState
 from scaler.session.units import api_endpoints, api_pause, etcd_start_timeout
 

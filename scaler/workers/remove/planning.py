@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pydantic import TypeAdapter, ValidationError
 
 from scaler.clients import kube, power
+from scaler.clients.ssh import on_each
 from scaler.drain.check import check_drain
 from scaler.drain.worker_backends.survey import SURVEY
 from scaler.engine import unknown_names
@@ -14,15 +16,14 @@ from scaler.errors import InputError
 from scaler.install.workers import route_warnings
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
-from scaler.model.inventory import Connection, Host
+from scaler.model.inventory import Cluster, Connection, Host
 from scaler.model.names import NodeName
 from scaler.model.plans.step import Tag
-from scaler.model.state import MASTER_ROLES
+from scaler.model.state import MASTER_ROLES, ClusterState
 from scaler.model.summaries import host_list
 from scaler.nodes import networks
 from scaler.nodes.join.steps import kept_marks
 from scaler.nodes.leave.checks import must_be_lost, must_be_same
-from scaler.workers.add.wrong_bmcs import without_wrong_bmcs
 from scaler.workers.remove import recipe
 from scaler.workers.remove.recipe import RequestedHosts
 
@@ -206,3 +207,28 @@ def _warnings(
     if leaving and not joining and not any(node.takes_pods for node in state.nodes if node.name not in leaving):
         message = "no node is left that takes pods: evicted pods stay Pending until there is one"
         yield Finding.impact("no-node-left", message)
+
+
+def without_wrong_bmcs(
+    cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool
+) -> tuple[tuple[Host, ...], list[Finding]]:
+    """Return ``hosts`` without the power settings that name another machine's BMC, and a finding for each."""
+
+    def check(host: Host) -> None:
+        node = state.node(host.name)
+        # Without SMBIOS, the kubelet reports the machine ID as the system UUID.
+        if node and node.status.info.system_uuid != node.status.info.machine_id:
+            power.must_be_same_machine(cluster, host, node.status.info.system_uuid)
+
+    results = on_each([host for host in hosts if host.power and (dead or host.off_on_standby)], check)
+    wrong = {name: e for name, e in results.items() if isinstance(e, power.WrongMachineError)}
+    return (
+        tuple(host.model_copy(update={"power": None}) if host.name in wrong else host for host in hosts),
+        [_consequence(error, dead=dead).about(name) for name, error in wrong.items()],
+    )
+
+
+def _consequence(error: power.WrongMachineError, *, dead: bool) -> Finding:
+    if dead:
+        return Finding.action("wrong-bmc", f"its volumes are not released early: {error.message}", fix=error.hint)
+    return Finding.unmet("not-shut-down", f"it is not shut down: {error.message}", fix=error.hint)

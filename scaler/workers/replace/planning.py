@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -16,14 +17,17 @@ from scaler.errors import InputError, PreflightError
 from scaler.model import node_marks, versions
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
+from scaler.model.inventory import Host
 from scaler.model.node_marks import Marks
 from scaler.model.plans.plan import Plan
 from scaler.model.plans.standby import failure_rank, natural_key
 from scaler.model.plans.step import Tag
+from scaler.model.pods import HOSTNAME, Pod
+from scaler.model.state import ClusterState, Condition, Meta, Node, NodeSpec, NodeStatus, Taint
 from scaler.model.summaries import as_lines, host_list
 from scaler.nodes import marks as pool_marks
 from scaler.nodes.join import new_hosts
-from scaler.workers import inheritance
+from scaler.nodes.marks import as_marks
 from scaler.workers.add import planning as add
 from scaler.workers.add.recipe import must_not_be_master
 from scaler.workers.remove import planning as remove
@@ -36,10 +40,14 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
     from scaler.engine.run_summary import Run
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Cluster, Host
     from scaler.model.plans.candidates import Candidates
-    from scaler.model.state import ClusterState, Node
+    from scaler.model.state import ClusterState
     from scaler.session.session import Session
+
+
+# The size of a node is not known before it has joined.
+_UNLIMITED = "1Ei"
 
 
 class WorkerReplacement(NamedTuple):
@@ -121,7 +129,7 @@ def _with_untested_warning(session: Session, plan: Plan, name: str) -> Plan:
 def _with_marks(session: Session, state: ClusterState, plan: Plan, request: WorkerReplacement) -> Plan:
     """Return ``plan`` with the labels and taints that the new node inherits, and has kept on standby."""
     cluster, old, new = session.cluster, plan.leaving[0], plan.joining[0]
-    given = inheritance.inventory_marks(cluster, new).keys
+    given = inventory_marks(cluster, new).keys
     marks = plan.marks.get(new.name, Marks())
     if node := state.node(old.name):
         marks |= node_marks.shared([pool_marks.without_outdated(cluster, old, node)])
@@ -132,7 +140,7 @@ def _with_marks(session: Session, state: ClusterState, plan: Plan, request: Work
         warnings.append(Finding.impact("no-inherit-unused", message))
     marks = request.marks or marks.without(request.no_inherit)
     running = pods.on_node(session.kube, old.name) if marks.taints else []
-    for taint in inheritance.suspect_taints(cluster, state, old, running, marks.without(given)):
+    for taint in suspect_taints(cluster, state, old, running, marks.without(given)):
         word = Marks(taints=(taint,)).words[0]
         about = f"the taint {word}, which is not of the pool, and which no pod of {old.name} names in a toleration"
         if request.all_taints:
@@ -152,9 +160,9 @@ def _with_marks(session: Session, state: ClusterState, plan: Plan, request: Work
 def _with_forecast(session: Session, state: ClusterState, plan: Plan, old: Node, request: WorkerReplacement) -> Plan:
     """Return ``plan`` with the pods that the new node does not accept either; may raise PreflightError."""
     host, drain = plan.joining[0], request.drain
-    marks = plan.marks.get(host.name, Marks()) | inheritance.inventory_marks(session.cluster, host)
+    marks = plan.marks.get(host.name, Marks()) | inventory_marks(session.cluster, host)
     like = pool_marks.without_outdated(session.cluster, plan.leaving[0], old)
-    new = inheritance.expected_node(host.name, like, marks, request.no_inherit)
+    new = expected_node(host.name, like, marks, request.no_inherit)
     after = state.model_copy(update={"nodes": (new, *(node for node in state.nodes if node.name != new.name))})
     allowing = replace(drain, allow_pending=True, no_outage=False)
     predicted = check_drain(session, after, [old.name], allowing, dead=request.dead).pods
@@ -286,3 +294,36 @@ def _begun(session: Session, state: ClusterState) -> dict[str, Host]:
 def _replaces_worker(run: Run) -> bool:
     """Return whether ``run`` is of a change in which workers both join and leave."""
     return run.kind.group == "workers" and bool(run.kind.join_steps and run.kind.leave_steps)
+
+
+def inventory_marks(cluster: Cluster, host: Host) -> Marks:
+    """Return the labels and taints of the host's pool and failure domain."""
+    return as_marks(cluster.carried_by(host))
+
+
+def suspect_taints(cluster: Cluster, state: ClusterState, old: Host, pods: Sequence[Pod], marks: Marks) -> list[Taint]:
+    """Return the taints in ``marks`` that may have been set because the node ``old`` is faulty.
+
+    A taint is not suspect if the inventory gives it to ``old``, if one of ``pods`` tolerates its key, if all other
+    Ready nodes of the pool have it, or if its effect is PreferNoSchedule.
+    """
+    keys = {taint.key for taint in inventory_marks(cluster, old).taints}
+    keys |= {each.key for pod in pods for each in pod.spec.tolerations}
+    others = {host.name for host in cluster.working(old.pool)} - {old.name}
+    peers = [node for node in state.nodes if node.name in others and node.ready]
+    taints = (each for each in marks.taints if each.key not in keys and each.effect != "PreferNoSchedule")
+    return [taint for taint in taints if not peers or any(taint not in node.spec.taints for node in peers)]
+
+
+def expected_node(name: str, old: Node, marks: Marks, left_out: Collection[str]) -> Node:
+    """Predict the Node ``name`` that replaces ``old``, with unlimited resources.
+
+    The Node has the labels of ``old`` except the keys in ``left_out``, plus the labels and taints in ``marks``.
+    """
+    labels = {k: name if v == old.name else v for k, v in old.metadata.labels.items() if k not in left_out}
+    room = dict.fromkeys(("pods", *old.status.allocatable), _UNLIMITED)
+    return Node(
+        metadata=Meta(name=name, labels=labels | marks.labels | {HOSTNAME: name}),
+        spec=NodeSpec(taints=marks.taints),
+        status=NodeStatus(allocatable=room, conditions=(Condition(type="Ready"),)),
+    )

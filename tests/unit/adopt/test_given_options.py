@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING, Any
 import paramiko
 import pytest
 
-from scaler import inventory
 from scaler.adopt import files, service
 from scaler.adopt.model import Variable
 from scaler.clients.kube import Kube, kubeconfig
 from scaler.clients.ssh import SshResult
 from scaler.clients.ssh.known_hosts import keys_of
 from scaler.engine import lock
+from scaler.inventory import reading as inventory_reading
+from scaler.inventory import writing
 from tests.fakes.ssh import returned
 from tests.messages import naming
 from tests.unit.adopt.commands import KUBEASZ, adopt, scaler, start
@@ -40,7 +41,7 @@ def refresh(*options: str, exit_code: int = 0) -> Any:
 
 
 def balancers(directory: Path) -> dict[str, str]:
-    return {host.name: host.address for host in inventory.read(directory / "prod").loadbalancers}
+    return {host.name: host.address for host in inventory_reading.read(directory / "prod").loadbalancers}
 
 
 @pytest.fixture
@@ -88,7 +89,7 @@ def test_a_node_in_ex_lb_needs_a_second_load_balancer(
     monkeypatch.setattr(ssh, "_balancer", lambda *args: {"running": read(*args)["running"] * programs})
     adopt(option(tmp_path, f"[ex_lb]\n{N1}\n"))
     assert balancers(tmp_path) == ({"n1": N1} if programs == 2 else {})
-    assert [host.name for host in inventory.read(tmp_path / "prod").workers] == ["n1", "n2"]
+    assert [host.name for host in inventory_reading.read(tmp_path / "prod").workers] == ["n1", "n2"]
 
 
 @pytest.mark.parametrize("name", ["localhost.localdomain", "n1", "ex_lb"])
@@ -106,20 +107,20 @@ def test_no_host_of_another_clusters_file_is_contacted(ssh: Hosts, tmp_path: Pat
 def test_refresh_adds_a_load_balancer_and_allows_new_masters(start: Any, tmp_path: Path) -> None:
     start(replace(KUBEASZ, server=f"{LB}:6443", balancers=("lb",)))
     adopt()
-    assert "add-master" in inventory.read(tmp_path / "prod").settings.refused_commands
+    assert "add-master" in inventory_reading.read(tmp_path / "prod").settings.refused_commands
     for _ in range(2):
         refresh(f"--loadbalancer={LB}")
         assert balancers(tmp_path) == {"lb": LB}
-    assert inventory.read(tmp_path / "prod").settings.refused_commands == {}
+    assert inventory_reading.read(tmp_path / "prod").settings.refused_commands == {}
 
 
 @pytest.mark.usefixtures("ssh")
 def test_refresh_takes_a_load_balancer_back_from_standby(tmp_path: Path) -> None:
     adopt(f"--loadbalancer={LB}")
-    cluster = inventory.read(tmp_path / "prod")
-    inventory.leave(cluster, cluster.loadbalancers, (), ["loadbalancers"])
+    cluster = inventory_reading.read(tmp_path / "prod")
+    writing.leave(cluster, cluster.loadbalancers, (), ["loadbalancers"])
     refresh("--loadbalancer=lb")
-    assert (balancers(tmp_path), inventory.read(tmp_path / "prod").standby) == ({"lb": LB}, ())
+    assert (balancers(tmp_path), inventory_reading.read(tmp_path / "prod").standby) == ({"lb": LB}, ())
 
 
 def test_refresh_saves_an_address_for_ssh_only_if_it_answers(ssh: Hosts, tmp_path: Path) -> None:
@@ -127,7 +128,7 @@ def test_refresh_saves_an_address_for_ssh_only_if_it_answers(ssh: Hosts, tmp_pat
     refresh("--ssh-address=n1=198.51.100.2")
     ssh.machines["n1"].unreachable = True
     assert refresh("--ssh-address=n1=203.0.113.2", exit_code=3)["message"] == naming("n1", "SSH")
-    host = inventory.read(tmp_path / "prod").hosts()["n1"]
+    host = inventory_reading.read(tmp_path / "prod").hosts()["n1"]
     assert (host.connection.address, host.address) == ("198.51.100.2", N1)
 
 
@@ -147,7 +148,7 @@ def test_a_refusal_with_several_lines_can_be_written_and_replaced(ssh: Hosts, tm
     adopt()
     for refused in ({"add-master": "no TLS\nno key", "add-node": "no route\nno token"}, {"add-node": "a\nb"}, {}):
         files.set_variables(tmp_path / "prod", [Variable(name="refused_commands", value={**refused}, source="adopt")])
-        assert inventory.read(tmp_path / "prod").settings.refused_commands == refused
+        assert inventory_reading.read(tmp_path / "prod").settings.refused_commands == refused
 
 
 def test_refresh_uses_the_given_login_and_host_keys(ssh: Hosts, tmp_path: Path) -> None:

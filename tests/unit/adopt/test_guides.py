@@ -10,11 +10,11 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from scaler import inventory
 from scaler.adopt import checks, commands
 from scaler.adopt.workers import Workers
 from scaler.cli.main import app
 from scaler.clients.kube import kubeconfig
+from scaler.inventory import reading
 from scaler.network import load_balancers as lb
 from tests.fakes.control_plane import FakeControlPlane
 from tests.messages import naming
@@ -184,7 +184,7 @@ def test_the_plan_warns_about_a_name_that_has_moved_in_etc_hosts(start: Any, tmp
 def test_only_hosts_with_a_load_balancer_get_new_backends(start: Any, tmp_path: Path, name: str) -> None:
     start(ROWS[name].guide)
     adopt()
-    cluster = inventory.read(tmp_path / "prod")
+    cluster = reading.read(tmp_path / "prod")
     balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
     assert {each.name for each in balancers} == set(ROWS[name].guide.balancers)
 
@@ -324,7 +324,7 @@ def test_the_plan_decides_who_signs(start: Any, tmp_path: Path, flags: str, plac
 def test_a_join_is_refused_until_the_key_of_the_ca_is_there(start: Any, tmp_path: Path) -> None:
     start(replace(GITHUBIXX, has_ca_key=False))
     adopt()
-    key = inventory.read(tmp_path / "prod").settings.pki_dir / "ca.key"
+    key = reading.read(tmp_path / "prod").settings.pki_dir / "ca.key"
     error = plan_add_node(tmp_path, exit_code=4)
     assert (error["message"], error["hint"]) == (naming("m1", "/ssl/api.pem", "/ssl/ca.pem"), naming(str(key)))
     key.parent.mkdir()

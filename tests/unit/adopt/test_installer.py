@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import inventory
 from scaler.adopt import commands, installer
 from scaler.errors import InputError
 from scaler.host.read.adopt import has_marker
+from scaler.inventory import reading as inventory_reading
 from tests.unit.adopt import readings
 
 if TYPE_CHECKING:
@@ -81,22 +81,24 @@ def test_refresh_adds_the_installer_once_and_later_its_path(directory: Path) -> 
 
     def refresh(given: Path | None) -> bytes:
         installer.record(
-            inventory.read(directory), list(installer.variables(seen(KUBEASZ), given)), messages.append, print
+            inventory_reading.read(directory), list(installer.variables(seen(KUBEASZ), given)), messages.append, print
         )
         return variables.read_bytes()
 
     assert refresh(None) == refresh(None) == f"{VARIABLES}\r\n# {KUBEASZ} on n1\r\ninstaller: kubeasz\r\n".encode()
     assert refresh(path).count(KUBEASZ.encode()) == 1
-    settings = inventory.read(directory).settings
+    settings = inventory_reading.read(directory).settings
     assert (settings.installer, settings.installer_inventory) == ("kubeasz", path)
-    assert next(installer.warnings(inventory.read(directory))).message.endswith("delete from [kube_master]: 10.0.0.5")
+    assert next(installer.warnings(inventory_reading.read(directory))).message.endswith(
+        "delete from [kube_master]: 10.0.0.5"
+    )
 
 
 def test_refresh_keeps_the_operators_choice_and_refuses_another_clusters_file(directory: Path) -> None:
     path, variables = directory / "kubeasz", directory / "group_vars" / "all.yml"
     variables.write_bytes(content := f"{VARIABLES}installer: none\r\n".encode())
     path.write_text("[kube_master]\n10.9.0.1\n")
-    cluster = inventory.read(directory)
+    cluster = inventory_reading.read(directory)
     installer.record(cluster, list(installer.variables(seen(KUBEASZ), None)), print, print)
     with pytest.raises(InputError, match="another cluster"):
         installer.record(cluster, list(installer.variables(seen(KUBEASZ), path)), print, print)

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import paramiko
 import pytest
 
-from scaler import inventory
 from scaler.access import trust
 from scaler.clients import kube
 from scaler.clients.ssh import SshResult
@@ -18,6 +17,7 @@ from scaler.clients.ssh.known_hosts import keys_of
 from scaler.install.masters import Addition, Installation
 from scaler.install.reference import binaries
 from scaler.install.reference.master_installer import ReferenceMasters
+from scaler.inventory import reading
 from scaler.model.inventory import Connection, Host
 from scaler.pki.names import names_in
 from scaler.session import session
@@ -42,7 +42,7 @@ def test_a_key_in_the_given_file_is_trusted_until_it_is_replaced(start: Any, tmp
     given = tmp_path / "given"
     given.write_text(line(name))
     adopt(f"--known-hosts={given}")
-    cluster = inventory.read(tmp_path / "prod")
+    cluster = reading.read(tmp_path / "prod")
     assert keys_of(cluster.settings.known_hosts, N3) == [KEY]
     given.write_text(line(N3, OTHER_KEY))
     trust.import_keys(cluster, trust.targets(cluster, [N3], None), given)
@@ -96,7 +96,7 @@ def test_a_masters_program_is_copied_only_when_the_run_needs_it(
     adopt()
     monkeypatch.setattr(session, "ParamikoSsh", lambda *_: WithPrograms(KUBEASZ))
     new = Host(name="n3", connection=Connection(address=N3))
-    with session.opened(inventory.read(tmp_path / "prod")) as live:
+    with session.opened(reading.read(tmp_path / "prod")) as live:
         masters, addition = live.installer.masters, Addition([new], "masters", {}, defaultdict(frozenset), 0)
         masters.prepare_build(live, kube.inspect(live.kube), addition, print)
         assert copied_programs() == set()
@@ -112,7 +112,7 @@ def test_a_new_members_source_is_in_its_peer_certificate(
     adopt()
     monkeypatch.setattr(session, "ParamikoSsh", lambda *_: WithPrograms(KUBEASZ))
     new = Host(name="n3", connection=Connection(address=N3))
-    with session.opened(inventory.read(tmp_path / "prod")) as live:
+    with session.opened(reading.read(tmp_path / "prod")) as live:
         masters, addition = live.installer.masters, Addition([new], "masters", {}, defaultdict(frozenset), 0)
         masters.prepare_build(live, kube.inspect(live.kube), addition, print)
     assert isinstance(masters, ReferenceMasters)
@@ -127,7 +127,7 @@ def test_a_new_master_keeps_no_key_of_an_earlier_installation(
     adopt()
     monkeypatch.setattr(session, "ParamikoSsh", lambda *_: WithPrograms(KUBEASZ))
     new = Host(name="n3", connection=Connection(address=N3))
-    with session.opened(inventory.read(tmp_path / "prod")) as live:
+    with session.opened(reading.read(tmp_path / "prod")) as live:
         masters, addition = live.installer.masters, Addition([new], "masters", {}, defaultdict(frozenset), 0)
         moved_aside = masters.prepare_build(live, kube.inspect(live.kube), addition, print).leftovers
         installation = Installation(new, "masters", tmp_path, "", [f"https://{M1}:2379"], 0, dict, int)

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from scaler import inventory
 from scaler.adopt import recheck
 from scaler.errors import PreflightError
+from scaler.inventory import reading
 from scaler.session import refusals
 from scaler.session.session import opened
 from tests.messages import naming
@@ -40,7 +40,7 @@ def move_to_vip(directory: Path) -> None:
 
 
 def refusal(directory: Path, command: str, *, dead: bool = False) -> str:
-    cluster = inventory.read(directory / "prod")
+    cluster = reading.read(directory / "prod")
     assert command in cluster.settings.refused_commands
     with opened(cluster) as session:
         session.recheck_refusals_with(recheck.current_refusal)
@@ -95,7 +95,7 @@ def test_unknown_load_balancers_do_not_keep_a_lost_master(start: Any, tmp_path: 
 def test_a_missing_signer_refuses_only_new_masters(start: Any, tmp_path: Path) -> None:
     start(replace(KUBEASZ, signer="/ssl/etcd-ca.pem", own_etcd_ca=True))
     adopt()
-    assert sorted(inventory.read(tmp_path / "prod").settings.refused_commands) == ["add-master", "replace-master"]
+    assert sorted(reading.read(tmp_path / "prod").settings.refused_commands) == ["add-master", "replace-master"]
 
 
 @pytest.mark.parametrize("dead", [False, True])

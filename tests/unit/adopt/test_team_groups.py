@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from scaler.adopt import team_groups
+from scaler.adopt import team
 from scaler.inventory import groups
 
 
@@ -42,4 +42,4 @@ def test_groups_are_found_by_their_names_or_by_their_hosts(
     }
     known, _ = groups.of_cluster("hosts", inventory, {})
     running = {"masters": ["m1"], "etcd": ["m1"], "workers": ["w1", "w2"], "loadbalancers": balancers.split()}
-    assert team_groups.match(inventory, known, running) == expected
+    assert team.match(inventory, known, running) == expected

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import inventory
 from scaler.change import host_plans
 from scaler.engine import history
+from scaler.inventory import sources
 from scaler.session import session as sessions
 from scaler.workers.add import planning as add_node
 from tests.fakes import context
@@ -68,7 +68,7 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
         before, _, after = path.read_text().partition("standby")
         workers = tuple(host for name, host in hosts.items() if name != "m1" and name in before)
         standby = tuple(host for name, host in hosts.items() if name in after)
-        update = {"hosts_digest": inventory.digest(path), "workers": workers, "standby": standby}
+        update = {"hosts_digest": sources.digest(path), "workers": workers, "standby": standby}
         fake.cluster = fake.cluster.model_copy(update=update)
         yield fake
 

@@ -8,7 +8,7 @@ import re
 from typer.testing import CliRunner
 
 from scaler.cli.main import app
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 
 MARKED = re.compile(r"zqx_\w+")
 

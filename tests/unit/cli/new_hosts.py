@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from scaler import inventory
+from scaler.inventory import reading
 from scaler.session import session as sessions
 from tests.fakes import context
 from tests.fakes.session import FakeSession, Opened, session
@@ -46,7 +46,7 @@ def with_inventory(directory: Path, monkeypatch: pytest.MonkeyPatch, name: str, 
         return Opened(fresh)
 
     monkeypatch.setenv("SCALER_STATE_DIR", str(directory / "state"))
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: inventory.read(directory / name))
+    monkeypatch.setattr(sessions, "read_cluster", lambda _: reading.read(directory / name))
     monkeypatch.setattr(sessions, "opened", connect)
     return live
 

@@ -11,11 +11,11 @@ import pytest
 from hypothesis import given, seed
 from hypothesis import strategies as st
 
-from scaler import inventory
 from scaler.access import trust
 from scaler.cli.options import NewHostFlags
 from scaler.cli.output.progress import ProgressPrinter
 from scaler.errors import InputError
+from scaler.inventory import reading
 from scaler.model.inventory import Host
 from scaler.session import session as sessions
 from tests.fakes.controllers import PowerCutError, before
@@ -80,7 +80,7 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
 
 
 def assert_all_are_in_the_pool(live: FakeSession) -> None:
-    addresses = {host.name: host.address for host in inventory.read(live.cluster.directory).working("web")}
+    addresses = {host.name: host.address for host in reading.read(live.cluster.directory).working("web")}
     assert addresses == {"n4": "10.0.0.24", "n5": "10.0.0.25", "n6": "10.0.0.26"}
     for name in addresses:
         node = live.fakes.kube.of("Node")[name]
@@ -108,7 +108,7 @@ def test_ranges_lists_and_dns_names(live: FakeSession, dns: Dns, hosts: str) -> 
     result = invoke_cli("add-node", hosts, "--pool", "web", "--user", "ops", "--yes")
     assert "no effect" not in result.output
     assert_all_are_in_the_pool(live)
-    assert inventory.read(live.cluster.directory).hosts()["n5"].connection.user == "ops"
+    assert reading.read(live.cluster.directory).hosts()["n5"].connection.user == "ops"
 
 
 def test_a_new_host_gets_the_variables_of_the_workers(live: FakeSession, tmp_path: Path) -> None:
@@ -199,7 +199,7 @@ def test_the_advice_for_an_abandoned_run_keeps_the_pool(live: FakeSession) -> No
 
 
 def test_trust_takes_the_same_words(live: FakeSession) -> None:
-    targets = trust.targets(inventory.read(live.cluster.directory), ["n4=10.0.0.24", "n5=2001:db8::5", "n6"], None)
+    targets = trust.targets(reading.read(live.cluster.directory), ["n4=10.0.0.24", "n5=2001:db8::5", "n6"], None)
     assert [target.hop.address for target in targets] == ["10.0.0.24", "2001:db8::5", "10.0.0.26"]
 
 

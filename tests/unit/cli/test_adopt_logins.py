@@ -11,12 +11,12 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from scaler import inventory
 from scaler.adopt import control_plane, hosts, service
 from scaler.cli.main import app
 from scaler.clients.local.process import run
 from scaler.clients.ssh import ParamikoSsh
 from scaler.errors import InputError, UnreachableError
+from scaler.inventory import reading
 from scaler.network.load_balancers import in_place
 from tests.messages import naming
 from tests.servers.jump_host import JumpHost, jump_host
@@ -138,9 +138,7 @@ def servers(site: Site) -> Iterator[list[OpenSshd]]:
 def answering(directory: Path) -> list[str]:
     """Return the server that each host of the inventory leads to."""
     with closing(ParamikoSsh(directory / "known_hosts")) as ssh:
-        return [
-            ssh.run(host, ["printenv", "SERVER"]).out.strip() for host in inventory.read(directory).hosts().values()
-        ]
+        return [ssh.run(host, ["printenv", "SERVER"]).out.strip() for host in reading.read(directory).hosts().values()]
 
 
 @pytest.mark.long
@@ -174,7 +172,7 @@ def test_an_alias_is_enough(
     (tmp_path / "config").write_text("".join(blocks))
     adopt("Prod_M1", f"--ssh-config={tmp_path}/config", f"--known-hosts={tmp_path}/none", "--trust-host-keys")
     assert answering(site.directory) == ["m1", "n1"]
-    assert inventory.read(site.directory).masters[0].address == readings.cluster().masters[0].address
+    assert reading.read(site.directory).masters[0].address == readings.cluster().masters[0].address
     assert "ansible_user" not in (site.directory / "group_vars/all.yml").read_text()
     adopt("--refresh")
 
@@ -214,13 +212,13 @@ def test_a_teams_inventory_gets_only_scalers_own_files(site: Site, tmp_path: Pat
         "scaler.yml",
         ".scaler",
     }
-    cluster = inventory.read(directory)
+    cluster = reading.read(directory)
     (master,) = cluster.masters
     assert (cluster.name, master.name, master.listed_as) == ("production", "m1", "first")
     assert (master.address, cluster.etcd) == (readings.cluster().masters[0].address, (master,))
     assert [host.name for host in cluster.workers] == ["n1"]
     with pytest.raises(InputError, match=r"scaler\.yml belongs to .*production"):
-        inventory.read(directory / "staging")
+        reading.read(directory / "staging")
 
 
 def test_scaler_yml_is_hidden_where_ansible_reads_the_directory(site: Site, tmp_path: Path) -> None:
@@ -231,7 +229,7 @@ def test_scaler_yml_is_hidden_where_ansible_reads_the_directory(site: Site, tmp_
         file.write("inventory = berlin\n")
     assert adopt_in_place("first", "--directory", str(directory), "--name", "prod").get("error") is None
     assert not (directory / "scaler.yml").exists()
-    assert (inventory.read(directory).name, inventory.read(directory).hosts_file) == ("prod", directory)
+    assert (reading.read(directory).name, reading.read(directory).hosts_file) == ("prod", directory)
 
 
 def test_an_inventory_without_a_master_of_the_cluster_gets_no_file(site: Site, tmp_path: Path) -> None:

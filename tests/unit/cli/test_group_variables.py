@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import inventory
 from scaler.install import settings_record
+from scaler.inventory import reading
 from tests.fakes.control_plane import FakeControlPlane
 from tests.unit.cli.commands import opened, run_json
 from tests.unit.cli.new_hosts import with_inventory, write_variables
@@ -36,7 +36,7 @@ def test_a_worker_from_standby_has_the_settings_of_the_inventory(
     live = with_inventory(tmp_path, monkeypatch, "hosts.ini", HOSTS)
     write_variables(tmp_path, f"group_vars/{group}.yml", VARIABLES)
     assert run_json(*command.split(), "--yes")["exit_code"] == 0
-    cluster = inventory.read(tmp_path)
+    cluster = reading.read(tmp_path)
     recorded = live.fakes.kube.of("Node")["n6"]["metadata"]["annotations"][settings_record.ANNOTATION]
     assert recorded == settings_record.digest(cluster, cluster.hosts()["n6"], master=False)
 

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 from typer.testing import CliRunner
 
-from scaler import inventory
 from scaler.change.installer_tracker import Tracker
 from scaler.cli.main import app
 from scaler.clients.kube import resources
 from scaler.clients.local.scaler_process import CommandResult, envelope
 from scaler.control_plane.steps import restart_api_servers
 from scaler.errors import ScalerError
+from scaler.inventory import sources
 from scaler.inventory.installers.inventory import Inventory
 from scaler.jobs import history as job_history
 from scaler.jobs import messages, service
@@ -252,7 +252,7 @@ def test_kubeadm_has_no_lines_but_its_upgrade(live: FakeSession) -> None:
 
 def run_directly_on(live: FakeSession, monkeypatch: pytest.MonkeyPatch, file: Path, **hosts: Any) -> None:
     names = {"masters": "kube_master", "workers": "kube_node"}
-    update = {"hosts_file": file, "hosts_digest": inventory.digest(file), "group_names": names, **hosts}
+    update = {"hosts_file": file, "hosts_digest": sources.digest(file), "group_names": names, **hosts}
     update["masters"] = tuple(each.model_copy(update={"listed_as": each.address}) for each in live.cluster.masters)
     live.cluster = with_settings(live.cluster, installer="").model_copy(update=update)
     monkeypatch.setattr(sessions, "opened", lambda _: nullcontext(live))

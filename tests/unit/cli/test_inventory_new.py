@@ -10,11 +10,11 @@ import pytest
 from pydantic import SecretStr
 from typer.testing import CliRunner
 
-from scaler import inventory
 from scaler.cli import inventory as command
 from scaler.cli.main import app
 from scaler.control_plane.add import recipe as add_master
 from scaler.init import recipe as init
+from scaler.inventory import reading
 from tests.messages import naming
 from tests.unit import examples
 from tests.unit.cli.inventories import invoke_cli
@@ -56,7 +56,7 @@ def test_masters_get_a_shared_endpoint(
 ) -> None:
     done = invoke_cli("new", str(tmp_path / "prod"), *THREE, *options, "--output", "json")
     assert json.loads(done.stdout)["data"]["warnings"] == []
-    cluster = inventory.read(tmp_path / "prod")
+    cluster = reading.read(tmp_path / "prod")
     assert (cluster.settings.api_endpoint, [host.name for host in cluster.loadbalancers]) == (endpoint, balancers)
     assert cluster.settings.masters_are_loadbalancers is (balancers == ["m1", "m2", "m3"])
 
@@ -75,7 +75,7 @@ def test_a_new_cluster_gets_a_coredns_for_its_version(tmp_path: Path, version: s
     done = invoke_cli(
         "new", str(tmp_path / "prod"), "--masters", "192.0.2.11", "--set", f"kubernetes_version={version}"
     )
-    cluster = inventory.read(tmp_path / "prod")
+    cluster = reading.read(tmp_path / "prod")
     assert cluster.settings.coredns_image == f"registry.k8s.io/coredns/coredns:{coredns}"
     assert done.stdout == naming("defaults", cluster.settings.kubernetes_version, "group_vars/all.yml")
     assert (init.plan(cluster).warnings, "warning" in done.stdout) == ((), False)
@@ -98,7 +98,7 @@ def test_hosts_can_have_dns_names_and_another_address_in_the_cluster(tmp_path: P
     )
     done = invoke_cli("new", str(tmp_path / "prod"), *hosts, "--set", "ansible_password=0123")
     assert done.exit_code == 0, done.output
-    cluster = inventory.read(tmp_path / "prod")
+    cluster = reading.read(tmp_path / "prod")
     assert {name: (host.connection.address, host.address) for name, host in cluster.hosts().items()} == {
         "m1": ("ssh.example.com", "192.0.2.11"),
         "w1.example.com": ("w1.example.com", "192.0.2.21"),
@@ -121,4 +121,4 @@ def test_the_runtime_comes_from_the_store_unless_the_distribution_is_requested(
     tmp_path: Path, version: str, options: tuple[str, ...], source: str
 ) -> None:
     invoke_cli("new", str(tmp_path / "prod"), *THREE, f"--set=kubernetes_version={version}", *options)
-    assert inventory.read(tmp_path / "prod").settings.runtime_source == source
+    assert reading.read(tmp_path / "prod").settings.runtime_source == source

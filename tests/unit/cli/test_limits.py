@@ -6,12 +6,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import inventory
 from scaler.clients.kube import kubeconfig, manifests
 from scaler.clients.local import text
 from scaler.errors import InputError
 from scaler.install.reference import stored
-from scaler.inventory import ansible
+from scaler.inventory import ansible, reading
 from scaler.lint.service import inspect_file
 from tests.messages import naming
 from tests.unit.cli.inventories import invoke_cli, written
@@ -105,4 +104,4 @@ def test_a_file_of_variables_that_is_too_large_is_refused(tmp_path: Path) -> Non
 def test_5000_hosts_are_read(tmp_path: Path) -> None:
     hosts = "[masters]\n192.0.2.11\n[workers]\n198.18.[0:19].[1:250]\n"
     written(tmp_path, {"hosts": hosts, "group_vars/all.yml": VARIABLES})
-    assert len(inventory.read(tmp_path).workers) == 5000
+    assert len(reading.read(tmp_path).workers) == 5000

@@ -9,11 +9,11 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from scaler import inventory
 from scaler.access import trust
 from scaler.cli.main import app
 from scaler.clients.ssh import HostKeyError, LoginError, ParamikoSsh
 from scaler.errors import InputError, UnreachableError
+from scaler.inventory import writing
 from scaler.model.inventory import Connection
 from scaler.session import session as sessions
 from scaler.workers.add import planning as add_node
@@ -58,7 +58,7 @@ def test_options_override_that_and_are_written_even_if_they_are_the_defaults(
     cluster, host = chosen(tmp_path, monkeypatch, "--user", "root", "--port", "22", user="ops", port=2222)
     write(cluster.directory, {"group_vars/workers.yml": "ansible_user: ops\nansible_port: 2222"})
     cluster = cluster.model_copy(update={"settings": cluster.settings.model_copy()})
-    inventory.move(cluster, [host], "workers")
+    writing.move(cluster, [host], "workers")
     written = yaml.safe_load(cluster.hosts_file.read_text())["all"]["children"]["workers"]["hosts"]["n7"]
     assert written == {"ansible_host": "10.0.0.17", "ansible_user": "root", "ansible_port": 22}
 

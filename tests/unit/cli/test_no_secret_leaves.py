@@ -21,7 +21,7 @@ from scaler.clients.kube import kubeconfig
 from scaler.clients.local import scaler_process, vault
 from scaler.engine import journal
 from scaler.errors import StepError
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 from tests.fakes.endpoint import MovingCluster
 from tests.fakes.upgrades import UpgradingCluster
 from tests.git import add_all, git

@@ -10,7 +10,7 @@ import pytest
 from scaler.clients.local.scaler_process import CommandResult, Commands, Envelope, ErrorDetail
 from scaler.jobs import history
 from scaler.model.findings import Finding
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 from tests.fakes.reboots import FakeReboots
 from tests.fakes.scheduled import OwnCluster
 from tests.unit.cli.marked_secrets import MARKED

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import inventory
+from scaler.inventory import reading
 from tests.fakes.whole_cluster import WholeCluster
 from tests.node_settings import cluster_with
 from tests.unit.cli.applying import move
@@ -73,7 +73,7 @@ def test_a_password_reaches_only_the_nodes(
     output_of("inventory check", 0)
 
     cluster = WholeCluster(tmp_path, masters=1)
-    settings = cluster.settings.model_copy(update={"registries": inventory.read(tmp_path / "prod").settings.registries})
+    settings = cluster.settings.model_copy(update={"registries": reading.read(tmp_path / "prod").settings.registries})
     cluster.context.cluster = cluster.context.cluster.model_copy(update={"settings": settings})
     opened(cluster, monkeypatch, tmp_path)
     move(cluster, w4="workers")

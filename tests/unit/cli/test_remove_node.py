@@ -12,7 +12,7 @@ from scaler.clients.kube import applied, journals, resources
 from scaler.engine import journal
 from scaler.engine.shared import last_changes
 from scaler.errors import InputError
-from scaler.inventory import digest
+from scaler.inventory.sources import digest
 from tests.messages import naming
 from tests.unit.cli.workers import WORKERS, invoke_cli, live
 

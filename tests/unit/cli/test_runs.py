@@ -4,11 +4,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import inventory
 from scaler.change import host_plans
 from scaler.control_plane.add import planning as add_master
 from scaler.engine import history
 from scaler.errors import ScalerError
+from scaler.inventory import writing
 from scaler.model.plans.changes import changes_of
 from scaler.workers.add import planning as add_node
 from tests.declared_plans import ADD_NODE_STEPS
@@ -103,7 +103,7 @@ def test_a_run_that_another_took_over_is_not_resumed(live: FakeSession) -> None:
 
 def test_where_nothing_is_missing_any_more_that_is_noted_without_a_question(live: FakeSession) -> None:
     run = killed(live, ADD_NODE_STEPS.index("inventory_written"), "n1")
-    inventory.move(live.cluster, NEW[:1], "workers")
+    writing.move(live.cluster, NEW[:1], "workers")
     result = envelope_of("runs", "resume")
     assert (result["exit_code"], result["data"]["present"], result["data"]["changed"]) == (0, ["n1"], False)
     assert envelope_of("runs", "list", "--unfinished")["data"]["runs"] == []

@@ -10,13 +10,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler import inventory
 from scaler.access import trust
 from scaler.cli.main import app
 from scaler.cli.options import NewHostFlags
 from scaler.clients.ssh.hops import hop_of
 from scaler.errors import InputError
-from scaler.inventory import preview, writing
+from scaler.inventory import preview, reading, writing
 from scaler.jobs.cronjob import files
 from scaler.model.inventory import Host
 from scaler.nodes.join import new_hosts
@@ -53,7 +52,7 @@ def scaler(line: str) -> Any:
 
 def new(options: str) -> Cluster:
     assert not scaler(f"inventory new prod {options}").get("error")
-    return inventory.read(Path.cwd() / "prod")
+    return reading.read(Path.cwd() / "prod")
 
 
 def test_an_alias_is_not_the_address_in_the_cluster() -> None:
@@ -64,7 +63,7 @@ def test_an_alias_is_not_the_address_in_the_cluster() -> None:
 def test_the_configuration_is_not_evaluated_for_many_workers() -> None:
     cluster = new("--masters m1 --ssh-config config")
     cluster.hosts_file.write_text("masters: {hosts: {m1: }}\netcd: {hosts: {m1: }}\nworkers: {hosts: {'w[1:500]': }}\n")
-    cluster = inventory.read(cluster.directory)
+    cluster = reading.read(cluster.directory)
     assert len(cluster.workers) == 500
     assert set(Path("evaluated").read_text().split()) == {"localhost", "m1"}
     (grown,) = preview.as_members(cluster, new_hosts.choose(cluster, ["n7"]), "workers")
@@ -83,7 +82,7 @@ def test_a_new_host_keeps_its_way_in_the_inventory(option: str, word: str, flags
     cluster = new(f"--masters 192.0.2.11 {option}")
     (host,) = new_hosts.choose(cluster, flags.parse_hosts([word]))
     writing.move(cluster, [host], "workers")
-    (worker,) = inventory.read(cluster.directory).workers
+    (worker,) = reading.read(cluster.directory).workers
     assert (worker.address, hop_of(worker.connection).user) == ("192.0.2.17", user)
     assert worker.connection == host.connection
     assert ("-F" in cluster.hosts_file.read_text()) == bool(flags.ssh_config)
@@ -156,5 +155,5 @@ def test_a_worker_joins_by_its_alias(tmp_path: Path, monkeypatch: pytest.MonkeyP
     for _ in range(2):
         assert not scaler("add-node N4 -c prod --yes").get("error")
     assert "n4" in live.fakes.kube.of("Node")
-    worker = inventory.read(tmp_path / "hosts.ini").hosts()["n4"]
+    worker = reading.read(tmp_path / "hosts.ini").hosts()["n4"]
     assert (worker.address, str(hop_of(worker.connection))) == ("10.0.0.24", "ops@10.0.0.24:22")

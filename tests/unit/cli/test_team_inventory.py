@@ -8,9 +8,8 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from scaler import inventory
 from scaler.cli.main import app
-from scaler.inventory import ranges
+from scaler.inventory import ranges, reading, writing
 from scaler.model.state import Node
 from scaler.nodes import marks
 from scaler.session import session as sessions
@@ -52,17 +51,17 @@ n3
 
 def cluster_of(directory: Path, files: dict[str, str]) -> Cluster:
     write(directory, {"group_vars/all.yml": VARIABLES + "pools: {db: {}}\n", **files})
-    return inventory.read(directory)
+    return reading.read(directory)
 
 
 def leave(cluster: Cluster, name: str, groups: tuple[str, ...] = ("workers",)) -> Cluster:
-    inventory.leave(cluster, [cluster.hosts()[name]], [], groups)
-    return inventory.read(cluster.directory)
+    writing.leave(cluster, [cluster.hosts()[name]], [], groups)
+    return reading.read(cluster.directory)
 
 
 def join(cluster: Cluster, name: str, group: str = "workers") -> Cluster:
-    inventory.move(cluster, [cluster.hosts()[name]], group)
-    return inventory.read(cluster.directory)
+    writing.move(cluster, [cluster.hosts()[name]], group)
+    return reading.read(cluster.directory)
 
 
 def test_u5_a_host_leaves_a_child_group_with_its_login_and_pool_and_returns_there(tmp_path: Path) -> None:
@@ -94,7 +93,7 @@ def test_u5_a_host_joins_from_a_child_group_of_standby(tmp_path: Path, monkeypat
     )
     with_inventory(tmp_path, monkeypatch, "hosts.ini", hosts)
     assert run_json("add-node", "n6", "--yes")["exit_code"] == 0
-    cluster = inventory.read(tmp_path)
+    cluster = reading.read(tmp_path)
     assert ([host.name for host in cluster.workers], cluster.standby) == (["n6", "w1"], ())
 
 
@@ -111,7 +110,7 @@ def test_u5_the_plan_fails_where_the_run_could_not_edit(
     assert planned["exit_code"] == done["exit_code"] == 3
     assert planned["error"]["message"] == naming("a program", "cannot edit")
     jobs = {"jobs": {"down": {"schedule": "20:00", "action": {"do": "remove-node", "hosts": ["w1"]}}}}
-    write_variables(tmp_path, "jobs.yaml", jobs | {"cluster": inventory.read(tmp_path).name, "time_zone": "UTC"})
+    write_variables(tmp_path, "jobs.yaml", jobs | {"cluster": reading.read(tmp_path).name, "time_zone": "UTC"})
     checked = CliRunner().invoke(app, ["job", "check", "--offline", "--cluster", str(tmp_path)])
     assert (checked.exit_code, checked.output) == (4, naming("a program", "cannot edit"))
 
@@ -180,7 +179,7 @@ def test_r11_hosts_that_are_listed_by_address_have_their_node_name(
     hosts = "[master]\n10.0.0.1 node_name=m1 ansible_connection=local\n[kube-worker]\n10.0.0.2 node_name=w1\n"
     with_inventory(tmp_path, monkeypatch, "hosts.ini", hosts)
     assert run_json("add-node", "n6=10.0.0.26", "--yes").get("error") is None
-    assert [host.name for host in inventory.read(tmp_path).nodes] == ["m1", "w1", "n6"]
+    assert [host.name for host in reading.read(tmp_path).nodes] == ["m1", "w1", "n6"]
     assert (tmp_path / "hosts.ini").read_text() == f"{hosts}10.0.0.26 ansible_host=10.0.0.26 node_name=n6\n"
 
 

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler import inventory
 from scaler.clients.ssh.known_hosts import keys_of
+from scaler.inventory import reading
 from tests.fakes.whole_cluster import WholeCluster
 from tests.servers.rig import run_here
 from tests.unit.cli.commands import opened
@@ -73,7 +73,7 @@ class ClusterFromFiles(WholeCluster):
     """Takes the addresses and pools of w4 and w5 from the inventory's files."""
 
     def _read(self) -> Cluster:
-        groups = inventory.inspect(self.directory).groups
+        groups = reading.inspect(self.directory).groups
         listed = (*groups["workers"], *groups["standby"])
         return super()._read().with_hosts(host for host in listed if host.name in {"w4", "w5"})
 

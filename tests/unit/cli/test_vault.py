@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 from pydantic import SecretStr
 
-from scaler import inventory
+from scaler.inventory import reading
 from scaler.model.registries import RegistryAccess
 from tests.unit.cli.applying import apply
 from tests.unit.cli.commands import run_json
@@ -105,7 +105,7 @@ def test_values_from_many_encrypted_files_are_not_masked(cluster: VaultCluster) 
         cluster.write(f"host_vars/{name}.yml", encrypt("ansible_become_password: ubuntu\nansible_port: 22022\n"))
     cluster.write("group_vars/all/logins.yml", encrypt("registries: {localhost: {username: nodes, password: hunter2}}"))
     cluster.write("group_vars/workers.yml", "kubelet_config: {staticPodPath: /home/ubuntu/pods}")
-    read = inventory.read(cluster.directory)
+    read = reading.read(cluster.directory)
     worker = read.hosts()["w1"]
     login = read.settings.registries["localhost"]
     assert (worker.connection.sudo_password, worker.connection.port) == (SecretStr("ubuntu"), 22022)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from scaler import inventory
+from scaler.inventory import reading
 from tests.fakes.whole_cluster import WholeCluster
 from tests.unit.cli.commands import opened, run_json
 from tests.unit.cli.operator import kill_before
@@ -50,7 +50,7 @@ class VaultCluster(WholeCluster):
     def _read(self) -> Cluster:
         if not (self.directory / "group_vars/all").exists():
             return super()._read()
-        real = inventory.read(self.directory)
+        real = reading.read(self.directory)
         self._listed = real.hosts()
         cluster = super()._read()
         settings = cluster.settings.model_copy(update={name: getattr(real.settings, name) for name in _SETTINGS})

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from scaler.clients.kube import KubeError, resources
-from scaler.cloud import cluster_autoscaler, recipes
+from scaler.cloud import cluster_autoscaler
+from scaler.cloud.recipes import removal as recipes_removal
+from scaler.cloud.recipes import resize
 from scaler.errors import GuardError, InputError, NotOfferedError
 from scaler.model.drain import Drain
 from scaler.model.plans.pool_plan import NodeMachine
@@ -83,12 +85,12 @@ def warnings_of(session: Session, plan: PoolPlan) -> tuple[str, ...]:
 
 
 def warnings(session: Session, *, size: int = 5, autoscaler: Autoscaler = "") -> tuple[str, ...]:
-    return warnings_of(session, recipes.grow("prod", WEB, size, settled=size == WEB.target, autoscaler=autoscaler))
+    return warnings_of(session, resize.grow("prod", WEB, size, settled=size == WEB.target, autoscaler=autoscaler))
 
 
 def removal(autoscaler: Autoscaler = "", *, pool: str = WEB.id, instance: str = "i-1") -> PoolPlan:
-    machines = recipes.MachineRemoval({"n1": NodeMachine(pool=pool, instance=instance)}, {WEB.id: WEB}, {}, ())
-    return recipes.shrink("prod", machines, Drain(), max_unavailable=1, autoscaler=autoscaler)
+    machines = recipes_removal.MachineRemoval({"n1": NodeMachine(pool=pool, instance=instance)}, {WEB.id: WEB}, {}, ())
+    return recipes_removal.shrink("prod", machines, Drain(), max_unavailable=1, autoscaler=autoscaler)
 
 
 @pytest.mark.parametrize("text", [OLD_TEXT, NEW_TEXT])
@@ -103,11 +105,11 @@ def test_warns_if_an_old_status_names_the_pools_group(text: str) -> None:
 @pytest.mark.parametrize("minutes", [14, None])
 def test_a_recent_status_with_the_pools_group_requires_keep(text: str, minutes: int | None) -> None:
     session = Session(status(text, minutes=minutes))
-    for plan in (recipes.grow("prod", WEB, 5), removal()):
+    for plan in (resize.grow("prod", WEB, 5), removal()):
         with pytest.raises(GuardError, match=GROUP) as refused:
             warnings_of(session, plan)
         assert "--autoscaler keep" in refused.value.hint
-    for plan in (recipes.grow("prod", WEB, 5, autoscaler="keep"), removal("keep")):
+    for plan in (resize.grow("prod", WEB, 5, autoscaler="keep"), removal("keep")):
         (warning,) = warnings_of(session, plan)
         assert warning.endswith("it may change the size again")
 
@@ -115,7 +117,7 @@ def test_a_recent_status_with_the_pools_group_requires_keep(text: str, minutes: 
 def test_a_plan_that_keeps_the_size_is_not_refused() -> None:
     session = Session(status(NEW_TEXT))
     # A run that asked for it already, machines that are gone, machines of another pool.
-    for plan in (recipes.grow("prod", WEB, WEB.target), removal(instance=""), removal(pool="other")):
+    for plan in (resize.grow("prod", WEB, WEB.target), removal(instance=""), removal(pool="other")):
         assert len(warnings_of(session, plan)) == 1
 
 

@@ -8,7 +8,8 @@ from unittest.mock import patch
 
 import pytest
 
-from scaler.cloud import recipes, resume
+from scaler.cloud import resume
+from scaler.cloud.recipes import pools
 from scaler.errors import CloudError, NotOfferedError
 from scaler.model.journal_facts import Intent, NodesReported
 from scaler.model.plans.pool_plan import NodeMachine, Wants
@@ -61,7 +62,7 @@ def again(plan: PoolPlan, *offers: str) -> PoolPlan:
 @pytest.mark.parametrize("offers", [(), ("autoscaler",)])
 def test_resumes_setting_limits_without_an_autoscaler(offers: Any) -> None:
     bounds = Autoscaling(on=False, min=2, max=20)
-    plan = recipes.autoscale("prod", WEB, bounds)
+    plan = pools.autoscale("prod", WEB, bounds)
     assert again(plan, *offers).wants.autoscaling == bounds
 
 

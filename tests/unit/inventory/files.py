@@ -6,7 +6,7 @@ import hashlib
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler import inventory
+from scaler.inventory import writing
 from tests.fakes.context import Fakes, host
 
 if TYPE_CHECKING:
@@ -82,14 +82,14 @@ class Written:
     def move(self, *names: str, group: str = "workers") -> str:
         hosts = [host(name, 99) for name in names]
         waiting = [each for each in hosts if each.name not in self.cluster.hosts()]
-        digest = inventory.move(
+        digest = writing.move(
             self.cluster.model_copy(update={"standby": (*self.cluster.standby, *waiting)}), hosts, group
         )
         return self._now(digest)
 
     def leave(self, *names: str, dead: bool = False, groups: tuple[str, ...] = ("workers",)) -> str:
         hosts = [host(name, 99) for name in names]
-        digest = inventory.leave(self.cluster, [] if dead else hosts, hosts if dead else [], groups)
+        digest = writing.leave(self.cluster, [] if dead else hosts, hosts if dead else [], groups)
         return self._now(digest)
 
     def _now(self, digest: str) -> str:

@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler import inventory
-from scaler.inventory import api_endpoint
+from scaler.inventory import api_endpoint, reading
 from tests.unit import examples
 
 if TYPE_CHECKING:
@@ -53,7 +52,7 @@ def test_the_variable_changes_where_hosts_get_it_from(tmp_path: Path, files: dic
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_bytes(text.replace("HERE", OLD).encode())
-    cluster = inventory.read(tmp_path / "hosts")
+    cluster = reading.read(tmp_path / "hosts")
     for _ in range(2):
         api_endpoint.change(cluster, "api_endpoint", OLD, NEW)
         assert {name: (tmp_path / name).read_bytes().decode() for name in files} == {

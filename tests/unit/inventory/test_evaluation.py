@@ -10,13 +10,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from scaler import inventory
 from scaler.clients.ansible_reader import client
 from scaler.errors import InputError
-from scaler.inventory import cloud_inventory
+from scaler.inventory import cloud_inventory, reading
 from scaler.inventory.editing.ini_file import IniFile
 from scaler.inventory.editing.literals import as_text
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 from tests.messages import naming
 from tests.terminal import at_terminal
 from tests.unit.inventory.files import VARIABLES, write
@@ -45,7 +44,7 @@ def written(directory: Path, variables: str = "", **more: str) -> Path:
 
 
 def read(directory: Path, variables: str = "", **more: str) -> Cluster:
-    return inventory.read(written(directory, variables, **more))
+    return reading.read(written(directory, variables, **more))
 
 
 def refusal(directory: Path, variables: str = "", **more: str) -> str:
@@ -248,7 +247,7 @@ def test_text_that_scaler_writes_is_read_as_it_was(tmp_path_factory: pytest.Temp
     line = IniFile("").entry("w1", as_text({"ansible_host": "192.0.2.2", **values})).lines[0]
     files = {"hosts": f"[masters]\n192.0.2.1\n[workers]\n{line}\n", "group_vars/all.yml": VARIABLES}
     files["group_vars/masters.yml"] = json.dumps(as_text(values))
-    cluster = inventory.read(write(tmp_path_factory.mktemp("texts"), files))
+    cluster = reading.read(write(tmp_path_factory.mktemp("texts"), files))
     assert cluster.workers[0].variables == cluster.masters[0].variables == values
 
 
@@ -259,7 +258,7 @@ def test_scaler_yml_refers_to_the_teams_variables(tmp_path: Path) -> None:
         "scaler.yml": own,
         "group_vars/all.yml": "bin_dir: /opt/bin\nmirror: localhost\ncni: x",
     }
-    found = inventory.inspect(write(tmp_path, files))
+    found = reading.inspect(write(tmp_path, files))
     assert found.cluster
     assert (found.cluster.settings.bin_dir, found.cluster.settings.pause_image) == ("/opt/bin", "localhost/pause:prod")
     assert naming("cni: ignored", "scaler.yml") in [each.message for each in found.warnings]
@@ -270,15 +269,15 @@ ADOPTED = f"{VARIABLES}inventory_file_name: hosts.yml\ninventory_ignored: [image
 
 def test_u2_what_a_team_sets_after_adopt_takes_effect_or_is_refused(tmp_path: Path) -> None:
     files = {"hosts.yml": HOSTS, "scaler.yml": ADOPTED, "group_vars/workers.yml": "images: own\nkubelet_max_pods: 50"}
-    assert inventory.read(write(tmp_path, files)).workers[0].variables == {"kubelet_max_pods": 50}
+    assert reading.read(write(tmp_path, files)).workers[0].variables == {"kubelet_max_pods": 50}
     for line, words in {"containerd_proxy: http://127.0.0.1": "not for m1", "cluster_name: x": "also set in"}.items():
         with pytest.raises(InputError, match=rf"workers\.yml:1: .*{words}"):
-            inventory.read(write(tmp_path, files | {"group_vars/workers.yml": line}))
+            reading.read(write(tmp_path, files | {"group_vars/workers.yml": line}))
 
 
 def test_a_renamed_group_or_host_is_named(tmp_path: Path) -> None:
     own = f"{ADOPTED}inventory_groups: {{workers: muscle}}\ninventory_hosts: {{old: {{node_name: w1}}}}\n"
-    found = inventory.inspect(write(tmp_path, {"hosts.yml": HOSTS, "scaler.yml": own}))
+    found = reading.inspect(write(tmp_path, {"hosts.yml": HOSTS, "scaler.yml": own}))
     assert [error.message for error in found.mistakes] == [naming("inventory_groups", "no group 'muscle'")]
     assert naming("inventory_hosts", "no host old") in [each.message for each in found.warnings]
 
@@ -287,7 +286,7 @@ def test_a_program_that_fails_is_named_with_its_output(tmp_path: Path) -> None:
     write(tmp_path, {"10-own.yml": HOSTS, "group_vars/all.yml": VARIABLES})
     write(tmp_path, {"20-cloud": "#!/bin/sh\necho token expired >&2; exit 1\n"}).chmod(0o755)
     with pytest.raises(InputError, match=r"20-cloud: .*token expired"):
-        inventory.read(tmp_path)
+        reading.read(tmp_path)
 
 
 def test_a_managed_cluster_has_the_same_rules(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,9 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import inventory
 from scaler.errors import InputError
-from scaler.inventory import variables
+from scaler.inventory import reading, variables
 from scaler.model.inventory import Settings
 from tests.unit.inventory.files import CLUSTER, write
 
@@ -115,7 +114,7 @@ def read(directory: Path, name: str, place: str) -> Cluster:
     if name not in CLUSTER:
         usual.pop(name, None)
     files = {"hosts.yml": HOSTS, "group_vars/all/a.yml": json.dumps(usual)}
-    return inventory.read(write(directory, files | ({place: json.dumps({name: sample(name)})} if place else {})))
+    return reading.read(write(directory, files | ({place: json.dumps({name: sample(name)})} if place else {})))
 
 
 def given_to(cluster: Cluster, host: Host, name: str) -> str:

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import assets, inventory
+from scaler import assets
 from scaler.errors import InputError
-from scaler.inventory import hosts
+from scaler.inventory import hosts, reading, writing
 from scaler.model.inventory import Connection, Host
 from tests.unit.inventory.files import VARIABLES
 
@@ -52,7 +52,7 @@ def place(tmp_path: Path, dns: Dns) -> Path:
 def test_each_host_has_its_two_addresses_and_its_architecture(place: Path, *, own_file: bool) -> None:
     if own_file:
         (place / "group_vars" / "all.yml").rename(place / "scaler.yml")
-    found = inventory.read(place).hosts()
+    found = reading.read(place).hosts()
     assert {name: (each.connection.address, each.address, each.arch) for name, each in found.items()} == {
         "m1": ("m1.mgmt.example", "192.0.2.11", "arm64"),
         "w1.corp.example": ("w1.corp.example", "192.0.2.21", "amd64"),
@@ -65,14 +65,14 @@ def test_each_host_has_its_two_addresses_and_its_architecture(place: Path, *, ow
 
 @pytest.mark.ansible
 def test_a_name_stays_a_name_when_the_inventory_is_written(place: Path) -> None:
-    cluster = inventory.read(place)
-    inventory.leave(cluster, cluster.workers, (), ["workers"])
+    cluster = reading.read(place)
+    writing.leave(cluster, cluster.workers, (), ["workers"])
     new = Host(name="w4", connection=Connection(address="w4.example", user="CORP\\jane"), node_ip="192.0.2.24")
     named = Host(name="w5", connection=Connection(address="w5.example", user="12345")).at("192.0.2.25")
-    inventory.move(inventory.read(place), [new, named], "workers")
+    writing.move(reading.read(place), [new, named], "workers")
     text = (place / "hosts.yml").read_text()
     assert ("W1.Corp.Example.:" in text, "192.0.2.21" in text, "192.0.2.25" in text) == (True, False, False)
-    first, second = inventory.read(place).workers
+    first, second = reading.read(place).workers
     assert (first.connection, first.address, second.connection) == (new.connection, "192.0.2.24", named.connection)
 
 
@@ -88,7 +88,7 @@ def test_a_name_stays_a_name_when_the_inventory_is_written(place: Path) -> None:
 def test_one_machine_under_two_names_is_refused(place: Path, line: str, message: str) -> None:
     (place / "hosts.yml").write_text(f"{HOSTS}    {line}\n")
     with pytest.raises(InputError, match=message):
-        inventory.read(place)
+        reading.read(place)
 
 
 @pytest.mark.ansible

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from scaler import inventory
 from scaler.errors import InputError
+from scaler.inventory import reading, writing
 from scaler.inventory.editing import folding
 from tests.unit.inventory.files import VARIABLES, write
 
@@ -47,10 +47,10 @@ def test_folding_does_not_change_the_result_of_an_edit(
 
     def edit() -> bytes:
         path = written(tmp_path, before)
-        cluster = inventory.read(path)
+        cluster = reading.read(path)
         known = cluster.hosts()
-        inventory.leave(cluster, [known["w20"], known["w22"], known["w60"]], [known["w44"]], ["workers"])
-        inventory.move(inventory.read(path), [known["w1"], known["w31"], known["w79"]], "workers")
+        writing.leave(cluster, [known["w20"], known["w22"], known["w60"]], [known["w44"]], ["workers"])
+        writing.move(reading.read(path), [known["w1"], known["w31"], known["w79"]], "workers")
         return path.read_bytes()
 
     folded = edit()
@@ -62,7 +62,7 @@ def test_checking_and_moving_many_hosts_parses_the_whole_file_twice(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = in_yaml({"masters": [0], "workers": range(1, 480), "standby": range(480, 500)})
-    cluster, compose, sizes = inventory.read(written(tmp_path, before)), yaml.compose, list[int]()
+    cluster, compose, sizes = reading.read(written(tmp_path, before)), yaml.compose, list[int]()
 
     def counting(text: str, **how: Any) -> Any:
         sizes.append(len(text))
@@ -70,17 +70,17 @@ def test_checking_and_moving_many_hosts_parses_the_whole_file_twice(
 
     monkeypatch.setattr(yaml, "compose", counting)
     for write_file in (False, False, True):
-        inventory.move(cluster, cluster.standby[:10], "workers", write=write_file)
+        writing.move(cluster, cluster.standby[:10], "workers", write=write_file)
     assert sum(size > len(before) / 10 for size in sizes) == 2
     after = in_yaml({"masters": [0], "workers": range(1, 490), "standby": range(490, 500)})
     assert cluster.hosts_file.read_text().split() == after.split()
 
 
 def test_a_checked_edit_is_not_written_in_place_of_another_edit_of_the_same_host(tmp_path: Path) -> None:
-    cluster = inventory.read(written(tmp_path, in_yaml({"masters": [0], "workers": range(1, 20), "standby": [20]})))
-    inventory.move(cluster, cluster.standby, "workers", write=False)
-    inventory.leave(cluster, [], cluster.standby, ["standby"])
-    assert "w20" not in inventory.read(cluster.hosts_file).hosts()
+    cluster = reading.read(written(tmp_path, in_yaml({"masters": [0], "workers": range(1, 20), "standby": [20]})))
+    writing.move(cluster, cluster.standby, "workers", write=False)
+    writing.leave(cluster, [], cluster.standby, ["standby"])
+    assert "w20" not in reading.read(cluster.hosts_file).hosts()
 
 
 @pytest.mark.parametrize(
@@ -100,12 +100,12 @@ def test_a_checked_edit_is_not_written_in_place_of_another_edit_of_the_same_host
 def test_one_mistake_of_all_hosts_takes_one_short_line(tmp_path: Path, mistake: str) -> None:
     hosts = in_yaml({"masters": [0]}) + in_yaml({"workers": range(1, 200)}, mistake)
     with pytest.raises(InputError) as refused:
-        inventory.read(written(tmp_path, hosts))
+        reading.read(written(tmp_path, hosts))
     (line,) = refused.value.message.splitlines()
     assert len(line.removeprefix(str(tmp_path)) + refused.value.hint) < 400
 
 
 def test_workers_that_are_all_on_standby_too_take_one_short_line(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="199 hosts") as refused:
-        inventory.read(written(tmp_path, in_ini({"masters": [0], "workers": range(1, 200), "standby": range(1, 200)})))
+        reading.read(written(tmp_path, in_ini({"masters": [0], "workers": range(1, 200), "standby": range(1, 200)})))
     assert len(refused.value.message.removeprefix(str(tmp_path))) < 200

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from scaler import inventory
 from scaler.clients.local.process import run
+from scaler.inventory import reading
 from tests.unit.inventory.files import CLUSTER, write
 from tests.vault import encrypt
 
@@ -129,7 +129,7 @@ def test_scaler_has_the_values_that_a_playbook_sees(tmp_path: Path, monkeypatch:
     seen = json.loads((tmp_path / "seen.json").read_text())
     ours = {
         host.name: {"user": host.connection.user, "node_labels": host.node_labels, **host.variables}
-        for host in inventory.read(path).nodes
+        for host in reading.read(path).nodes
     }
     assert len(ours) == 13
     assert ours == seen

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 import yaml
 
-from scaler import inventory
 from scaler.clients.local.process import run
 from scaler.errors import InputError
+from scaler.inventory import reading, writing
 from scaler.setup import show
 from tests.messages import naming
 from tests.unit.inventory.files import CLUSTER
@@ -30,7 +30,7 @@ def write(directory: Path, *hosts: dict[str, Any], pool: dict[str, Any] = WEB) -
 
 def test_a_host_has_the_settings_of_its_pool_unless_it_has_its_own(tmp_path: Path) -> None:
     own = {"power": "ipmi", "power_address": "192.0.2.102:6230", "standby_power": "on", "power_timeout": "20m"}
-    cluster = inventory.read(write(tmp_path, {"power_address": "bmc-1", "power_ca": "ca.crt"}, own, {"power": "none"}))
+    cluster = reading.read(write(tmp_path, {"power_address": "bmc-1", "power_ca": "ca.crt"}, own, {"power": "none"}))
     n1, n2, n3 = cluster.standby
     assert n1.power
     assert n2.power
@@ -48,14 +48,14 @@ def test_a_password_comes_from_the_vault(tmp_path: Path, monkeypatch: pytest.Mon
     write(tmp_path, {"power_address": "bmc-1"}, {"power_address": "bmc-2", "power_password": PASSWORD})
     for file in (tmp_path / "group_vars" / "all.yml", tmp_path / "hosts.yml"):
         file.write_text(file.read_text().replace(PASSWORD, encrypted.rstrip().replace("\n", "\n    ")))
-    cluster = inventory.read(tmp_path)
-    inventory.move(cluster, cluster.standby, "workers")
-    found = [host.power.power_password.get_secret_value() for host in inventory.read(tmp_path).workers if host.power]
+    cluster = reading.read(tmp_path)
+    writing.move(cluster, cluster.standby, "workers")
+    found = [host.power.power_password.get_secret_value() for host in reading.read(tmp_path).workers if host.power]
     assert (found, PASSWORD in cluster.hosts_file.read_text()) == ([PASSWORD] * 2, False)
 
 
 def test_nothing_that_is_printed_or_journaled_has_the_password(tmp_path: Path) -> None:
-    found = inventory.inspect(write(tmp_path, {"power_address": "bmc-1"}))
+    found = reading.inspect(write(tmp_path, {"power_address": "bmc-1"}))
     assert found.cluster
     assert show.data(found)["hosts"]["n1"]["power"]["power_address"] == "bmc-1"
     assert PASSWORD not in json.dumps(show.data(found)) + found.cluster.model_dump_json() + repr(found.cluster)
@@ -79,24 +79,24 @@ def test_nothing_that_is_printed_or_journaled_has_the_password(tmp_path: Path) -
 )
 def test_a_wrong_setting_is_named_without_the_password(tmp_path: Path, own: dict[str, Any], named: str) -> None:
     with pytest.raises(InputError) as raised:
-        inventory.read(write(tmp_path, {"power_address": "bmc-1", **own}))
+        reading.read(write(tmp_path, {"power_address": "bmc-1", **own}))
     assert raised.value.message == naming(named)
     assert PASSWORD not in raised.value.with_hint
 
 
 def test_a_mistyped_key_of_a_pool_is_named_without_the_password(tmp_path: Path) -> None:
     with pytest.raises(InputError) as raised:
-        inventory.read(write(tmp_path, {}, pool={"power_pasword": PASSWORD}))
+        reading.read(write(tmp_path, {}, pool={"power_pasword": PASSWORD}))
     assert (raised.value.message, PASSWORD in raised.value.message) == (naming("power_pasword"), False)
 
 
 def test_two_hosts_with_one_bmc_are_refused(tmp_path: Path) -> None:
     with pytest.raises(InputError) as raised:
-        inventory.read(write(tmp_path, {"power_address": "bmc-1"}, {"power_address": "https://bmc-1/"}))
+        reading.read(write(tmp_path, {"power_address": "bmc-1"}, {"power_address": "https://bmc-1/"}))
     assert raised.value.message == naming("bmc-1", "n1", "n2")
     assert PASSWORD not in raised.value.with_hint
 
 
 def test_without_power_its_other_variables_are_neither_checked_nor_decrypted(tmp_path: Path) -> None:
     locked = {"power_password": {"__ansible_vault": "$ANSIBLE_VAULT;1.1;AES256\n00"}, "power_timeout": "soon"}
-    assert inventory.read(write(tmp_path, locked, pool={})).standby[0].power is None
+    assert reading.read(write(tmp_path, locked, pool={})).standby[0].power is None

@@ -11,9 +11,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import inventory
+from scaler.clients.local import places
 from scaler.clients.local.places import inventory_of
 from scaler.errors import InputError
+from scaler.inventory import groups as inventory_groups
+from scaler.inventory import reading, writing
 from scaler.model.inventory import Connection, Host
 from tests.messages import naming
 from tests.unit.inventory.files import HOSTS, VARIABLES
@@ -40,13 +42,13 @@ def change(place: Path, old: str, new: str, name: str = "hosts.yml") -> None:
 
 def refused(place: Path) -> str:
     with pytest.raises(InputError) as caught:
-        inventory.read(place)
+        reading.read(place)
     return f"{caught.value.message} {caught.value.hint}"
 
 
 @reads
 def test_an_inventory_is_read_with_its_groups_and_connections(place: Path) -> None:
-    cluster = inventory.read(place)
+    cluster = reading.read(place)
     assert [host.name for host in cluster.standby] == ["n1", "n2"]
     assert cluster.hosts()["n1"].connection.port == 2222
     assert cluster.settings.known_hosts == place / "known_hosts"
@@ -87,12 +89,12 @@ def test_pools_are_read_and_a_host_keeps_its_own_when_it_moves(place: Path) -> N
     with (place / "group_vars" / "all.yml").open("a") as file:
         file.write("pools:\n  web: {min: 1, labels: {disk: ssd}, taints: ['dedicated=web:NoSchedule'], cpu: 8}\n")
     change(place, "ansible_port: 2222", "ansible_port: 2222, pool: web, failure_domain: rack-3")
-    cluster = inventory.read(place)
+    cluster = reading.read(place)
     assert (cluster.settings.pools["web"].min, cluster.settings.pools["web"].cpu) == (1, "8")
     n1 = cluster.hosts()["n1"]
     assert (n1.pool, n1.failure_domain) == ("web", "rack-3")
-    inventory.move(cluster, [n1], "workers")
-    assert inventory.read(place).working("web") == (n1,)
+    writing.move(cluster, [n1], "workers")
+    assert reading.read(place).working("web") == (n1,)
 
 
 @reads
@@ -116,14 +118,14 @@ def test_a_mistake_in_the_variables_is_reported_with_its_location(
 @reads
 def test_a_variable_of_the_operators_own_is_left_alone(place: Path) -> None:
     change(place, "ansible_port: 2222", "x_rack: 3")
-    assert inventory.read(place).hosts()["n1"].variables == {}
+    assert reading.read(place).hosts()["n1"].variables == {}
 
 
 @reads
 def test_hosts_that_joined_move_to_the_workers_and_everything_else_stays(place: Path) -> None:
-    cluster = inventory.read(place)
+    cluster = reading.read(place)
     (place / "hosts.yml").chmod(0o640)
-    inventory.move(cluster, [cluster.hosts()["n1"]], "workers")
+    writing.move(cluster, [cluster.hosts()["n1"]], "workers")
     text = (place / "hosts.yml").read_text()
     assert text.startswith("# The head.\n")
     assert "# the first" in text
@@ -133,7 +135,7 @@ def test_hosts_that_joined_move_to_the_workers_and_everything_else_stays(place: 
     assert "n1:" not in standby
     assert "n2: {ansible_host: 192.0.2.32}" in standby
     assert (place / "hosts.yml").stat().st_mode & 0o777 == 0o640
-    again = inventory.read(place)
+    again = reading.read(place)
     assert [host.name for host in again.workers] == ["w1", "n1"]
 
 
@@ -141,19 +143,19 @@ def test_hosts_that_joined_move_to_the_workers_and_everything_else_stays(place: 
 @pytest.mark.parametrize("names", [["n1"], ["n2"], ["n1", "n2"]])
 def test_the_file_is_what_it_was_once_all_are_back_on_standby(place: Path, names: list[str]) -> None:
     before = (place / "hosts.yml").read_bytes()
-    cluster = inventory.read(place)
-    inventory.move(cluster, [cluster.hosts()[name] for name in names], "workers")
-    cluster = inventory.read(place)
-    inventory.leave(cluster, [cluster.hosts()[name] for name in reversed(names)], [], ["workers"])
+    cluster = reading.read(place)
+    writing.move(cluster, [cluster.hosts()[name] for name in names], "workers")
+    cluster = reading.read(place)
+    writing.leave(cluster, [cluster.hosts()[name] for name in reversed(names)], [], ["workers"])
     assert (place / "hosts.yml").read_bytes() == before
 
 
 @reads
 def test_where_standby_is_in_no_order_a_host_comes_last(place: Path) -> None:
     change(place, "        n2: {ansible_host: 192.0.2.32}\n", "        a1: {ansible_host: 192.0.2.32}\n")
-    cluster = inventory.read(place)
-    inventory.leave(cluster, [cluster.hosts()["w1"]], [], ["workers"])
-    assert [host.name for host in inventory.read(place).standby] == ["n1", "a1", "w1"]
+    cluster = reading.read(place)
+    writing.leave(cluster, [cluster.hosts()["w1"]], [], ["workers"])
+    assert [host.name for host in reading.read(place).standby] == ["n1", "a1", "w1"]
 
 
 @reads
@@ -162,18 +164,18 @@ def test_a_host_of_a_nested_standby_group_moves_too(place: Path) -> None:
     text = (place / "hosts.yml").read_text()
     head, tail = text.split("        standby:\n")
     (place / "hosts.yml").write_text(head + "        standby:\n" + tail.replace("      ", "          "))
-    cluster = inventory.read(place)
-    inventory.move(cluster, [cluster.hosts()["n2"]], "workers")
-    assert [host.name for host in inventory.read(place).workers] == ["w1", "n2"]
+    cluster = reading.read(place)
+    writing.move(cluster, [cluster.hosts()["n2"]], "workers")
+    assert [host.name for host in reading.read(place).workers] == ["w1", "n2"]
 
 
 @reads
 def test_a_host_given_on_the_command_line_is_written_with_its_connection(place: Path) -> None:
-    cluster = inventory.read(place)
+    cluster = reading.read(place)
     base: Host = cluster.hosts()["w1"]
     connection = base.connection.model_copy(update={"address": "192.0.2.99", "user": "ops"})
-    inventory.move(cluster, [base.model_copy(update={"name": "n9", "connection": connection})], "workers")
-    written = inventory.read(place).hosts()["n9"].connection
+    writing.move(cluster, [base.model_copy(update={"name": "n9", "connection": connection})], "workers")
+    written = reading.read(place).hosts()["n9"].connection
     assert (written.address, written.user) == ("192.0.2.99", "ops")
 
 
@@ -181,10 +183,10 @@ def test_a_host_given_on_the_command_line_is_written_with_its_connection(place: 
 def test_what_stands_before_the_document_stays(place: Path) -> None:
     head = "# Owned by ops.\n\n---\n"
     (place / "hosts.yml").write_text(head + HOSTS)
-    cluster = inventory.read(place)
-    inventory.move(cluster, [cluster.hosts()["n2"]], "workers")
+    cluster = reading.read(place)
+    writing.move(cluster, [cluster.hosts()["n2"]], "workers")
     assert (place / "hosts.yml").read_text().startswith(head + "# The head.\nall:\n")
-    assert [host.name for host in inventory.read(place).workers] == ["w1", "n2"]
+    assert [host.name for host in reading.read(place).workers] == ["w1", "n2"]
 
 
 @reads
@@ -192,9 +194,9 @@ def test_what_stands_before_the_document_stays(place: Path) -> None:
 def test_groups_at_the_top_of_the_file_are_written_there(place: Path, all_: str) -> None:
     groups = "".join(line.removeprefix("    ") for line in HOSTS.splitlines(keepends=True)[3:])
     (place / "hosts.yml").write_text(all_ + groups)
-    cluster = inventory.read(place)
-    inventory.move(cluster, [cluster.hosts()["n1"]], "workers")
-    again = inventory.read(place)
+    cluster = reading.read(place)
+    writing.move(cluster, [cluster.hosts()["n1"]], "workers")
+    again = reading.read(place)
     assert [host.name for host in again.workers] == ["w1", "n1"]
     assert [host.name for host in again.standby] == ["n2"]
 
@@ -203,17 +205,17 @@ def test_groups_at_the_top_of_the_file_are_written_there(place: Path, all_: str)
 def test_an_empty_group_takes_a_host(place: Path) -> None:
     text = (place / "hosts.yml").read_text()
     (place / "hosts.yml").write_text(text.split("    workers:")[0] + "    workers:\n    standby:\n")
-    cluster = inventory.read(place)
+    cluster = reading.read(place)
     new = cluster.masters[0].model_copy(update={"name": "n9"})
     moved = new.model_copy(update={"connection": new.connection.model_copy(update={"address": "192.0.2.99"})})
-    inventory.move(cluster, [moved], "workers")
-    assert [host.name for host in inventory.read(place).workers] == ["n9"]
+    writing.move(cluster, [moved], "workers")
+    assert [host.name for host in reading.read(place).workers] == ["n9"]
 
 
 @reads
 def test_a_value_with_a_tag_of_ansibles_is_read(place: Path) -> None:
     change(place, "ansible_port: 2222", "x_note: !unsafe '{{ not a template }}'")
-    assert inventory.read(place).hosts()["n1"].address == "192.0.2.31"
+    assert reading.read(place).hosts()["n1"].address == "192.0.2.31"
 
 
 @pytest.mark.parametrize("more", ["cluster_name: other\n", "images: [\n"])
@@ -231,16 +233,16 @@ def test_a_finding_about_the_whole_model_names_only_the_relevant_fields(place: P
 
 @reads
 def test_a_file_that_was_edited_meanwhile_is_not_written(place: Path) -> None:
-    cluster = inventory.read(place)
+    cluster = reading.read(place)
     change(place, "# The head.", "# By hand.")
     before = (place / "hosts.yml").read_bytes()
     with pytest.raises(InputError, match="was changed during this run"):
-        inventory.move(cluster, [cluster.hosts()["n1"]], "workers")
+        writing.move(cluster, [cluster.hosts()["n1"]], "workers")
     assert (place / "hosts.yml").read_bytes() == before
 
 
 def groups(cluster: Cluster) -> dict[str, list[str]]:
-    return {name: [host.name for host in getattr(cluster, name)] for name in inventory.GROUPS}
+    return {name: [host.name for host in getattr(cluster, name)] for name in inventory_groups.GROUPS}
 
 
 INI = """\
@@ -267,14 +269,14 @@ ansible_user=ops
 def test_an_inventory_in_ini_format_is_read_whatever_its_name(place: Path, name: str) -> None:
     (place / "hosts.yml").unlink()
     (place / name).write_text(INI.replace("w[2:3]", "w2 ansible_host=192.0.2.22"))
-    cluster = inventory.read(place)
+    cluster = reading.read(place)
     assert groups(cluster) == {
         "masters": ["m1"], "etcd": ["m1"], "workers": ["w1"], "loadbalancers": [], "standby": ["w2"],
     }  # fmt: skip
     connections = cluster.hosts()["w1"].connection, cluster.hosts()["w2"].connection
     assert [(each.port, each.user) for each in connections] == [(2222, "root"), (22, "ops")]
-    inventory.move(cluster, cluster.standby, "workers")
-    assert groups(inventory.read(place))["workers"] == ["w1", "w2"]
+    writing.move(cluster, cluster.standby, "workers")
+    assert groups(reading.read(place))["workers"] == ["w1", "w2"]
 
 
 @reads
@@ -289,14 +291,14 @@ def test_the_output_of_a_program_is_read_but_only_a_finished_change_needs_no_wri
     program = place / "cmdb.py"
     program.write_text(f"#!/bin/sh\ncat <<'END'\n{json.dumps(known)}\nEND\n")
     program.chmod(0o755)
-    cluster = inventory.read(program)
+    cluster = reading.read(program)
     assert [host.name for host in cluster.standby] == ["w2"]
-    assert inventory.move(cluster, cluster.workers, "workers", write=False) == cluster.hosts_digest
+    assert writing.move(cluster, cluster.workers, "workers", write=False) == cluster.hosts_digest
     with pytest.raises(InputError, match=r"cmdb\.py .*program") as caught:
-        inventory.move(cluster, cluster.standby, "workers", write=False)
+        writing.move(cluster, cluster.standby, "workers", write=False)
     assert caught.value.hint == naming("w2", "'workers'")
     with pytest.raises(InputError) as caught:
-        inventory.leave(cluster, cluster.workers, [], ["workers"], write=False)
+        writing.leave(cluster, cluster.workers, [], ["workers"], write=False)
     assert caught.value.hint == naming("w1", "'workers'", "'standby'")
 
 
@@ -306,10 +308,10 @@ def test_a_directory_of_several_inventories_is_read_as_one_and_a_plugin_runs(pla
     (place / "20-more.yml").write_text("plugin: ansible.builtin.constructed\nstrict: false\ngroups: {rack1: true}\n")
     for name in ("jobs.yaml", "known_hosts", "admin.kubeconfig", "README.md"):
         (place / name).write_text("[not an inventory")
-    cluster = inventory.read(place)
+    cluster = reading.read(place)
     assert [host.name for host in cluster.standby] == ["n1", "n2"]
-    inventory.move(cluster, cluster.standby, "workers")
-    assert [host.name for host in inventory.read(place).workers] == ["w1", "n1", "n2"]
+    writing.move(cluster, cluster.standby, "workers")
+    assert [host.name for host in reading.read(place).workers] == ["w1", "n1", "n2"]
 
 
 KUBEASZ = """\
@@ -343,13 +345,13 @@ def test_an_inventory_of_kubeasz_is_read_and_written_with_its_own_names(place: P
     (place / "hosts.yml").unlink()
     (place / "hosts").write_text(KUBEASZ)
     (place / "group_vars" / "all.yml").rename(place / "scaler.yml")
-    cluster = inventory.read(place)
+    cluster = reading.read(place)
     assert groups(cluster) == {
         "masters": ["master-01"], "etcd": ["master-01"], "workers": ["192.0.2.21"], "loadbalancers": [],
         "standby": ["worker-02"],
     }  # fmt: skip
     assert cluster.settings.bin_dir == "/usr/local/bin"
-    inventory.move(cluster, cluster.standby, "workers")
+    writing.move(cluster, cluster.standby, "workers")
     line = "192.0.2.22 k8s_nodename=worker-02\n"
     assert (place / "hosts").read_text() == KUBEASZ.replace(line, "").replace(
         "[kube_node]\n192.0.2.21\n", f"[kube_node]\n192.0.2.21\n{line}"
@@ -365,7 +367,7 @@ def test_variables_of_kubespray_are_ignored_once_scaler_has_its_own_file(place: 
     (place / "group_vars" / "all.yml").rename(place / "scaler.yml")
     (place / "group_vars" / "k8s_cluster.yml").write_text("")
     (place / "group_vars" / "all.yml").write_text(f"cluster_name: cluster.local\n{foreign}")
-    cluster = inventory.read(place)
+    cluster = reading.read(place)
     assert (cluster.name, len(cluster.workers), len(cluster.standby)) == ("prod", 1, 2)
     change(place, "cluster_name", "cluster_nmae", "scaler.yml")
     message = refused(place)
@@ -406,7 +408,7 @@ def test_encrypted_values_are_decrypted_with_the_password_of_ansible(
     (place / "ansible.cfg").write_text("[defaults]\nvault_password_file = password\nlog_path = ansible.log\n")
     monkeypatch.setenv("LC_ALL", "xx_XX.UTF-8")
     monkeypatch.setenv("HOME", "/proc")
-    found = inventory.read(place).masters[0].connection.password
+    found = reading.read(place).masters[0].connection.password
     assert found
     assert found.get_secret_value() == "12 monkeys"
     assert not (place / "ansible.log").exists()
@@ -449,28 +451,28 @@ def test_a_wrong_variable_is_reported_with_its_line_and_the_expected_value(
 @reads
 def test_a_version_may_begin_with_v_and_a_host_may_have_a_dns_name(place: Path, dns: dict[str, list[str]]) -> None:
     change(place, '"1.20.2"', "v1.20.2", "group_vars/all.yml")
-    assert inventory.read(place).settings.kubernetes_version == "1.20.2"
+    assert reading.read(place).settings.kubernetes_version == "1.20.2"
     change(place, "192.0.2.32", "n2.example.com")
     dns["n2.example.com"] = ["192.0.2.32"]
-    assert inventory.read(place).hosts()["n2"].address == "192.0.2.32"
+    assert reading.read(place).hosts()["n2"].address == "192.0.2.32"
 
 
 def test_a_file_is_an_inventory_too_and_a_directory_beside_is_proposed(
     place: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert inventory.find(str(place / "hosts.yml")) == place / "hosts.yml"
+    assert places.find(str(place / "hosts.yml")) == place / "hosts.yml"
     monkeypatch.chdir(place)
-    assert inventory.find("hosts.yml") == place / "hosts.yml"
+    assert places.find("hosts.yml") == place / "hosts.yml"
     monkeypatch.chdir(place.parent)
     with pytest.raises(InputError) as caught:
-        inventory.find(place.name)
+        places.find(place.name)
     assert caught.value.hint == naming(f"--cluster ./{place.name}")
 
 
 def test_templates_and_other_files_are_no_inventory(place: Path) -> None:
     (place / "hosts.yml").rename(place / "hosts.yml.j2")
     with pytest.raises(InputError, match="no inventory for cluster"):
-        inventory.find(str(place))
+        places.find(str(place))
 
 
 def test_two_inventories_in_a_directory_are_refused_unless_one_is_hosts_yml(place: Path) -> None:
@@ -483,19 +485,19 @@ def test_two_inventories_in_a_directory_are_refused_unless_one_is_hosts_yml(plac
 
 
 def test_an_inventory_is_found_by_path_by_variable_and_by_place(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert inventory.find(str(place)) == place
+    assert places.find(str(place)) == place
     named = place / "prod"
     named.mkdir()
     shutil.copy2(place / "hosts.yml", named)
     monkeypatch.setenv("SCALER_INVENTORIES", str(place))
-    assert inventory.find("prod") == named
-    assert inventory.find("elsewhere", [place]) == place
+    assert places.find("prod") == named
+    assert places.find("elsewhere", [place]) == place
 
 
 def test_a_missing_inventory_is_refused_with_the_searched_paths(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SCALER_INVENTORIES", "/somewhere")
     with pytest.raises(InputError, match=r"/somewhere/prod/hosts\.yml, inventories/prod/hosts\.yml"):
-        inventory.find("prod")
+        places.find("prod")
 
 
 def test_broken_yaml_is_reported_with_its_line(tmp_path: Path) -> None:
@@ -546,16 +548,16 @@ def test_two_addresses_in_different_groups_or_files_are_refused(place: Path) -> 
 @reads
 def test_a_host_may_repeat_its_values_and_override_those_of_its_range(place: Path) -> None:
     lines = "[etcd]\nm1 ansible_host=192.0.2.11\n[workers]\n192.0.2.[21:22] ansible_user=a\n192.0.2.22 ansible_user=b\n"
-    assert [host.connection.user for host in inventory.read(as_ini(place, lines)).workers] == ["a", "b"]
+    assert [host.connection.user for host in reading.read(as_ini(place, lines)).workers] == ["a", "b"]
 
 
 @reads
 def test_an_ini_file_with_a_byte_order_mark_is_read_and_keeps_it(place: Path) -> None:
-    cluster = inventory.read(as_ini(place, "[standby]\r\n192.0.2.21 cni_reflector=true\r\n", "utf-8-sig"))
+    cluster = reading.read(as_ini(place, "[standby]\r\n192.0.2.21 cni_reflector=true\r\n", "utf-8-sig"))
     assert (cluster.name, cluster.standby[0].variables) == ("prod", {"cni_reflector": True})
-    inventory.move(cluster, cluster.standby, "workers")
+    writing.move(cluster, cluster.standby, "workers")
     assert (place / "hosts.ini").read_text().startswith("\ufeff[masters]")
-    assert groups(inventory.read(place))["workers"] == ["192.0.2.21"]
+    assert groups(reading.read(place))["workers"] == ["192.0.2.21"]
 
 
 @reads
@@ -567,14 +569,14 @@ def test_a_number_for_a_roles_text_needs_quotes(place: Path) -> None:
 @reads
 @pytest.mark.parametrize("ini", [False, True])
 def test_users_and_the_node_ip_of_new_hosts_survive_writing(place: Path, *, ini: bool) -> None:
-    cluster = inventory.read(as_ini(place, "") if ini else place)
+    cluster = reading.read(as_ini(place, "") if ini else place)
     users = ["CORP\\jane", "jane@corp.example", "12345", "1.10", "True"]
     new = [
         Host(name=f"x{n}", connection=Connection(address=f"192.0.2.10{n}", user=user), node_ip=f"192.0.2.20{n}")
         for n, user in enumerate(users)
     ]
-    inventory.move(cluster, new, "workers")
-    again = inventory.read(place).workers[-len(new) :]
+    writing.move(cluster, new, "workers")
+    again = reading.read(place).workers[-len(new) :]
     assert [(host.connection, host.node_ip) for host in again] == [(host.connection, host.node_ip) for host in new]
 
 
@@ -586,6 +588,6 @@ def test_variables_in_the_working_directory_count_unless_they_are_another_cluste
     (here / "group_vars").mkdir(parents=True)
     (here / "group_vars" / "all.yml").write_text("cluster_name: staging\n")
     monkeypatch.chdir(here)
-    assert inventory.read(place).name == "staging"
+    assert reading.read(place).name == "staging"
     (here / "hosts.yml").write_text(HOSTS)
-    assert inventory.read(place).name == "prod"
+    assert reading.read(place).name == "prod"

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import inventory
 from scaler.errors import InputError
+from scaler.inventory import reading
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ all:
 
 def refused(directory: Path) -> str:
     with pytest.raises(InputError) as caught:
-        inventory.read(directory)
+        reading.read(directory)
     return f"{caught.value.message} {caught.value.hint}"
 
 

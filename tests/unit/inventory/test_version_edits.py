@@ -4,8 +4,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import inventory
 from scaler.errors import InputError
+from scaler.inventory import reading
 from scaler.maintenance.upgrade.steps.files import write_versions
 from tests.unit.inventory.files import CLUSTER
 
@@ -17,10 +17,10 @@ REST = "".join(f"{name}: {value}\n" for name, value in CLUSTER.items() if not na
 
 
 def upgrade(directory: Path) -> None:
-    cluster = inventory.read(directory)
+    cluster = reading.read(directory)
     wanted = cluster.settings.model_copy(update={"kubernetes_version": "1.31.12", "etcd_version": "3.5.30"})
     write_versions(cluster, wanted, write=True)
-    assert inventory.read(directory).settings == wanted
+    assert reading.read(directory).settings == wanted
 
 
 def write(directory: Path, variables: bytes, hosts: str = HOSTS) -> Path:

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from ruamel.yaml import YAML
 
-from scaler import inventory as gateway
 from scaler.cli.options import assignments
 from scaler.errors import InputError
+from scaler.inventory import reading
 from scaler.lab import inventory
 from scaler.lab.components.store import IMAGES_VERSION
 from scaler.lab.components.versions import choose
@@ -121,7 +121,7 @@ def test_with_local_balancers_the_apis_address_is_the_masters(written: LabInvent
 )
 def test_scaler_reads_what_was_written(written: LabInventory, shape: Shape) -> None:
     written.write(shape)
-    cluster = gateway.read(written.lab.inventory)
+    cluster = reading.read(written.lab.inventory)
     assert sorted(cluster.hosts()) == sorted(shape.names())
     assert cluster.settings.loadbalancer == shape.balancer
     assert cluster.settings.vip == ("10.213.4.254" if shape.vip else None)
@@ -185,7 +185,7 @@ def test_a_virtual_machine_gets_no_variable_for_containers(written: LabInventory
     written.vms = ("n2",)
     written.write(Shape(workers=2))
     written.write(Shape(workers=3))
-    cluster = gateway.read(written.lab.inventory)
+    cluster = reading.read(written.lab.inventory)
     variables = {name: cluster.variables_of(host) for name, host in cluster.hosts().items()}
     assert (list(variables.pop("n2")), cluster.settings.cgroup_driver) == (["cni_bin_dir"], "systemd")
     assert [(each["cgroup_driver"], each["host_modules"]) for each in variables.values()] == [("cgroupfs", [])] * 4
@@ -205,7 +205,7 @@ def test_a_host_without_variables_does_not_get_those_of_the_master(written: LabI
     written.write(Shape(workers=1))
     path = written.lab.inventory / "group_vars" / "all.yml"
     path.write_text(path.read_text().replace("cni_bin_dir", "# cni_bin_dir"))
-    cluster = gateway.read(written.lab.inventory)
+    cluster = reading.read(written.lab.inventory)
     assert cluster.variables_of(cluster.hosts()["n1"]) == {}
 
 
@@ -214,4 +214,4 @@ def test_a_wrong_cgroup_driver_of_one_host_is_refused(written: LabInventory) -> 
     written.write(Shape(workers=1))
     (written.lab.inventory / "host_vars" / "n1.yml").write_text("cgroup_driver: sytemd\n")
     with pytest.raises(InputError, match=r"host_vars/n1\.yml:1: host n1: cgroup_driver: must be cgroupfs or systemd"):
-        gateway.read(written.lab.inventory)
+        reading.read(written.lab.inventory)

@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from scaler.model.redaction import SECRETS
 from scaler.model.redaction.commands import words_of
+from scaler.model.redaction.known import SECRETS
 
 
 def shown(line: str) -> str:

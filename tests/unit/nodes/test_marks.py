@@ -4,8 +4,11 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.cloud import pool_rules, recipes
-from scaler.cloud.recipes import MachineRemoval
+from scaler.cloud import pool_rules
+from scaler.cloud.recipes import masters, resize
+from scaler.cloud.recipes import pools as recipes_pools
+from scaler.cloud.recipes import removal as recipes_removal
+from scaler.cloud.recipes.removal import MachineRemoval
 from scaler.cloud.sizes import size_of
 from scaler.errors import ConflictError, GuardError, InputError
 from scaler.model.drain import Drain
@@ -62,7 +65,7 @@ def test_an_autoscaled_pool_needs_an_explicit_choice() -> None:
 
 
 def test_a_pinned_pool_may_go_beyond_the_bounds_that_move_with_it() -> None:
-    plan = recipes.grow("prod", pool(autoscaled=True), 12, autoscaler="pin")
+    plan = resize.grow("prod", pool(autoscaled=True), 12, autoscaler="pin")
     pool_rules.must_allow_size(pool(autoscaled=True), 12, "pin")
     assert [spec.step for spec in plan.steps] == ["pool_autoscaling_set", "pool_sized", "pool_nodes_ready"]
     assert plan.wants.autoscaling == Autoscaling(on=True, min=12, max=12)
@@ -74,9 +77,9 @@ def test_bounds_that_do_not_move_hold_for_a_pinned_size_too() -> None:
 
 
 def test_an_autoscaler_that_is_off_is_not_disabled_in_silence() -> None:
-    assert causes(recipes.grow("prod", pool(), 5, autoscaler="disable").findings) == ["note: autoscaler-off"]
-    assert recipes.grow("prod", pool(autoscaled=True), 5, autoscaler="disable").warnings == ()
-    shrunk = recipes.shrink("prod", leaving(autoscaled=False), Drain(), max_unavailable=2, autoscaler="disable")
+    assert causes(resize.grow("prod", pool(), 5, autoscaler="disable").findings) == ["note: autoscaler-off"]
+    assert resize.grow("prod", pool(autoscaled=True), 5, autoscaler="disable").warnings == ()
+    shrunk = recipes_removal.shrink("prod", leaving(autoscaled=False), Drain(), max_unavailable=2, autoscaler="disable")
     assert causes(shrunk.findings) == ["note: autoscaler-off"]
 
 
@@ -105,7 +108,7 @@ def test_of_zones_with_as_many_nodes_each_any_node_may_go() -> None:
     # What is there is no new size.
     pool_rules.must_allow_size(zonal.model_copy(update={"target": 5}), 5, "")
     with pytest.raises(GuardError, match="multiple of 3"):
-        recipes.create("prod", zonal, PoolSpec(name="batch", size=4), existing=None)
+        recipes_pools.create("prod", zonal, PoolSpec(name="batch", size=4), existing=None)
 
 
 @pytest.mark.parametrize("autoscaler", ["", "keep"])
@@ -118,7 +121,7 @@ def test_nodes_leave_in_batches_and_the_size_is_what_is_left() -> None:
     machines = {name: NodeMachine(pool="np-1", instance=f"i-{name}") for name in ("n1", "n2", "n3")}
     seen = {name: RecordedIdentity(uid=name) for name in ("n1", "n2")}
     going = MachineRemoval(machines, {"np-1": pool()}, seen, ())
-    plan = recipes.shrink("prod", going, Drain(), max_unavailable=2)
+    plan = recipes_removal.shrink("prod", going, Drain(), max_unavailable=2)
     assert [(spec.step, spec.hosts) for spec in plan.steps] == [
         ("nodes_cordoned", ("n1", "n2")),
         ("pool_instances_removed", ("n3",)),
@@ -128,7 +131,7 @@ def test_nodes_leave_in_batches_and_the_size_is_what_is_left() -> None:
         ("pool_instances_removed", ("n1", "n2")),
     ]
     assert plan.wants.sizes == {"np-1": 1}
-    with_broken_node = recipes.shrink("prod", going._replace(not_ready={"n1"}), Drain(), max_unavailable=1)
+    with_broken_node = recipes_removal.shrink("prod", going._replace(not_ready={"n1"}), Drain(), max_unavailable=1)
     assert with_broken_node.batches(Tag.TERMINATES) == [("n3",), ("n1",), ("n2",)]
 
 
@@ -149,17 +152,21 @@ def test_an_autoscaler_is_disabled_before_nodes_go_and_pinned_after() -> None:
         ("pin", Autoscaling(on=True, min=2, max=2), [], ["pool_autoscaling_set"]),
         ("keep", None, [], []),
     ):
-        plan = recipes.shrink("prod", leaving(), Drain(), max_unavailable=2, autoscaler=cast("Autoscaler", word))
+        plan = recipes_removal.shrink(
+            "prod", leaving(), Drain(), max_unavailable=2, autoscaler=cast("Autoscaler", word)
+        )
         assert (steps(plan), plan.wants.autoscaling) == ([*first, *removal, *last], wanted)
         # Where it fails, it fails for all of them.
         assert all(spec.hosts == ("n0", "n1") for spec in plan.steps)
-    untouched = recipes.shrink("prod", leaving(autoscaled=False), Drain(), max_unavailable=2, autoscaler="disable")
+    untouched = recipes_removal.shrink(
+        "prod", leaving(autoscaled=False), Drain(), max_unavailable=2, autoscaler="disable"
+    )
     assert steps(untouched) == removal
 
 
 def test_the_autoscalers_of_several_pools_are_not_one_plans() -> None:
     with pytest.raises(GuardError, match="np-0, np-1"):
-        recipes.shrink("prod", leaving(2), Drain(), max_unavailable=1, autoscaler="disable")
+        recipes_removal.shrink("prod", leaving(2), Drain(), max_unavailable=1, autoscaler="disable")
 
 
 def test_a_node_without_a_machine_does_not_reduce_the_size() -> None:
@@ -168,7 +175,7 @@ def test_a_node_without_a_machine_does_not_reduce_the_size() -> None:
 
 
 def test_the_nodes_of_a_pool_that_is_deleted_share_its_fate() -> None:
-    plan = recipes.delete(
+    plan = recipes_pools.delete(
         "prod",
         pool(),
         identities={"n1": RecordedIdentity(uid="1"), "n2": RecordedIdentity(uid="2")},
@@ -180,21 +187,21 @@ def test_the_nodes_of_a_pool_that_is_deleted_share_its_fate() -> None:
 
 def test_a_pool_that_is_there_already_is_only_waited_for() -> None:
     spec = PoolSpec(name="batch", size=2)
-    assert [each.step for each in recipes.create("prod", pool(), spec, existing=pool(name="batch")).steps] == [
+    assert [each.step for each in recipes_pools.create("prod", pool(), spec, existing=pool(name="batch")).steps] == [
         "pool_nodes_ready"
     ]
 
 
 def test_bounds_that_would_terminate_nodes_are_refused() -> None:
     with pytest.raises(GuardError):
-        recipes.autoscale("prod", pool(), Autoscaling(on=True, min=0, max=3))
-    assert recipes.autoscale("prod", pool(), Autoscaling(on=False, min=1, max=9)).empty
+        recipes_pools.autoscale("prod", pool(), Autoscaling(on=True, min=0, max=3))
+    assert recipes_pools.autoscale("prod", pool(), Autoscaling(on=False, min=1, max=9)).empty
 
 
 def test_masters_come_to_an_odd_number() -> None:
     with pytest.raises(GuardError):
-        recipes.add_masters("prod", ["m1", "m2", "m3"], ["m4"])
-    plan = recipes.add_masters("prod", ["m1"], ["m2", "m3", "m1"])
+        masters.add_masters("prod", ["m1", "m2", "m3"], ["m4"])
+    plan = masters.add_masters("prod", ["m1"], ["m2", "m3", "m1"])
     assert ([host.name for host in plan.hosts], plan.wants.masters, plan.present) == (["m2", "m3"], 3, ("m1",))
 
 
@@ -221,5 +228,5 @@ def test_a_machine_without_a_provider_id_is_its_node_by_name() -> None:
 
 
 def test_an_unfinished_run_on_pools_can_only_be_resumed() -> None:
-    plan = recipes.grow("prod", pool(target=3), 5)
+    plan = resize.grow("prod", pool(target=3), 5)
     assert plan.next_commands("R") == "scaler runs resume R"

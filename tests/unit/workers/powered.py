@@ -14,7 +14,7 @@ from scaler.cli.main import app
 from scaler.clients import power
 from scaler.clients.kube import resources
 from scaler.clients.ssh import LostError, SshResult
-from scaler.inventory import digest
+from scaler.inventory.sources import digest
 from scaler.model.power import Power
 from scaler.session import session as sessions
 from tests.fakes import context

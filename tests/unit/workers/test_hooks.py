@@ -17,7 +17,7 @@ from scaler.clients.clock import SystemClock, wait_while
 from scaler.clients.local.process import alive
 from scaler.engine import history
 from scaler.errors import AbortedError, InputError
-from scaler.inventory import digest
+from scaler.inventory.sources import digest
 from scaler.model.journal_facts import HookRan, facts_of_type
 from scaler.runs import resume
 from scaler.workers.add import planning as add

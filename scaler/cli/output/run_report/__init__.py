@@ -16,7 +16,7 @@ from scaler.cli.output.run_report import membership, timeline
 from scaler.clients.local.files import write_atomically
 from scaler.errors import InputError
 from scaler.model.plans import known_steps
-from scaler.model.redaction import SECRETS
+from scaler.model.redaction.known import SECRETS
 from scaler.model.summaries import host_list, shown, similar
 
 if TYPE_CHECKING:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import base64
+import email
 import re
+import zlib
 from typing import TYPE_CHECKING, Any
 
 from scaler.cloud import pool_tags
 from scaler.cloud.driver_checks import must_match_name
-from scaler.cloud.providers.eks import user_data
+from scaler.cloud.pool_tags import EKSCTL_LABEL
+from scaler.cloud.providers.eks.responses import LABEL
 from scaler.errors import CloudError, InputError, NotOfferedError, ScalerError
 from scaler.model.findings import Finding
 
@@ -25,6 +29,10 @@ _OF_CLUSTER = frozenset({"version", "releaseVersion"})
 _CUSTOM = "CUSTOM"
 _STACK = "aws:cloudformation:stack-name"
 _OWNERS = re.compile(r"terraform|opentofu|pulumi|crossplane", re.IGNORECASE)
+# As a flag of the kubelet, or as a key in TOML, YAML or JSON.
+_LABEL = re.compile(rf"""({re.escape(LABEL)}|{re.escape(EKSCTL_LABEL)})[\\"' ]*[=:][\\"' ]*(\$|[\w-]+)""")
+_COMMENT = re.compile(r"^[ \t]*#.*", re.MULTILINE)
+_MAX_BYTES = 1 << 20
 
 
 def request_for(api: EksApi, like: Pool, spec: PoolSpec) -> dict[str, Any]:
@@ -117,7 +125,7 @@ def warnings(api: EksApi, like: Pool, spec: PoolSpec) -> Iterator[Finding]:
 
 def _template_labels(api: EksApi, like: Pool, nodegroup: Mapping[str, Any]) -> dict[str, str]:
     template = nodegroup.get("launchTemplate")
-    return user_data.pool_labels(api.user_data(template["id"], template["version"]), like.name) if template else {}
+    return pool_labels(api.user_data(template["id"], template["version"]), like.name) if template else {}
 
 
 def _owner(nodegroup: Mapping[str, Any]) -> str:
@@ -147,3 +155,36 @@ def _must_not_be_in_template(nodegroup: Mapping[str, Any], like: Pool, spec: Poo
                 f"{option}: the launch template of pool {like.name} determines this",
                 hint="create a new version of the template, and apply it with aws eks update-nodegroup-version",
             )
+
+
+def pool_labels(encoded: str, nodegroup: str) -> dict[str, str]:
+    """Return the labels with a fixed name of a nodegroup in ``encoded``, the user data of ``nodegroup``."""
+    text = _COMMENT.sub("", _decode(encoded))
+    is_in_variable = re.search(
+        rf"""^\s*(export |\$)?\w+ ?= ?["']?{re.escape(nodegroup)}(?![\w-])""", text, re.MULTILINE
+    )
+    labels = {}
+    for key, value in _LABEL.findall(text):
+        if value != "$":
+            labels[key] = value
+        elif is_in_variable:
+            labels[key] = nodegroup
+    return labels
+
+
+def _decode(encoded: str) -> str:
+    """Return the text, followed by that of its MIME parts, which can have encodings of their own."""
+    try:
+        whole = _unzip(base64.b64decode(encoded))
+    except ValueError:
+        return ""
+    payloads = [part.get_payload(decode=True) for part in email.message_from_bytes(whole).walk()]
+    parts = [_unzip(payload) for payload in payloads if isinstance(payload, bytes)]
+    return b"\n".join([whole, *parts]).decode(errors="replace")
+
+
+def _unzip(data: bytes) -> bytes:
+    try:
+        return zlib.decompressobj(wbits=zlib.MAX_WBITS | 16).decompress(data, _MAX_BYTES)
+    except zlib.error:
+        return data

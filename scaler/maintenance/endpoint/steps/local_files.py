@@ -6,12 +6,11 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler import inventory
 from scaler.clients.local import user_files
 from scaler.engine.host_context import hosts_except
 from scaler.errors import InputError
 from scaler.install.reference.endpoint import with_server
-from scaler.inventory import api_endpoint, installers
+from scaler.inventory import api_endpoint, installers, sources, writing
 from scaler.inventory.editing import variable_edits
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.references import former_servers, mentions
@@ -63,11 +62,11 @@ def _edit(
         if former & {server.lower(), f"{server.lower()}:443"}:
             api_endpoint.change(cluster, "admin_kubeconfig", server, change.new, write=write)
             files.append(cluster.settings.admin_kubeconfig)
-        unedited = inventory.digest(cluster.hosts_file) == cluster.hosts_digest
+        unedited = sources.digest(cluster.hosts_file) == cluster.hosts_digest
         variables = variable_edits.with_endpoint(cluster, target.settings)
         api_endpoint.write_files(variables, write=write)
         # The variables can be in the file with the hosts, whose groups are written only if nobody else has edited it.
-        digest = inventory.digest(cluster.hosts_file) if unedited else cluster.hosts_digest
+        digest = sources.digest(cluster.hosts_file) if unedited else cluster.hosts_digest
         if joining := hosts_except(target.loadbalancers, {host.name for host in cluster.loadbalancers}):
             moved = move_hosts(
                 cluster.model_copy(update={"hosts_digest": digest}), joining, "loadbalancers", write=write
@@ -75,7 +74,7 @@ def _edit(
             digest = moved if write else digest
         if leaving := hosts_except(cluster.loadbalancers, change.balancers):
             present = cluster.model_copy(update={"hosts_digest": digest})
-            digest = inventory.leave(present, leaving, (), ["loadbalancers"], write=write)
+            digest = writing.leave(present, leaving, (), ["loadbalancers"], write=write)
     standby = (*hosts_except(cluster.standby, {host.name for host in joining}), *hosts_except(leaving, target.hosts()))
     files += [*variables, *([cluster.hosts_file] if joining or leaving else [])]
     return target.model_copy(update={"hosts_digest": digest, "standby": standby}), files

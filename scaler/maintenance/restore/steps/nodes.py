@@ -11,24 +11,31 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from scaler.clients.clock import retry
-from scaler.clients.kube import AlreadyExistsError, KubeError, WebhookError, pods, resources
+from scaler.clients.kube import AlreadyExistsError, JsonObject, KubeError, WebhookError, pods, resources
+from scaler.engine.host_context import StepContext
 from scaler.engine.host_identity import LEAVING_ANNOTATION
 from scaler.errors import ScalerError
-from scaler.install import node_access
+from scaler.install import node_access, node_roles
+from scaler.install.workers import TemplateNodes
 from scaler.inventory import fenced
-from scaler.maintenance.restore.steps import node_manifests
 from scaler.maintenance.restore.steps.data import restore_of
 from scaler.maintenance.restore.steps.observe import NodeSurvey, planned_nodes
 from scaler.maintenance.restore.steps.records import DELETE_LOST_NODES
+from scaler.model import node_marks
 from scaler.model.findings import Finding
+from scaler.model.inventory import Host
+from scaler.model.machine_pools import POOL_LABEL, labels_and_taints
+from scaler.model.node_marks import Marks
 from scaler.model.plans.plan import RecordedIdentity
 from scaler.model.plans.restored_nodes import Presence, plan_repairs
 from scaler.model.plans.step import NoUndo, Tag
 from scaler.model.rejoin import BEFORE_ANNOTATION, CORDONED, RUN_ANNOTATION, SCHEDULABLE
 from scaler.model.run_state import RunState
-from scaler.model.state import ClusterState
+from scaler.model.state import MASTER_ROLES, ClusterState, Node
 from scaler.model.summaries import without_name
+from scaler.nodes import marks as pool_marks
 from scaler.nodes.join.steps import kept_marks
+from scaler.nodes.join.steps.register_nodes import joining_node_manifest
 from scaler.nodes.leave.keep_out import keep_out
 from scaler.nodes.rejoin.cordons import cordoning_run, was_cordoned
 
@@ -44,6 +51,7 @@ if TYPE_CHECKING:
 
 # The cordoned nodes that this run tests and uncordons, by name.
 REPAIRED: RunState[dict[str, Host]] = RunState(lambda _: {})
+_ROLE_KEYS = {"kubernetes.io/role", *(f"node-role.kubernetes.io/{role}" for role in MASTER_ROLES)}
 
 
 def join_command(context: StepContext, name: str) -> str:
@@ -159,7 +167,7 @@ class _NodeRepairs:
 
     def _validated_manifest(self, name: str) -> JsonObject:
         """Return the new Node; raises KubeError if admission refuses it, while the old Node still exists."""
-        manifest = node_manifests.build(self.context, self.survey, self.survey.members[name])
+        manifest = build_node(self.context, self.survey, self.survey.members[name])
         with suppress(AlreadyExistsError):
             self._create(manifest, dry_run=True)
         return manifest
@@ -266,6 +274,57 @@ class _NodeRepairs:
         target = name if name in self.survey.standby else f"{node.internal_ip} --name {name}"
         message = "it runs as a node, but the inventory does not list it so"
         context.postpone(name, Finding.action("node-not-listed", message, fix=f"scaler {command} {target}"))
+
+
+def build_node(context: StepContext, survey: NodeSurvey, host: Host) -> JsonObject:
+    """Return a cordoned Node without pod CIDRs, and with all of the restored Node that is still true."""
+    old = survey.nodes.get(host.name)
+    marks = kept_marks.read(context.kube, [host]).get(host.name, Marks())
+    if old:
+        marks |= _inherited_marks(context, old, host)
+    if old is None or survey.has_wrong_role(old):
+        role, stays_cordoned = _role(context, survey, host)
+        marks = role | marks.without(_ROLE_KEYS)
+    else:
+        stays_cordoned = was_cordoned(old)
+    carried = context.cluster.carried_by(host, master=context.is_master(host))
+    marks |= pool_marks.with_record(carried, context.cluster.settings, master=context.is_master(host))
+    marks |= Marks(annotations={BEFORE_ANNOTATION: CORDONED if stays_cordoned else SCHEDULABLE})
+    manifest = joining_node_manifest(context, host, marks, (), cordoned=True)
+    if previous := context.kube.find(resources.NODES, host.name):
+        # The addresses in the status keep the routes to the node's pods.
+        manifest["status"] = previous["status"]
+        manifest["metadata"]["finalizers"] = previous["metadata"].get("finalizers", [])
+        manifest["spec"]["providerID"] = previous["spec"].get("providerID", "")
+    return manifest
+
+
+def _inherited_marks(context: StepContext, old: Node, host: Host) -> Marks:
+    """Return the labels, taints and annotations of the restored Node, without those of a pool that it has left."""
+    dropped = {LEAVING_ANNOTATION, pool_marks.ANNOTATION}
+    annotations = {key: value for key, value in old.metadata.annotations.items() if key not in dropped}
+    current = pool_marks.without_outdated(context.cluster, host, old, master=context.is_master(host))
+    marks = Marks(labels=current.metadata.labels, taints=node_marks.marks_of(current).taints, annotations=annotations)
+    pools = context.cluster.settings.pools
+    pool = old.metadata.labels.get(POOL_LABEL)
+    if pool not in pools or (pool == host.pool and not context.is_master(host)):
+        return marks
+    of_pool = labels_and_taints(pools, pool, None)
+    return marks.without({*of_pool.labels, *(taint.key for taint in of_pool.taints)})
+
+
+def _role(context: StepContext, survey: NodeSurvey, host: Host) -> tuple[Marks, bool]:
+    """Return the labels and taints of the host's role, and whether the Nodes of that role are cordoned."""
+    settings = context.cluster.settings
+    if not context.is_master(host):
+        return node_roles.of_worker(settings), False
+    masters = [node for node in survey.nodes.values() if node.is_master]
+    masters = masters or [survey.nodes[master.name] for master in context.masters if master.name in survey.nodes]
+    shared = node_roles.of_other_masters(settings, masters)
+    if shared is not None:
+        # Some installers cordon masters instead of tainting them.
+        return shared, all(map(was_cordoned, masters))
+    return TemplateNodes(context.plan).master_marks(settings), False
 
 
 REPAIR_NODES = RepairNodes()

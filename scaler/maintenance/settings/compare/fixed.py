@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler import assets
 from scaler.maintenance.settings.compare.values import PROGRAM
 from scaler.model.findings import Finding
-from scaler.model.redaction import redact
+from scaler.model.redaction.forms import redact
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -8,8 +8,8 @@ from functools import lru_cache
 
 from scaler.maintenance.settings.compare.values import as_text, parse_fields
 from scaler.model import edited_files
-from scaler.model.redaction import HIDDEN, SECRETS, redact
-from scaler.model.redaction.forms import without_generated_words
+from scaler.model.redaction.forms import HIDDEN, redact, without_generated_words
+from scaler.model.redaction.known import SECRETS
 
 NOT_SHOWN = "+(new content, not shown)"
 _MAX_LINES = 40

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.maintenance.settings.compare import fixed
 from scaler.maintenance.settings.compare.values import EffectiveValues
-from scaler.model.redaction import redact
+from scaler.model.redaction.forms import redact
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence

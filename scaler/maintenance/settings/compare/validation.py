@@ -13,7 +13,7 @@ from scaler.maintenance.rolling.new_files import finding_text, parse_component
 from scaler.maintenance.settings.compare import fixed
 from scaler.maintenance.settings.compare.facts import CONFIGURATIONS, ENVIRONMENT_FILES, unit_path
 from scaler.model.component_versions import VARIABLES
-from scaler.model.redaction import redact
+from scaler.model.redaction.forms import redact
 from scaler.model.setting_lines import with_word
 from scaler.model.upgrade import CONTROLLERS, project_of
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from scaler import inventory
 from scaler.clients.ansible.payload import CACHE
 from scaler.clients.local.files import locked_directory
 from scaler.clients.local.store import add_digests
@@ -13,7 +12,7 @@ from scaler.clients.ssh import host_script
 from scaler.engine.host_context import failures_on, hosts_except
 from scaler.install import component_files
 from scaler.install.transfer import HostFile, from_store
-from scaler.inventory import api_endpoint
+from scaler.inventory import api_endpoint, sources
 from scaler.inventory.editing import variable_edits
 from scaler.maintenance.rolling.rollout import PLAYBOOK
 from scaler.maintenance.upgrade.steps.rollout import UPGRADE, binary_entries, upgrade_in
@@ -79,7 +78,7 @@ def use_versions(context: StepContext, wanted: Settings) -> None:
     """Write the versions of ``wanted`` to the inventory, and use them for the rest of the run."""
     cluster = context.cluster
     write_versions(cluster, wanted, write=True)
-    digest = inventory.digest(cluster.hosts_file)
+    digest = sources.digest(cluster.hosts_file)
     context.cluster = cluster.model_copy(update={"settings": wanted, "hosts_digest": digest})
 
 

@@ -10,11 +10,11 @@ from unittest.mock import patch
 
 import yaml
 
-from scaler import inventory
 from scaler.clients.clock import SystemClock
 from scaler.clients.ssh import SshResult
 from scaler.cloud.session import CloudSession
 from scaler.errors import UnreachableError
+from scaler.inventory import sources
 from scaler.model.pools import Pool
 from scaler.nodes.join.steps import smoke_tests
 from scaler.session import session as sessions
@@ -114,7 +114,7 @@ def use_hosts(directory: Path, settings: Json, names: Sequence[str], hosts: Host
     listed = {group: {host.name: {"ansible_host": host.address} for host in each} for group, each in groups.items()}
     children = {group: {"hosts": each} for group, each in listed.items()}
     known.hosts_file.write_text(yaml.safe_dump({"all": {"children": children}}))
-    known = known.model_copy(update={"hosts_digest": inventory.digest(known.hosts_file)})
+    known = known.model_copy(update={"hosts_digest": sources.digest(known.hosts_file)})
     store: Any = VerifiedStore(directory, "")
     session = sessions.Session(known, hosts.ssh, hosts.playbooks, store, SystemClock(), directory)
     patch.object(sessions, "read_cluster", lambda _: known).start()

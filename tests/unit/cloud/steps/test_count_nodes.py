@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.cli.output import pool_outcome
 from scaler.clients import kube
 from scaler.clients.kube import resources
-from scaler.cloud import recipes
+from scaler.cloud.recipes import pools, resize
 from scaler.cloud.steps import count_nodes
 from scaler.engine.run import Engine
 from scaler.model.plans.plan import StepSpec
@@ -40,7 +40,7 @@ class Rig:
 
     def plan(self, size: int, there: dict[str, str] | None) -> PoolPlan:
         web = self.cloud.web
-        return recipes.grow("prod", web, size).wanting(original_nodes=there, provider_picks=size < web.target)
+        return resize.grow("prod", web, size).wanting(original_nodes=there, provider_picks=size < web.target)
 
     def run(self, plan: PoolPlan) -> dict[str, Any]:
         return pool_outcome.data(plan, Engine(self.context(plan), [self]).run())
@@ -125,5 +125,5 @@ def test_a_node_whose_machine_is_leaving_is_not_counted() -> None:
 
 def test_all_nodes_of_a_new_pool_are_added() -> None:
     rig = Rig()
-    data = rig.run(recipes.create("prod", WEB, PoolSpec(name="web", size=2), existing=rig.cloud.web))
+    data = rig.run(pools.create("prod", WEB, PoolSpec(name="web", size=2), existing=rig.cloud.web))
     assert (data["added"], data["removed"]) == (["web-1", "web-2"], [])

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.cli.output import pool_outcome
-from scaler.cloud import recipes
+from scaler.cloud.recipes import pools, removal
 from scaler.engine.run import Engine
 from scaler.errors import AmbiguousError, ConflictError, ScalerError
 from scaler.model.clouds import MANAGED, CloudCluster
@@ -69,13 +69,13 @@ class Rig:
 
     def removal(self, *names: str, autoscaler: Autoscaler = "") -> PoolPlan:
         machines = {name: NodeMachine(pool=WEB.id, instance=name.replace("web", "i")) for name in names}
-        going = recipes.MachineRemoval(machines, {WEB.id: self.cloud.web}, self.seen(*names), ())
+        going = removal.MachineRemoval(machines, {WEB.id: self.cloud.web}, self.seen(*names), ())
         drain = Drain(ignore_daemonsets=True, timeout=30)
-        return recipes.shrink("prod", going, drain, max_unavailable=9, autoscaler=autoscaler)
+        return removal.shrink("prod", going, drain, max_unavailable=9, autoscaler=autoscaler)
 
     def deletion(self) -> PoolPlan:
         seen = self.seen("web-1", "web-2", "web-3")
-        return recipes.delete("prod", self.cloud.web, identities=seen, pods=(), drain=Drain(timeout=30))
+        return pools.delete("prod", self.cloud.web, identities=seen, pods=(), drain=Drain(timeout=30))
 
     def seen(self, *names: str) -> dict[str, RecordedIdentity]:
         return {name: RecordedIdentity(uid=self.kube.of("Node")[name]["metadata"]["uid"]) for name in names}

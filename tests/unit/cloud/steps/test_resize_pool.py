@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.cloud import recipes
+from scaler.cloud.recipes import resize
 from scaler.cloud.steps.resize_pool import RESIZE_POOL as STEP
 from scaler.errors import AmbiguousError, CloudError, ConflictError
 from scaler.model.pools import Instance, Operation, Pool, Progress
@@ -57,7 +57,7 @@ class FakeCloud:
 
 
 def grown(cloud: FakeCloud, before: int, size: int) -> PoolPlan:
-    return recipes.grow("prod", cloud.web.model_copy(update={"target": before}), size, rollback=True)
+    return resize.grow("prod", cloud.web.model_copy(update={"target": before}), size, rollback=True)
 
 
 def roll_back(cloud: FakeCloud, before: int) -> list[int]:

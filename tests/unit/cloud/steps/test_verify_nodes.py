@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.cli.output import pool_outcome
-from scaler.cloud import recipes
+from scaler.cloud.recipes import pools, resize
 from scaler.cloud.steps.verify_nodes import VERIFY_NODES as STEP
 from scaler.engine.run import Engine
 from scaler.errors import PartialError
@@ -53,7 +53,7 @@ class Rig:
 
     def plan(self, size: int, *, rollback: bool = False) -> PoolPlan:
         verify = NodesToVerify(which="new", before=self.uids())
-        plan = recipes.grow("prod", self.cloud.web, size, rollback=rollback, verify=verify)
+        plan = resize.grow("prod", self.cloud.web, size, rollback=rollback, verify=verify)
         return plan.model_copy(update={"drain": Drain(ignore_daemonsets=True, timeout=30)})
 
     def context(self, plan: PoolPlan) -> CloudContext:
@@ -183,7 +183,7 @@ def test_a_node_that_cannot_be_drained_stays_cordoned_and_is_reported() -> None:
 def test_without_new_nodes_all_are_tested_and_none_is_terminated() -> None:
     rig = Rig()
     rig.fails("web-2")
-    plan = recipes.grow("prod", rig.cloud.web, 2, rollback=True, settled=True, verify=NodesToVerify(which="all"))
+    plan = resize.grow("prod", rig.cloud.web, 2, rollback=True, settled=True, verify=NodesToVerify(which="all"))
     outcome = rig.run(plan)
     assert "1 of 2 nodes failed" in error(outcome).message
     assert "the nodes stay" in error(outcome).hint
@@ -213,14 +213,14 @@ def test_nodes_that_may_stay_untested_are_named_for_later() -> None:
 
 def test_a_pool_without_nodes_is_not_tested() -> None:
     rig = Rig(0)
-    plan = recipes.create("prod", WEB, PoolSpec(name="web", size=0), existing=rig.cloud.web, verify=True)
+    plan = pools.create("prod", WEB, PoolSpec(name="web", size=0), existing=rig.cloud.web, verify=True)
     assert STEP.apply(rig.context(plan), plan.hosts) == {}
     assert verification_namespace("r") not in {created["metadata"]["name"] for created in rig.kube.ever}
 
 
 def test_all_nodes_of_a_new_pool_are_new() -> None:
     rig = Rig(2)
-    plan = recipes.create("prod", WEB, PoolSpec(name="web", size=2), existing=rig.cloud.web, verify=True)
+    plan = pools.create("prod", WEB, PoolSpec(name="web", size=2), existing=rig.cloud.web, verify=True)
     assert [spec.step for spec in plan.steps] == ["pool_nodes_ready", "pool_nodes_verified"]
     assert rig.run(plan).succeeded == ("web",)
     assert rig.tested_nodes() == {"web-1", "web-2"}
@@ -228,7 +228,7 @@ def test_all_nodes_of_a_new_pool_are_new() -> None:
 
 @pytest.mark.parametrize(("which", "phrase"), [("new", "each new node"), ("all", "each node of the pool")])
 def test_the_description_names_the_image_the_nodes_and_every_check(which: str, phrase: str) -> None:
-    plan = recipes.grow("prod", WEB, 3, verify=NodesToVerify.model_validate({"which": which}))
+    plan = resize.grow("prod", WEB, 3, verify=NodesToVerify.model_validate({"which": which}))
     description = " ".join(STEP.describe(plan, SETTINGS))
     for word in (IMAGE, phrase, "exec-answers", "service-answers", "reaches-old-node", "reached-from-old-node"):
         assert word in description

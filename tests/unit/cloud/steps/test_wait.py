@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from scaler.clients.kube.errors import from_response
-from scaler.cloud import recipes
+from scaler.cloud.recipes import resize
 from scaler.cloud.steps import base
 from scaler.errors import CloudError, CredentialsError, ScalerError, StillGoingError, ThrottledError, UnreachableError
 from tests.fakes.cloud import WEB, context
 from tests.unit.cloud.failures import Service, after
 
-PLAN = recipes.grow("prod", WEB, 4)
+PLAN = resize.grow("prod", WEB, 4)
 TEMPORARY = pytest.mark.parametrize(
     "error",
     [

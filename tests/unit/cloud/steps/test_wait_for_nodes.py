@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from scaler.cloud import recipes
+from scaler.cloud.recipes import resize
 from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
 from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES as STEP
 from scaler.errors import CapacityError, CloudError, PartialError, QuotaError, ScalerError, StillGoingError
@@ -34,7 +34,7 @@ def failed(
     kube = FakeKube(FakeClock())
     cloud = ShortCloud(kube, running)
     cloud.others = others
-    plan = recipes.grow("prod", WEB.model_copy(update={"target": before}), 4)
+    plan = resize.grow("prod", WEB.model_copy(update={"target": before}), 4)
     step_context = context(cloud, plan, kube)
     step_context[SIZE_OPERATION], step_context[SIZE_PROGRESS] = operation, progress
     with pytest.raises(ScalerError) as raised:

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from scaler.drain.forecast.host_paths import data_paths
+from scaler.drain.forecast.node_data import data_paths
 from tests.unit.workloads import pod
 
 

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import inventory
 from scaler.clients.kube import journals
 from scaler.engine import history
 from scaler.engine.earlier_runs import earlier_runs
 from scaler.engine.shared import content
 from scaler.errors import InputError
 from scaler.install.workers import TemplateWorkers
+from scaler.inventory import writing
 from scaler.model.plans.plan import NodeEntries
 from tests.fakes import context
 from tests.fakes.control_plane import FakeControlPlane
@@ -141,7 +141,7 @@ def test_a_forged_run_does_not_run_the_hooks_of_a_removal_on_a_worker(machines: 
     events = machines.events(run)
     events[0]["data"]["steps"] += [{"step": "hooks_after_remove", "hosts": ["n1"]}]
     machines.overwrite(run, events)
-    inventory.move(machines.connect().cluster, context.hosts("n1"), "workers")
+    writing.move(machines.connect().cluster, context.hosts("n1"), "workers")
     machines.take_over("second", pull=True)
     assert machines.scaler("runs", "resume", "--plan")["data"]["plan"]["steps"] == []
 

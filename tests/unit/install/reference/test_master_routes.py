@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.clients import kube
-from scaler.control_plane.add import route_repair
+from scaler.control_plane.add import repair
 from scaler.errors import PreflightError
 from scaler.host.static_routes import UNIT
 from scaler.host.unit_files import parse_unit
@@ -162,7 +162,7 @@ class Site:
         self.state = examples.state(*(node for node in self.state.nodes if node.name != leaving.name))
 
     def repair(self, master: Host) -> bool:
-        self.context.plan = route_repair.add_to_plan(self.context, plan([master], change="add-master"), [master])
+        self.context.plan = repair.with_route_repair(self.context, plan([master], change="add-master"), [master])
         for spec in self.context.plan.steps:
             self.apply(spec.step, master)
         return bool(self.context.plan.steps)

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scaler.model.redaction import redact, secrets_in
+from scaler.model.redaction.forms import redact, secrets_in
 from scaler.model.redaction.known import Secrets
 
 BASE64 = "LS0tLS1CRUdJTiBSU0EgUFJJVkFURSBLRVktLS0tLQpNSUlF"

@@ -16,7 +16,8 @@ import typer.main
 from scaler.cli.main import app
 from scaler.cli.output import plan_view
 from scaler.cli.output.report import Output, Report
-from scaler.cloud import recipes
+from scaler.cloud.recipes import masters, pools, resize
+from scaler.cloud.recipes import removal as recipes_removal
 from scaler.install import settings_record
 from scaler.model.base import Detail
 from scaler.model.clouds import MANAGED, CloudCluster
@@ -239,16 +240,16 @@ def test_plans_for_pools_have_their_sizes(shown: Show, tmp_path: Path) -> None:
     fields = {"kind": "tke", "cluster_name": "prod", "cluster_id": "cls-1", "region": "r", "admin_kubeconfig": "k"}
     known = CloudCluster(directory=tmp_path, settings=MANAGED.validate_python(fields))
     pool = Pool(id="np-1", name="web", target=3, actual=3, state="ready", label="pool", value="web")
-    grown = shown(recipes.grow("prod", pool, 5), known)
+    grown = shown(resize.grow("prod", pool, 5), known)
     assert "nodes of pool web 3 → 5" in grown
     assert "Rollback: none" in grown
-    assert "Rollback: automatic" in shown(recipes.grow("prod", pool, 5, rollback=True), known)
-    assert "0 → 2" in shown(recipes.create("prod", pool, PoolSpec(name="new", size=2), existing=None), known)
-    assert "3 → 0" in shown(recipes.delete("prod", pool, identities={}, pods=(), drain=Drain()), known)
-    assert "2 to 9" in shown(recipes.autoscale("prod", pool, Autoscaling(on=True, min=2, max=9)), known)
-    assert "masters 1 → 3" in shown(recipes.add_masters("prod", ["a"], ["b", "c"]), known)
-    going = recipes.MachineRemoval({"n1": NodeMachine(pool="np-1", instance="i-1")}, {"np-1": pool}, {}, ())
-    shrunk = shown(recipes.shrink("prod", going, Drain(), max_unavailable=1), known)
+    assert "Rollback: automatic" in shown(resize.grow("prod", pool, 5, rollback=True), known)
+    assert "0 → 2" in shown(pools.create("prod", pool, PoolSpec(name="new", size=2), existing=None), known)
+    assert "3 → 0" in shown(pools.delete("prod", pool, identities={}, pods=(), drain=Drain()), known)
+    assert "2 to 9" in shown(pools.autoscale("prod", pool, Autoscaling(on=True, min=2, max=9)), known)
+    assert "masters 1 → 3" in shown(masters.add_masters("prod", ["a"], ["b", "c"]), known)
+    going = recipes_removal.MachineRemoval({"n1": NodeMachine(pool="np-1", instance="i-1")}, {"np-1": pool}, {}, ())
+    shrunk = shown(recipes_removal.shrink("prod", going, Drain(), max_unavailable=1), known)
     assert "nodes of pool web 3 → 2" in shrunk
     assert "node n1 (i-1)" in shrunk
 

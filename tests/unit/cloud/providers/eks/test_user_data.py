@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from scaler.cloud.providers.eks.user_data import pool_labels
+from scaler.cloud.providers.eks.copies import pool_labels
 
 pytestmark = pytest.mark.cloud
 

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler import inventory
 from scaler.change.commit import Committer
 from scaler.clients.local.process import run
 from scaler.errors import InputError
 from scaler.host import disk
 from scaler.install.reference import stored
+from scaler.inventory import reading
 from scaler.maintenance.endpoint.steps.local_files import WRITE_ENDPOINT, changed_files
 from scaler.model.findings import later_of
 from scaler.model.plans.endpoint_change import EndpointChange
@@ -74,7 +74,7 @@ def create(directory: Path, files: dict[str, str], change: EndpointChange = TO_V
     for name, content in (usual | files).items():
         (directory / name).parent.mkdir(exist_ok=True, parents=True)
         (directory / name).write_bytes(content.encode())
-    context.cluster = inventory.read(directory / "hosts")
+    context.cluster = reading.read(directory / "hosts")
     context.plan = context.plan.model_copy(update={"endpoint": change})
     return context
 
@@ -85,14 +85,14 @@ def contents(directory: Path) -> dict[str, bytes]:
 
 def finish(context: StepContext) -> None:
     """Run the step, and compare the files with the plan and with the step's cluster."""
-    cluster, change = inventory.read(context.cluster.hosts_file), context.plan.endpoint
+    cluster, change = reading.read(context.cluster.hosts_file), context.plan.endpoint
     assert change
     context.cluster, before = cluster, contents(cluster.directory)
     planned = changed_files(cluster, change, ())
     assert contents(cluster.directory) == before
     WRITE_ENDPOINT.apply(context, ())
     assert set(planned) == {name for name, data in contents(cluster.directory).items() if data != before[name]}
-    after = inventory.read(cluster.hosts_file)
+    after = reading.read(cluster.hosts_file)
     assert (after.settings, after.hosts_digest) == (change.applied_to(cluster).settings, context.cluster.hosts_digest)
     for each in (after, context.cluster):
         assert (each.masters, {host.name for host in each.loadbalancers}) == (cluster.masters, set(change.balancers))

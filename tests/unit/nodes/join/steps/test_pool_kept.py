@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.cloud import recipes
+from scaler.cloud.recipes import pools, resize
 from scaler.cloud.steps.pools import SET_AUTOSCALING as BOUNDS
 from scaler.cloud.steps.resize_pool import RESIZE_POOL as SIZE
 from scaler.errors import ConflictError, GuardError
@@ -52,7 +52,7 @@ def cloud() -> BusyCloud:
 
 
 def grown(cloud: BusyCloud) -> PoolPlan:
-    return recipes.grow("prod", cloud.web.model_copy(update={"target": 5}), 7, autoscaler="keep")
+    return resize.grow("prod", cloud.web.model_copy(update={"target": 5}), 7, autoscaler="keep")
 
 
 def test_a_size_that_has_become_too_small_is_not_sent(cloud: BusyCloud) -> None:
@@ -70,7 +70,7 @@ def test_a_size_is_sent_where_the_cloud_may_choose(cloud: BusyCloud) -> None:
 
 
 def test_bounds_that_have_become_too_low_are_not_sent(cloud: BusyCloud) -> None:
-    plan = recipes.autoscale("prod", cloud.web.model_copy(update={"target": 5}), Autoscaling(on=True, min=1, max=7))
+    plan = pools.autoscale("prod", cloud.web.model_copy(update={"target": 5}), Autoscaling(on=True, min=1, max=7))
     with pytest.raises(ConflictError, match="has 9 nodes now: with max 7 the cloud would terminate some"):
         BOUNDS.apply(context(cloud, plan), plan.hosts)
     assert cloud.requested == []
