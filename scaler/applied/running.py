@@ -23,7 +23,7 @@ from scaler.inventory import fenced
 from scaler.model.plans.changes import ADD_COMMANDS
 from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.plan import Plan
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.session import direct_api
 
@@ -234,7 +234,7 @@ class _RoleFinder:
     @staticmethod
     def _restore_worker(workers: set[str], name: str, plan: Plan) -> None:
         """Count the future master ``name`` among the ``workers`` only if ``plan`` promotes it."""
-        if name in plan.hosts_of(Tag.DRAINS):
+        if name in plan.hosts_of(DrainStep):
             workers.add(name)
         else:
             workers.discard(name)

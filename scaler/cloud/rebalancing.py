@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Protocol
 from scaler.cloud import losses
 from scaler.cloud.providers import Rebalancing
 from scaler.cloud.recipes import extra_steps
+from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
 from scaler.engine import history
 from scaler.migrations.rebalancing import read_changes
 from scaler.model.findings import Finding
-from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ def of_uneven_zones(session: _Session, pool: Pool, crowded: Sequence[str], drain
 def with_steps(session: _Session, plan: PoolPlan, pools: Iterable[Pool]) -> PoolPlan:
     """Return ``plan`` with the step before its first cordon, if the cloud may rebalance one of ``pools``."""
     rebalances = isinstance(session.cloud, Rebalancing) and any(len(pool.zones) > 1 for pool in pools)
-    return extra_steps.suspend_rebalancing(plan) if rebalances and plan.has_step(Tag.TERMINATES) else plan
+    return extra_steps.suspend_rebalancing(plan) if rebalances and plan.has_step(REMOVE_INSTANCES) else plan
 
 
 def left_suspended(session: _Session) -> list[str]:

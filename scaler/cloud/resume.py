@@ -9,6 +9,8 @@ from scaler.cloud.machines import not_leaving
 from scaler.cloud.old_machines import OldMachines
 from scaler.cloud.recipes import pools as recipes_pools
 from scaler.cloud.replace import runs as replacements
+from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
+from scaler.cloud.steps.resize_pool import WITHDRAW_REQUESTS
 from scaler.engine import history
 from scaler.engine.earlier_runs import earlier_runs
 from scaler.errors import ConflictError, InputError
@@ -17,7 +19,7 @@ from scaler.model.findings import Finding
 from scaler.model.journal_facts import NodesReported, OperationStarted, facts_of_type
 from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.pool_plan import PoolPlan
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep
 from scaler.model.sizes import SizeRange
 
 if TYPE_CHECKING:
@@ -94,10 +96,10 @@ def replan_removal(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -
     names = [host.name for host in plan.hosts if host.name not in changed_later]
     options = remove_nodes.RemovalOptions(
         plan.drain or Drain(),
-        max_unavailable=max(map(len, plan.batches(Tag.DRAINS)), default=1),
+        max_unavailable=max(map(len, plan.batches(DrainStep)), default=1),
         autoscaler=plan.wants.autoscaler,
         limits=plan.wants.limits,
-        give_up_missing=plan.has_step(Tag.WITHDRAWS_REQUESTS),
+        give_up_missing=plan.has_step(WITHDRAW_REQUESTS),
         keep=plan.wants.keep,
     )
     known = _known_machines(session, plan, resumed)
@@ -130,7 +132,7 @@ def _known_machines(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) 
     machines = {}
     for name, machine in plan.wants.machines.items():
         # A run that was killed may not have recorded the response.
-        begun = any(step_matches(step, Tag.TERMINATES) for step in run.begun.get(name, ())) and name not in run.undone
+        begun = any(step_matches(step, REMOVE_INSTANCES) for step in run.begun.get(name, ())) and name not in run.undone
         may_be_requested = begun or machine.terminating
         terminating = machine.instance in in_progress or (may_be_requested and machine.pool in changing)
         machines[name] = machine.model_copy(update={"terminating": terminating})

@@ -39,7 +39,7 @@ def _left_out(plan: Plan, cluster: Cluster, name: str, error: ScalerError) -> Fi
     message = f"its load balancer is left out ({without_name(name, error.message)}): it keeps its backends"
     if in_group and cluster.settings.vip:
         message += ", and may take the VIP when it returns"
-    if in_group and plan.has_step(Tag.SETS_PEERS, Tag.SERVES_ENDPOINT):
+    if in_group and plan.has_step(Tag.SETS_PEERS, Tag.STARTS_BALANCER):
         update_command = f"scaler add-loadbalancer {name}"
     else:
         update_command = command(plan, cluster)

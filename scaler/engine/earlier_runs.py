@@ -85,7 +85,7 @@ class EarlierRuns:
             started |= run.steps_to_undo(host)
         unplanned = started - set(self.planned[host])
         # A host is not powered on again, nor are its files moved aside again, so the lack of these steps means nothing.
-        return any(not step_matches(step, Tag.POWERS_ON, Tag.MOVES_ASIDE) for step in unplanned)
+        return any(not step_matches(step, Tag.NEEDED_ONCE) for step in unplanned)
 
     def copy_names_and_facts_to(self, context: RunContext) -> None:
         """Give the new run's ``context`` the names of the runs that it continues, and the facts that they recorded."""

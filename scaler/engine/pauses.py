@@ -13,7 +13,7 @@ from scaler.engine.interrupts import EndOfRun
 from scaler.engine.lease import LeaseLostError
 from scaler.errors import AbortedError, LockedError, ScalerError
 from scaler.model.plans.known_steps import step_matches
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -98,8 +98,8 @@ class RunPause:
         """Return whether the rest of the plan relies on the nodes that the other pools had at planning."""
         if self.plan.wants.replacement or self.plan.wants.provider_picks or self.plan.has_step(Tag.DELETES_POOL):
             return True
-        to_drain = set(self.plan.hosts_of(Tag.DRAINS))
+        to_drain = set(self.plan.hosts_of(DrainStep))
         for event in self.events:
-            if event.kind == "step-intent" and step_matches(event.step, Tag.DRAINS):
+            if event.kind == "step-intent" and step_matches(event.step, DrainStep):
                 to_drain.difference_update(event.hosts)
         return bool(to_drain)

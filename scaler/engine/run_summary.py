@@ -19,7 +19,7 @@ from scaler.model.plans import known_steps
 from scaler.model.plans.changes import UNKNOWN, ChangeKind, find_change
 from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.pool_plan import read_plan
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -311,5 +311,5 @@ def _append_step(steps_by_host: dict[str, list[str]], event: Event) -> None:
     """Append the step of ``event`` to the list of each of its hosts; a drain that the engine repeats counts once."""
     for host in event.hosts:
         steps = steps_by_host.setdefault(host, [])
-        if not (event.step in steps and step_matches(event.step, Tag.DRAINS)):
+        if not (event.step in steps and step_matches(event.step, DrainStep)):
             steps.append(event.step)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.plan import Plan
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 from scaler.model.status import RunTraces
 
 if TYPE_CHECKING:
@@ -50,8 +50,8 @@ def traces_of(run: Run, open_runs: Mapping[str, Sequence[Run]], followers: Seque
 def _is_past_drain(name: str, runs: Sequence[Run]) -> bool:
     """Return whether one of ``runs`` has drained the host, or needs no drain: only then are its services stopped."""
     for run in runs:
-        needs_drain = run.plan is not None and name in run.plan.hosts_of(Tag.DRAINS)
-        if not needs_drain or any(step_matches(step, Tag.DRAINS) for step in run.completed.get(name, ())):
+        needs_drain = run.plan is not None and name in run.plan.hosts_of(DrainStep)
+        if not needs_drain or any(step_matches(step, DrainStep) for step in run.completed.get(name, ())):
             return True
     return False
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError
 from scaler.model.plans.plan import CombinedPlan, Plan
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ def below_min_ready(guards: Guards, rounds: Sequence[Plan], ready_nodes: Collect
     ready = set(ready_nodes)
     for plan in rounds:
         leaving = [host.name for host in plan.leaving]
-        for batch in (leaving, *plan.batches(Tag.DRAINS)):
+        for batch in (leaving, *plan.batches(DrainStep)):
             unavailable = sorted(ready.intersection(batch))
             left = len(ready) - len(unavailable)
             if unavailable and left < (guards.min_ready or 0):

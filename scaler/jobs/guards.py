@@ -11,8 +11,9 @@ from scaler.clients.local.process import ProcessError, run
 from scaler.clients.timeouts import Exact
 from scaler.errors import GuardError
 from scaler.jobs.model import DAYS
+from scaler.maintenance.reboot.steps.hosts import FENCE_HOSTS
 from scaler.model.plans.known_steps import step_matches
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -117,9 +118,9 @@ def _change_of_run(plan: Mapping[str, Any]) -> NodeChange:
     acted_on = _acted_on(plan)
     hosts = [host["name"] for host in plan.get("hosts") or () if host["name"] in acted_on]
     if any(step_matches(step["step"], Tag.REBOOTS) for step in plan.get("steps") or ()):
-        drained = (len(step["hosts"]) for step in plan["steps"] if step_matches(step["step"], Tag.DRAINS))
+        drained = (len(step["hosts"]) for step in plan["steps"] if step_matches(step["step"], DrainStep))
         return NodeChange(rebooted=len(hosts), down=max(drained, default=0))
-    if any(step_matches(step["step"], Tag.FENCES) for step in plan.get("steps") or ()):
+    if any(step_matches(step["step"], FENCE_HOSTS) for step in plan.get("steps") or ()):
         # A host is fenced only to be replaced.
         return NodeChange(added=len(hosts), removed=len(hosts))
     if not plan.get("leaves"):

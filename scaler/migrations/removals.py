@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.plan import Plan
-from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -24,5 +22,5 @@ def has_removed(plan: AnyPlan | None, completed: Mapping[str, Sequence[str]], ma
             continue
         # Only a Node shows that a worker was of the cluster.
         was_member = bool(known.uid) or plan.removes_from != "workers"
-        return was_member and any(step_matches(step, Tag.RESETS) for step in completed.get(host.name, ()))
+        return was_member and "hosts_wiped" in completed.get(host.name, ())
     return False

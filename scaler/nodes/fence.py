@@ -34,7 +34,8 @@ class UpdateFence(Step):
     title = "Update the fence against lost hosts"
     phase = "Prepare"
     words = "update the fence"
-    tags = (Tag.ACTS_ELSEWHERE, Tag.UPDATES_FENCE)
+    tags = (Tag.ACTS_ELSEWHERE,)
+    also_changes = ("masters", "etcd")
     description = ("Lift the fence for the host's address on all masters and members, and in fenced.txt.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -65,7 +65,7 @@ def _take(session: Session, reading: migration.NodeReading) -> None:
 def must_be_known(session: Session, plan: Plan) -> None:
     """Raise GuardError if ``plan`` installs a host, and no node has shown a variable that is not set."""
     names, errors = _unset(session.cluster.settings), session.node_reading.errors
-    installs = plan.has_step(Tag.INSTALLS_MEMBER, Tag.INSTALLS_WORKER)
+    installs = plan.has_step(Tag.INSTALLS_TEMPLATES)
     # Only joins are refused: a new cluster has no nodes, and a restore may have lost them all.
     if names and errors and installs and plan.kind.effect == "membership":
         raise GuardError(

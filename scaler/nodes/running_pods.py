@@ -14,7 +14,7 @@ from scaler.install import component_files
 from scaler.model.findings import Finding, refuse
 from scaler.model.machine_pools import GPU_LABEL, POOL_LABEL
 from scaler.model.plans.known_steps import step_matches
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 from scaler.model.resources import amount
 from scaler.model.summaries import by_host
 from scaler.model.upgrade import CONTROL_PLANE
@@ -97,7 +97,7 @@ def check(session: Session, plan: Plan) -> list[Finding]:
     """Return the findings about ``plan``; raises PreflightError if pods that no drain moves would die or lose GPUs."""
     if plan.without_api:
         return []
-    drained = set(plan.hosts_of(Tag.DRAINS))
+    drained = set(plan.hosts_of(DrainStep))
     return [*_check_restarts(session, plan, plan.restarted_kubelets, drained), *_check_reloads(session, plan, drained)]
 
 

@@ -13,6 +13,7 @@ from scaler.applied import running
 from scaler.clients.kube import nodes
 from scaler.control_plane.load_balancers import plan_checks
 from scaler.control_plane.steps import membership
+from scaler.control_plane.steps.stage_master import STAGE_MASTER
 from scaler.engine import history
 from scaler.engine.earlier_runs import EarlierRuns, earlier_runs, merge_steps
 from scaler.engine.undo import commit_reason
@@ -22,7 +23,7 @@ from scaler.model.membership import RowKind
 from scaler.model.plans.changes import ROLLBACK
 from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.plan import Plan
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep
 from scaler.model.pods import released_on
 from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import host_list
@@ -126,7 +127,7 @@ def prepare(
 
 def _released_pods(context: StepContext, undone_steps: Mapping[str, Sequence[str]]) -> list[Finding]:
     """Return the effect on each pod that a drain has left released, and that the rollback gives back."""
-    drained = [name for name, steps in undone_steps.items() if any(step_matches(step, Tag.DRAINS) for step in steps)]
+    drained = [name for name, steps in undone_steps.items() if any(step_matches(step, DrainStep) for step in steps)]
     try:
         existing = nodes(context.kube, drained) if drained else []
     except ScalerError:
@@ -264,7 +265,7 @@ def _other_claim(context: StepContext, host: Host) -> str:
     receipts = RECEIPTS
     if host.name in context.plan.rejoins:
         # What was installed before has the claim of an earlier run, and no rollback removes it.
-        receipts = RECEIPTS[1:] if host.name in context.plan.hosts_of(Tag.INSTALLS_MEMBER) else ()
+        receipts = RECEIPTS[1:] if host.name in context.plan.hosts_of(STAGE_MASTER) else ()
     for path in receipts:
         # The learner and the Node of a host that is permanently lost can still be removed.
         with suppress(ScalerError, ValueError):

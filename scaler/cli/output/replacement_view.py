@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.cloud.steps.pools import DELETE_POOL
 from scaler.errors import StepError
 from scaler.model.plans import known_steps
-from scaler.model.plans.step import Tag
+lazy from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
 
 if TYPE_CHECKING:
     from scaler.engine.run import Outcome
@@ -49,12 +50,12 @@ def error(plan: PoolPlan, outcome: Outcome) -> ScalerError | None:
     if nodes := plan.wants.machines:
         failure.message += f"\nstopped after {len(removed(plan, outcome))} of {_nodes(len(nodes))}"
     autoscale = plan.wants.replacement.autoscale_command if plan.wants.replacement else ""
-    begun = {tag for step in outcome.seconds for tag in known_steps.find(step).tags}
+    begun = {known_steps.find(step) for step in outcome.seconds}
     # Only the deletion of the old pool follows the step that restores the limits.
-    if autoscale and Tag.DELETES_POOL not in begun:
+    if autoscale and DELETE_POOL not in begun:
         failure.message += "\nautoscaling may be off until this is finished or rolled back"
         failure.message += f"; if you do neither: {autoscale}"
-    last = Tag.DELETES_POOL if plan.wants.replacement and plan.wants.replacement.new else Tag.TERMINATES
+    last = DELETE_POOL if plan.wants.replacement and plan.wants.replacement.new else REMOVE_INSTANCES
     moves = plan.next_commands(outcome.run, undoable=last not in begun)
     # The hints of the steps for scale lead away from the replacement.
     own = "" if "scaler runs resume" in failure.hint else failure.hint

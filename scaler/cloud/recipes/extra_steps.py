@@ -13,7 +13,7 @@ from scaler.cloud.steps.suspend_rebalancing import SUSPEND_REBALANCING
 from scaler.drain.steps.cordon import CORDON_NODES
 from scaler.drain.traffic.traffic import STOP_TRAFFIC
 from scaler.model.plans.plan import StepSpec
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep
 lazy from scaler.model.plans.step import Step
 
 if TYPE_CHECKING:
@@ -25,15 +25,15 @@ if TYPE_CHECKING:
 
 def suspend_rebalancing(plan: PoolPlan) -> PoolPlan:
     """Return ``plan``, which terminates machines, with the suspension of zone rebalancing before its first cordon."""
-    removes_nodes = [spec.matches(CORDON_NODES) or spec.matches(Tag.TERMINATES) for spec in plan.steps]
+    removes_nodes = [spec.matches(CORDON_NODES) or spec.matches(REMOVE_INSTANCES) for spec in plan.steps]
     at = removes_nodes.index(True)
-    suspend = step_for(SUSPEND_REBALANCING, plan.hosts_of(Tag.TERMINATES))
+    suspend = step_for(SUSPEND_REBALANCING, plan.hosts_of(REMOVE_INSTANCES))
     return plan.model_copy(update={"steps": (*plan.steps[:at], *suspend, *plan.steps[at:])})
 
 
 def with_hooks(plan: PoolPlan, hooks: Sequence[Hook]) -> PoolPlan:
     """Return ``plan`` with the steps that run ``hooks`` around each drain, and after a drained node is removed."""
-    drained = set(plan.hosts_of(Tag.DRAINS))
+    drained = set(plan.hosts_of(DrainStep))
 
     def hook_step(step: Step, action: HookAction, beside: StepSpec) -> list[StepSpec]:
         nodes = tuple(name for name in beside.hosts if name in drained)
@@ -47,7 +47,7 @@ def with_hooks(plan: PoolPlan, hooks: Sequence[Hook]) -> PoolPlan:
         if spec.matches(STOP_TRAFFIC):
             steps += hook_step(BEFORE_DRAIN, "before-drain", spec)
         steps.append(spec)
-        if spec.matches(Tag.DRAINS):
+        if spec.matches(DrainStep):
             steps += hook_step(AFTER_DRAIN, "after-drain", spec)
         if spec.matches(REMOVE_INSTANCES, DELETE_POOL):
             steps += hook_step(AFTER_REMOVE, "after-remove", spec)

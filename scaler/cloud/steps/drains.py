@@ -17,7 +17,7 @@ from scaler.model import traffic_signal
 from scaler.model.findings import Finding
 from scaler.model.journal_facts import DrainBegun, DrainedNode, DrainEnded
 from scaler.model.plans.pool_plan import PoolUnit
-from scaler.model.plans.step import Failures, NoUndo, Tag
+from scaler.model.plans.step import DrainStep, Failures, NoUndo, Tag
 from scaler.model.run_state import RunState
 from scaler.nodes.hooks.steps import RunHooks, run_hooks
 
@@ -111,7 +111,7 @@ def _end_open_drains(context: CloudContext) -> None:
     """End the drains that no step has ended, except on machines that the cloud may be terminating."""
     drains = context[OPEN_DRAINS]
     terminating = context[TERMINATING]
-    names = (set(context.plan.hosts_of(Tag.DRAINS)) - terminating) | drains.keys()
+    names = (set(context.plan.hosts_of(DrainStep)) - terminating) | drains.keys()
     if not names:
         return
     nodes = {node.name: node for node in kube.nodes(context.kube, sorted(names))}

@@ -115,7 +115,7 @@ class PoolTrimmed(NoUndo):
     title = "Remove surplus nodes"
     phase = "Add nodes"
     words = "remove those that are not needed"
-    tags = (Tag.TRIMS_POOL,)
+    tags = (Tag.ENDS_UNDRAINED,)
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""

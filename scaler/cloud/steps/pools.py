@@ -82,7 +82,7 @@ class PoolDeleted(Step):
     title = "Delete the node pool"
     phase = "Remove"
     words = "delete the pool with its machines"
-    tags = (Tag.DELETES_POOL,)
+    tags = (Tag.DELETES_POOL, Tag.ENDS_UNDRAINED)
     commits = "its deletion was requested and cannot be cancelled"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:

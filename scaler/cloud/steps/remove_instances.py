@@ -8,7 +8,7 @@ from scaler.cloud.steps import base, drains, late_nodes
 from scaler.cloud.steps.discard import as_if_planned
 from scaler.cloud.steps.removal import TERMINATING, delete_nodes, remove_machines
 from scaler.errors import ScalerError, StepError
-from scaler.model.plans.step import Step, Tag
+from scaler.model.plans.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -26,7 +26,6 @@ class PoolInstancesRemoved(Step):
     title = "Remove instances"
     phase = "Remove"
     words = "terminate the instance"
-    tags = (Tag.TERMINATES,)
     commits = "the termination of its instance was requested and cannot be cancelled"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:

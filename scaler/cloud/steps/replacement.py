@@ -10,7 +10,7 @@ from scaler.cloud.steps import base, drains
 from scaler.cloud.steps.pools import SET_AUTOSCALING
 from scaler.errors import CloudError, ScalerError, StillGoingError
 from scaler.model.findings import Finding
-from scaler.model.plans.step import NoUndo, Tag
+from scaler.model.plans.step import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -109,7 +109,6 @@ class PoolLimitsRestored(NoUndo):
     title = "Restore autoscaling"
     phase = "Reconfigure"
     words = "restore autoscaling and limits"
-    tags = (Tag.RESTORES_LIMITS,)
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""

@@ -192,7 +192,7 @@ class PoolRequestsWithdrawn(NoUndo):
     title = "Give up missing machines"
     phase = "Prepare"
     words = "give up the machines that never arrived"
-    tags = (Tag.ACTS_ELSEWHERE, Tag.WITHDRAWS_REQUESTS)
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = ("Lower the pool's size to the number of machines that it has.",)
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:

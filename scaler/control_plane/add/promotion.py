@@ -8,7 +8,7 @@ from scaler.control_plane.add import recipe
 from scaler.drain.check import check_drain
 from scaler.errors import PreflightError
 from scaler.model.findings import Finding
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep
 from scaler.nodes.leave.checks import must_be_same
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ def add_to_plan(session: Session, state: ClusterState, plan: Plan, drain: Drain)
     Raises PreflightError if the options in ``drain`` do not allow an eviction.
     """
     # The only hosts that this plan drains are the workers that become masters.
-    worker_names = plan.hosts_of(Tag.DRAINS)
+    worker_names = plan.hosts_of(DrainStep)
     if not worker_names:
         return plan
     workers = [plan.host(name) for name in worker_names]

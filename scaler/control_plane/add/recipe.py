@@ -35,6 +35,7 @@ from scaler.model.rejoin import BEFORE_ANNOTATION, RUN_ANNOTATION
 from scaler.nodes.hooks import recipe as hooks
 from scaler.nodes.join import recipe as join_node
 from scaler.nodes.join.steps.entries import ADD_ENTRIES
+from scaler.nodes.join.steps.uncordon import UNCORDON_NODES
 from scaler.nodes.rejoin.local_balancer import STOP_LOCAL_BALANCER
 from scaler.nodes.write_inventory import WRITE_INVENTORY
 from scaler.workers.add import recipe as add_node
@@ -81,7 +82,7 @@ def _runbook(
             after_install=[BEGIN_DETOUR],
         )
     # A new node stays cordoned until its API server serves, so part 3 uncordons it.
-    opening_steps = [spec for spec in node_steps if spec.matches(Tag.STARTS_SERVICE, Tag.UNCORDONS_NEW_NODE)]
+    opening_steps = [spec for spec in node_steps if spec.matches(Tag.STARTS_SERVICE, UNCORDON_NODES)]
     steps: list[StepSpec] = []
 
     # 1. Install and test the hosts, while all of them can still be rolled back.

@@ -32,7 +32,9 @@ class UpdateEtcdClients(Step):
     title = "Update the CNI's list of etcd members"
     phase = "Reconfigure"
     words = "update the CNI's list of etcd members"
-    tags = (Tag.ACTS_ELSEWHERE, Tag.RESTARTS_CNI)
+    tags = (Tag.ACTS_ELSEWHERE,)
+    also_changes = ("nodes",)
+    explains = ("cni-etcd-list-differs",)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

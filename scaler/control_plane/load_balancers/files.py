@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 from scaler.clients.ansible.playbooks import is_lost
 from scaler.clients.ssh import on_each
 from scaler.control_plane.load_balancers.steps.backends import driver_clients, playbook_runner, reachable_balancers
+from scaler.control_plane.load_balancers.steps.update import VALIDATE_LOAD_BALANCERS
 from scaler.engine.down_balancers import changes_balancers
 from scaler.errors import PreflightError, ScalerError
-from scaler.model.plans.step import Tag
 from scaler.network import load_balancers
 from scaler.network.load_balancers.in_place import InPlace
 from scaler.preflight import NEXT_STEP
@@ -60,7 +60,7 @@ def must_validate(context: StepContext, ssh: Ssh, names: Collection[str]) -> Non
     plan = context.plan
     cluster = context.cluster
     driver = load_balancers.driver_for(cluster.settings.loadbalancer)
-    new_masters = [plan.host(name) for name in sorted(plan.hosts_of(Tag.VALIDATES_BACKENDS))]
+    new_masters = [plan.host(name) for name in sorted(plan.hosts_of(VALIDATE_LOAD_BALANCERS))]
     backends = [host for host in (*cluster.masters, *new_masters) if host not in plan.leaving]
     balancers = [balancer for balancer in driver.balancers(cluster) if balancer.name in names]
     # Before init there is no CA, and a validation needs none.

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.clients.ssh import Ssh, https, on_each
 from scaler.control_plane.load_balancers.steps.backends import ca_of, read_backends
+from scaler.control_plane.load_balancers.steps.members import RESET_BALANCERS
 from scaler.engine import history
 from scaler.errors import GuardError, ScalerError
 from scaler.model.plans.plan import Plan
@@ -34,7 +35,7 @@ def could_block(plan: Plan) -> bool:
         Tag.RESTARTS_API_SERVERS,
         Tag.MOVES_VIP,
         Tag.ADDS_BALANCER,
-        Tag.RESETS_BALANCER,
+        RESET_BALANCERS,
     )
     return bool(hosts_per_balancer_step)
 

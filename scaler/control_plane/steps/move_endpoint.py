@@ -32,7 +32,7 @@ class EndpointMoved(Step):
     title = "Move scaler's API endpoint"
     phase = "Reconfigure"
     words = "move scaler's API endpoint"
-    tags = (Tag.ACTS_ELSEWHERE, Tag.MOVES_ENDPOINT)
+    tags = (Tag.ACTS_ELSEWHERE,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -39,7 +39,7 @@ class MasterStaged(Step):
     title = "Install files and certificates (no services started)"
     phase = "Prepare"
     words = "install files"
-    tags = (Tag.INSTALLS_MEMBER, Tag.NEEDS_DRAIN)
+    tags = (Tag.NEEDS_DRAIN, Tag.INSTALLS_TEMPLATES)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

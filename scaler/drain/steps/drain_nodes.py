@@ -39,7 +39,7 @@ class DrainNodes(DrainStep, NoUndo):
     title = "Drain nodes"
     phase = "Drain"
     words = "evict pods"
-    tags = (Tag.AWAITS_EVICTED_PODS, Tag.DRAINS)
+    tags = (Tag.AWAITS_EVICTED_PODS,)
     rights = (Right.DRAIN,)
 
     def describe(self, plan: AnyPlan, settings: object) -> Sequence[str]:

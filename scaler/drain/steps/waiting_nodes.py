@@ -11,7 +11,7 @@ from scaler.clients.parallel import run_each
 from scaler.drain.traffic.signals import update_node
 from scaler.errors import ScalerError
 from scaler.model.findings import Finding
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep
 from scaler.model.run_state import RunState
 from scaler.model.state import WAITING_TAINT
 
@@ -31,7 +31,7 @@ class WaitingNodes:
 
     def __init__(self, context: RunContext) -> None:
         self._context = context
-        self._names = context.plan.hosts_of(Tag.DRAINS)
+        self._names = context.plan.hosts_of(DrainStep)
         self._are_tainted = False
 
     def begin_drain(self, nodes: Collection[Node], *, moves_pods: bool) -> None:

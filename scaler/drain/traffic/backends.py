@@ -47,7 +47,8 @@ class DeleteBackends(Step):
     title = "Delete worker backends"
     phase = "Remove"
     words = "delete its backends"
-    tags = (Tag.ACTS_ELSEWHERE, Tag.DELETES_WORKER_BACKENDS)
+    tags = (Tag.ACTS_ELSEWHERE,)
+    also_changes = ("balancers of workers",)
     description = ("Delete the node's server lines from the sections in worker_backends.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

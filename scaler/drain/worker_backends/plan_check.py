@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.clients.kube import nodes
-from scaler.drain.traffic.backends import balancers_for, not_updated
+from scaler.drain.traffic.backends import DELETE_BACKENDS, balancers_for, not_updated
 from scaler.drain.worker_backends.survey import SECONDS, SURVEY
 from scaler.engine.host_context import hosts_except
 from scaler.errors import PreflightError, StepError
@@ -32,7 +32,7 @@ _REFUSAL_SECONDS = 5.0
 def check(session: Session, plan: Plan) -> list[Finding]:
     """Return the findings; refuse wrong entries in ``worker_backends``, and a plan that would send requests nowhere."""
     warnings = list(_new_balancer_warnings(session, plan))
-    if plan.without_api or not plan.has_step(Tag.STOPS_SERVICE, Tag.STARTS_SERVICE, Tag.DELETES_WORKER_BACKENDS):
+    if plan.without_api or not plan.has_step(Tag.STOPS_SERVICE, Tag.STARTS_SERVICE, DELETE_BACKENDS):
         return warnings
     cluster = session.cluster
     survey = session.planning[SURVEY]
@@ -70,7 +70,7 @@ def _outage_warnings(session: Session, plan: Plan) -> Iterator[Finding]:
 
 
 def _new_balancer_warnings(session: Session, plan: Plan) -> Iterator[Finding]:
-    new = host_list(plan.hosts_of(Tag.ADDS_BALANCER, Tag.SERVES_ENDPOINT))
+    new = host_list(plan.hosts_of(Tag.STARTS_BALANCER))
     for entry in session.cluster.settings.managed_backends:
         if new and not entry.hosts:
             message = f"scaler does not create section {entry.section} on {new}"
@@ -175,7 +175,7 @@ def _takes(session: Session, plan: Plan, section: ServerSection, host: Host) -> 
 
 def _leaving(session: Session, plan: Plan, section: ServerSection) -> list[Host]:
     """Return the hosts that leave the cluster, or that leave ``section`` since they become masters."""
-    promoted = [plan.host(name) for name in plan.hosts_of(Tag.DELETES_WORKER_BACKENDS) if not plan.is_leaving(name)]
+    promoted = [plan.host(name) for name in plan.hosts_of(DELETE_BACKENDS) if not plan.is_leaving(name)]
     return [*plan.leaving, *(host for host in promoted if not _takes(session, plan, section, host))]
 
 

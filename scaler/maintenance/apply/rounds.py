@@ -25,7 +25,7 @@ from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster
 from scaler.model.plans.plan import CombinedPlan
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 from scaler.model.summaries import host_list, shown
 from scaler.nodes.join.steps.prepare_hosts import planned_preparations
 from scaler.nodes.rejoin.aside import planned_asides
@@ -214,7 +214,7 @@ def _effects_by_host(planned: PlannedRound) -> dict[str, Mapping[str, object]]:
         "identity": plan.identities,
         "preparation": planned_preparations(plan),
         "earlier installation": planned_asides(plan),
-        "drain": dict.fromkeys(plan.hosts_of(Tag.DRAINS), True),
+        "drain": dict.fromkeys(plan.hosts_of(DrainStep), True),
         "change of settings": plan.settings_change.hosts if plan.settings_change else {},
         "change of labels and taints": plan.marks_changes,
     }

@@ -110,7 +110,6 @@ class DefragmentMember(NoUndo):
     title = "Defragment the member"
     phase = "Defragment"
     words = "rewrite the database, catch up"
-    tags = (Tag.BLOCKS_MEMBER,)
     description = (
         "Check quorum and disk space again, then rewrite the database. The member answers no request meanwhile.",
         f"Wait until it is healthy and has caught up, and {PAUSE_SECONDS:g} s more before the next member.",

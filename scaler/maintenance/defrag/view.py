@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.engine.change_view import ChangeView, format_count, section
-from scaler.model.plans.step import Tag
+from scaler.maintenance.defrag.steps import DEFRAGMENT_MEMBER
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -35,4 +35,4 @@ class DefragView(ChangeView):
         """Add the pause of each member."""
         del cluster
         yield from common
-        yield self.plan.hosts_of(Tag.BLOCKS_MEMBER), "etcd answers no request while its database is rewritten"
+        yield self.plan.hosts_of(DEFRAGMENT_MEMBER), "etcd answers no request while its database is rewritten"

@@ -6,9 +6,11 @@ from typing import TYPE_CHECKING
 
 from scaler.engine.change_view import ChangeView
 from scaler.engine.undo import has_undo
+from scaler.maintenance.endpoint.steps.balancers import SET_UP_BALANCERS
+from scaler.maintenance.endpoint.steps.certificates import ADD_NAME
 from scaler.maintenance.endpoint.steps.edits import change_in
+from scaler.maintenance.endpoint.steps.kubeconfigs import MOVE_KUBECONFIGS
 from scaler.model.certificates import HERE
-from scaler.model.plans.step import Tag
 from scaler.network import load_balancers
 
 if TYPE_CHECKING:
@@ -47,7 +49,7 @@ class EndpointView(ChangeView):
 
 def _server_edits(plan: Plan, change: EndpointChange, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield the changes that make API servers and load balancers serve the new endpoint."""
-    masters = plan.hosts_of(Tag.ADDS_CERTIFICATE_NAME)
+    masters = plan.hosts_of(ADD_NAME)
     yield masters, f"add {change.name} to the API server's certificate; restart the API server unless it reloads that"
     if masters and len(cluster.masters) > 1:
         balancers = load_balancers.driver_for(cluster.settings.loadbalancer).balancers(cluster)
@@ -55,13 +57,13 @@ def _server_edits(plan: Plan, change: EndpointChange, cluster: Cluster) -> Itera
     programs = "nginx" if cluster.settings.loadbalancer == "nginx" else "HAProxy"
     if change.is_vip:
         programs += " and Keepalived"
-    yield plan.hosts_of(Tag.SERVES_ENDPOINT), f"configure {programs} for {change.new}"
+    yield plan.hosts_of(SET_UP_BALANCERS), f"configure {programs} for {change.new}"
 
 
 def _kubeconfig_edits(plan: Plan, change: EndpointChange) -> Iterator[PlannedEdit]:
     """Yield the kubeconfigs that change and the services that restart; hosts with the same ones share an entry."""
     hosts_by_text: dict[str, list[str]] = {}
-    for name in plan.hosts_of(Tag.MOVES_KUBECONFIGS):
+    for name in plan.hosts_of(MOVE_KUBECONFIGS):
         files = ", ".join(change.kubeconfigs.get(name, ())) or "its kubeconfigs"
         text = f"change server: in {files}"
         if services := change.restarts.get(name):

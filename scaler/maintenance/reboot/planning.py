@@ -21,7 +21,7 @@ from scaler.maintenance.rolling.batches import in_batches
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.plans.plan import Plan, Reboots
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep
 from scaler.model.summaries import host_list
 from scaler.nodes.dns import planning as dns_spread
 from scaler.workers.scale.planning import find_pool
@@ -85,7 +85,7 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
         )
     if how.command.startswith(HIDDEN_COMMAND):
         raise InputError("the command of this reboot's --run has a secret, which no journal keeps", hint=hint)
-    request = RebootRequest(names, None, how, plan.drain or Drain(), were_ready=frozenset(plan.hosts_of(Tag.DRAINS)))
+    request = RebootRequest(names, None, how, plan.drain or Drain(), were_ready=frozenset(plan.hosts_of(DrainStep)))
     rest = _plan(session, request, runs, done, progress).with_warnings(*map(_left_out, how.left_out))
     return rest.model_copy(update={"present": tuple(dict.fromkeys((*plan.present, *rest.present)))})
 

@@ -9,13 +9,13 @@ from scaler.engine import history
 from scaler.errors import ScalerError
 from scaler.inventory import fenced
 from scaler.maintenance.restore import recipe
+from scaler.maintenance.restore.steps.nodes import REPAIR_NODES
 from scaler.maintenance.restore.steps.observe import member_hosts
 from scaler.model import coredns
 from scaler.model.endpoints import join_host_port
 from scaler.model.findings import Finding
 from scaler.model.plans.plan import Plan
 from scaler.model.plans.restored_nodes import RestoredNodes
-from scaler.model.plans.step import Tag
 from scaler.model.state import NO_CLUSTER
 from scaler.model.summaries import host_list
 from scaler.nodes.join import installed_node
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 def with_nodes(session: Session, plan: Plan, data_nodes: Collection[str] = ()) -> Plan:
     """Return ``plan`` with its effects on the nodes; ``data_nodes`` are the names of the Nodes in the restored data."""
     plan = _with_entries(session, plan)
-    if not plan.has_step(Tag.REPAIRS_NODES):
+    if not plan.has_step(REPAIR_NODES):
         return plan
     cluster = session.cluster
     runs = history.runs(cluster.name)

@@ -16,7 +16,7 @@ from scaler.inventory import fenced
 from scaler.maintenance.restore import checks, earlier, encryption, nodes, recipe, replacement, source, standby, survey
 from scaler.maintenance.restore.rules import new_balancers
 from scaler.maintenance.restore.steps.data import etcdutl_for
-from scaler.maintenance.restore.steps.fence import ETCD_SERVERS, leave_out_stopped_balancers
+from scaler.maintenance.restore.steps.fence import ETCD_SERVERS, FENCE_LOST_HOSTS, leave_out_stopped_balancers
 from scaler.maintenance.restore.steps.guard import must_be_replaceable
 from scaler.maintenance.restore.survey import UNCHANGED
 from scaler.model import versions
@@ -25,7 +25,6 @@ from scaler.model.findings import Finding
 from scaler.model.plans.changes import ADD_COMMANDS, REMOVE_COMMANDS
 from scaler.model.plans.endpoint import find_owner
 from scaler.model.plans.plan import Plan
-from scaler.model.plans.step import Tag
 from scaler.model.quorum import quorum, tolerance
 from scaler.model.summaries import host_list
 from scaler.network import cni, load_balancers
@@ -100,7 +99,7 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
     warnings += standby.balancer_warnings(session, new_balancers(session.cluster, restore))
     plan = _plan(session, found, restore, done, warnings)
     plan = nodes.with_nodes(session, plan, _restored_nodes(found, snapshot))
-    return _with_balancers(session, plan) if plan.has_step(Tag.FENCES_LOST_HOSTS) else plan
+    return _with_balancers(session, plan) if plan.has_step(FENCE_LOST_HOSTS) else plan
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

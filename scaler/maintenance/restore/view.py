@@ -7,6 +7,11 @@ from typing import TYPE_CHECKING, Any
 from scaler.engine.change_view import NO_ROLLBACK, ChangeView
 from scaler.errors import ScalerError
 from scaler.maintenance.restore.rules import new_balancers
+from scaler.maintenance.restore.steps.addresses import RENEW_POD_ADDRESSES
+from scaler.maintenance.restore.steps.data import SWAP_DATA
+from scaler.maintenance.restore.steps.endpoint import MOVE_RESTORED_OBJECTS
+from scaler.maintenance.restore.steps.fence import FENCE_LOST_HOSTS
+from scaler.maintenance.restore.steps.nodes import REPAIR_NODES
 from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
@@ -81,9 +86,9 @@ class RestoreView(ChangeView):
         yield restore.needs_tool, "install etcdutl beside etcd"
         halted = [name for name in plan.hosts_of(Tag.HALTS_CONTROL_PLANE) if name not in restore.rebuilt]
         yield halted, "stop the control plane; the API is down until it starts again"
-        swapped = [name for name in plan.hosts_of(Tag.SWAPS_DATA) if name not in restore.rebuilt]
+        swapped = [name for name in plan.hosts_of(SWAP_DATA) if name not in restore.rebuilt]
         yield swapped, f"keep etcd's old data as member{restore.suffix} in its data directory"
-        if plan.has_step(Tag.FENCES_LOST_HOSTS):
+        if plan.has_step(FENCE_LOST_HOSTS):
             yield from _fence_edits(plan, restore, cluster)
         yield new_balancers(cluster, restore), "configure and start the load balancer, and take the VIP if there is one"
         yield from _node_edits(plan, cluster)
@@ -104,7 +109,7 @@ def _fence_edits(plan: Plan, restore: Restore, cluster: Cluster) -> Iterator[Pla
     if cluster.settings.vip:
         balancers = [host.name for host in plan.reachable(cluster.loadbalancers)]
         yield balancers, "raise Keepalived's priority, if another load balancer does not answer"
-    fencing = plan.hosts_of(Tag.FENCES_LOST_HOSTS)
+    fencing = plan.hosts_of(FENCE_LOST_HOSTS)
     lost = ", ".join(restore.fenced.values())
     if not lost:
         yield fencing, "lift the fence against the members that have returned"
@@ -128,11 +133,11 @@ def _node_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     names = plan.restored_nodes.names if plan.restored_nodes else ()
     listed = {host.name for host in (*cluster.masters, *cluster.workers)}
     members = [name for name in names if name in listed]
-    if plan.has_step(Tag.REPAIRS_NODES):
+    if plan.has_step(REPAIR_NODES):
         yield members, "if its Node is missing or does not match the host: create it, restart the kubelet, test it"
         unlisted = [name for name in names if name not in listed]
         yield unlisted, "if no kubelet runs there: delete or cordon its restored Node"
-    if plan.has_step(Tag.RENEWS_POD_ADDRESSES):
+    if plan.has_step(RENEW_POD_ADDRESSES):
         yield members, "restart the pods whose addresses the CNI's restored records lack"
-    if plan.has_step(Tag.MOVES_RESTORED_OBJECTS):
+    if plan.has_step(MOVE_RESTORED_OBJECTS):
         yield members, "restart the system's pods whose restored settings have a former API endpoint"

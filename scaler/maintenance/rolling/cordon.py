@@ -30,7 +30,6 @@ class CordonForReboot(CordonNodes):
     name = "nodes_cordoned_for_reboot"
     phase = "Reboot"
     words = "cordon"
-    tags = (Tag.CORDONS_FOR_MAINTENANCE,)
 
     def apply(self, context: Any, hosts: Sequence[Subject]) -> Failures:  # noqa: ANN401 - a StepContext
         """Cordon the nodes, except those that an operator or another change has cordoned."""

@@ -3,7 +3,7 @@
 from scaler.engine.open_runs import open_runs_by_host
 from scaler.model.plans.known_steps import step_matches
 lazy from scaler.engine.run_summary import Run
-lazy from scaler.model.plans.step import Tag
+lazy from scaler.model.plans.step import StepFilter
 lazy from scaler.session.session import Session
 
 
@@ -22,9 +22,9 @@ class UnfinishedRuns:
         """Return the runs of other changes that have changed the host ``name``."""
         return [run for run in self.by_host.get(name, ()) if run.change != self._change and run.has_changed(name)]
 
-    def has_begun(self, name: str, *tags: Tag) -> bool:
-        """Return whether an earlier run of this change has begun a step with one of ``tags`` on the host ``name``."""
+    def has_begun(self, name: str, *wanted: StepFilter) -> bool:
+        """Return whether an earlier run of this change has begun a step with one of ``wanted`` on the host ``name``."""
         steps: list[str] = []
         for run in self.own(name):
             steps += run.begun.get(name, ())
-        return any(step_matches(step, *tags) for step in steps)
+        return any(step_matches(step, *wanted) for step in steps)

@@ -21,15 +21,17 @@ from scaler.install.binaries import binaries_for, worker_binaries
 from scaler.maintenance.rolling import workloads
 from scaler.maintenance.rolling.batches import in_batches
 from scaler.maintenance.rolling.checks import why_not_joined
+from scaler.maintenance.rolling.cordon import CORDON_FOR_REBOOT
 from scaler.maintenance.rolling.unfinished_runs import UnfinishedRuns
 from scaler.maintenance.settings import checks, recipe
 from scaler.maintenance.settings.compare.hosts import HostComparison, compare_hosts
 from scaler.maintenance.settings.steps import unhealthy
 from scaler.maintenance.settings.steps.files import settings_in
+from scaler.maintenance.settings.steps.nodes import CONFIGURE_NODES, UPDATE_MARKS
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.plans.plan import Plan
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.model.summaries import without_name
 from scaler.nodes import marks as pool_marks
@@ -141,7 +143,7 @@ class _Planner:
         return {name for name in self._available() if self.runs.has_begun(name, tag)}
 
     def _is_in_rollout(self, name: str) -> bool:
-        return self.runs.has_begun(name, Tag.CORDONS_FOR_MAINTENANCE, Tag.CONFIGURES_NODE)
+        return self.runs.has_begun(name, CORDON_FOR_REBOOT, CONFIGURE_NODES)
 
     def _resumed_run(self) -> str:
         """Return the last unfinished rollout, unless this plan leaves out a host that it has changed."""
@@ -298,13 +300,13 @@ class _Planner:
         configured = {name for name, change in self.changes.items() if "node" in change.rolling}
         drained = {name for name in configured if self.changes[name].drain_reason}
         drained |= {name for name, change in self.marks.items() if change.evicts_pods}
-        cordoned = self._begun(Tag.CORDONS_FOR_MAINTENANCE)
+        cordoned = self._begun(CORDON_FOR_REBOOT)
         drained |= cordoned & configured
         labelled = {name for name, change in self.marks.items() if not change.is_record_only}
         return recipe.NodeWork(
             drained=drained,
-            configured=configured | self._begun(Tag.CONFIGURES_NODE),
-            labelled=labelled | self._begun(Tag.SETS_MARKS),
+            configured=configured | self._begun(CONFIGURE_NODES),
+            labelled=labelled | self._begun(UPDATE_MARKS),
             uncordoned=drained | cordoned,
         )
 
@@ -361,7 +363,7 @@ class _Planner:
             hosts=self.changes, annotations=self.annotations, max_unavailable=self.request.max_unavailable
         )
         steps = recipe.steps(self.cluster, names, change, forecast.batches, work)
-        drains = [spec.hosts for spec in steps if spec.matches(Tag.DRAINS)]
+        drains = [spec.hosts for spec in steps if spec.matches(DrainStep)]
         if drains and not begun:
             # The check follows the control plane, which an earlier run may have left without a service.
             position = len(recipe.steps_before_nodes(self.changes))

@@ -13,7 +13,7 @@ from scaler.maintenance.settings.steps.dns import CONFIGURE_DNS
 from scaler.maintenance.settings.steps.files import settings_in
 from scaler.maintenance.settings.steps.unhealthy import CONFIGURE_UNHEALTHY_HOSTS
 from scaler.model.plans import known_steps
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -86,7 +86,7 @@ class SettingsView(ChangeView):
         del cluster
         settings = settings_in(self.plan)
         hosts_by_text = defaultdict(list)
-        for name in self.plan.hosts_of(Tag.DRAINS):
+        for name in self.plan.hosts_of(DrainStep):
             hosts_by_text[f"drain: {self._drain_reason(name)}"].append(name)
         for name, change in settings.hosts.items():
             if change.dns:

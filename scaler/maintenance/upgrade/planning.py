@@ -17,12 +17,14 @@ from scaler.maintenance.rolling import standby_nodes, workloads
 from scaler.maintenance.rolling.batches import in_batches
 from scaler.maintenance.rolling.binaries import NewBinaries
 from scaler.maintenance.rolling.checks import why_not_joined
+from scaler.maintenance.rolling.cordon import CORDON_FOR_REBOOT
 from scaler.maintenance.rolling.dns import read_own
 from scaler.maintenance.rolling.unfinished_runs import UnfinishedRuns
 from scaler.maintenance.upgrade import checks, dns, offline, recipe
 from scaler.maintenance.upgrade.hosts import HostCheck, components_of, read_components
 from scaler.maintenance.upgrade.steps.files import write_versions
 from scaler.maintenance.upgrade.steps.rollout import upgrade_in
+from scaler.maintenance.upgrade.steps.services import UPGRADE_NODE
 from scaler.maintenance.upgrade.versions import Patches, choose
 from scaler.model import versions
 from scaler.model.drain import Drain
@@ -276,9 +278,7 @@ class _Planner:
         """Return whether the node gets a new minor or runtime, or an earlier run has cordoned it."""
         oldest = next(iter(self.found[name].versions_of("kubelet")), "")
         new_minor = not versions.reached(oldest, upgrade.versions["kubernetes"])
-        return (
-            new_minor or bool(upgrade.on(name).among(RUNTIME)) or self.runs.has_begun(name, Tag.CORDONS_FOR_MAINTENANCE)
-        )
+        return new_minor or bool(upgrade.on(name).among(RUNTIME)) or self.runs.has_begun(name, CORDON_FOR_REBOOT)
 
     def _needs_snapshot(self, upgrade: Upgrade) -> bool:
         """Return whether etcd or the API servers change, and none has yet: only such a snapshot leads back."""
@@ -294,7 +294,7 @@ class _Planner:
 
     def _with_steps(self, upgrade: Upgrade, warnings: Sequence[Finding]) -> Plan:
         cluster, drain = self.cluster, replace(self.request.drain, nodes_return=True)
-        begun = {n for n in upgrade.hosts if self.runs.has_begun(n, Tag.CORDONS_FOR_MAINTENANCE, Tag.UPGRADES_NODE)}
+        begun = {n for n in upgrade.hosts if self.runs.has_begun(n, CORDON_FOR_REBOOT, UPGRADE_NODE)}
         names = [name for name, each in upgrade.hosts.items() if each.among(NODE) or name in begun]
         drained = {name for name in upgrade.with_any(NODE) if self._needs_drain(name, upgrade)}
         new_files = {name: upgrade.on(name).files for name in upgrade.with_any(NODE) if name not in drained}

@@ -1,7 +1,7 @@
 """Find a step by the name that a plan or a journal has for it."""
 
 from scaler.model.plans import changes
-from scaler.model.plans.step import LOADED_STEPS, Step, Tag
+from scaler.model.plans.step import LOADED_STEPS, Step, StepFilter, Tag
 
 
 def get(name: str) -> Step | None:
@@ -35,12 +35,15 @@ def title_of(name: str) -> str:
     return step.title if step else name
 
 
-def step_matches(name: str, *wanted: Step | Tag) -> bool:
-    """Return whether the step called ``name`` is one of the ``wanted`` steps, or has one of the ``wanted`` tags."""
-    for each in wanted:
-        if isinstance(each, Step):
-            if each.name == name:
-                return True
-        elif (step := get(name)) and each in step.tags:
-            return True
-    return False
+def step_matches(name: str, *wanted: StepFilter) -> bool:
+    """Return whether one of the filters ``wanted`` selects the step called ``name``."""
+    return any(_selects(each, name) for each in wanted)
+
+
+def _selects(wanted: StepFilter, name: str) -> bool:
+    if isinstance(wanted, Step):
+        return wanted.name == name
+    step = get(name)
+    if isinstance(wanted, Tag):
+        return step is not None and wanted in step.tags
+    return isinstance(step, wanted)

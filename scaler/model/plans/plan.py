@@ -19,6 +19,7 @@ from scaler.model.findings import Finding
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks, MarksChange
+from scaler.model.plans import known_steps
 from scaler.model.plans.candidates import Candidates, Effect
 from scaler.model.plans.changes import ChangeKind, Deferred, find_change
 from scaler.model.plans.endpoint import EndpointMove
@@ -27,7 +28,7 @@ from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.pods import Leaving
 from scaler.model.plans.restored_nodes import RestoredNodes
 from scaler.model.plans.standby import Sizing
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, StepFilter, Tag
 from scaler.model.plans.untouched import Spared
 from scaler.model.preparation import Preparation
 from scaler.model.rejoin import Rejoin
@@ -120,8 +121,8 @@ class StepSpec(Value):
         """Hash without ``preparations`` and ``asides``, which are dicts."""
         return hash((self.step, self.hosts))
 
-    def matches(self, *wanted: Step | Tag) -> bool:
-        """Return whether the step is one of the ``wanted`` steps, or has one of the ``wanted`` tags."""
+    def matches(self, *wanted: StepFilter) -> bool:
+        """Return whether one of the filters ``wanted`` selects the step."""
         return step_matches(self.step, *wanted)
 
 
@@ -239,15 +240,15 @@ class AnyPlan(AliasedValue):
     def _store_whole_text(self, _: str) -> str:
         return self.not_changed
 
-    def has_step(self, *wanted: Step | Tag) -> bool:
+    def has_step(self, *wanted: StepFilter) -> bool:
         """Return whether the plan has a step that matches one of ``wanted``."""
         return bool(self.batches(*wanted))
 
-    def batches(self, *wanted: Step | Tag) -> list[tuple[str, ...]]:
+    def batches(self, *wanted: StepFilter) -> list[tuple[str, ...]]:
         """Return the hosts of each step that matches one of ``wanted``, in the plan's order."""
         return [spec.hosts for spec in self.steps if spec.matches(*wanted)]
 
-    def hosts_of(self, *wanted: Step | Tag) -> list[str]:
+    def hosts_of(self, *wanted: StepFilter) -> list[str]:
         """Return the names of the hosts that get a step that matches one of ``wanted``, each name once."""
         return list(dict.fromkeys(name for batch in self.batches(*wanted) for name in batch))
 
@@ -378,7 +379,7 @@ class Plan(AnyPlan):
     def unhealthy_hosts(self) -> list[str]:
         """Return the hosts that the plan leaves out as unhealthy, if it starts pods that could go to them."""
         skipped = [*(each.subject for each in self.warnings if each.cause == UNHEALTHY_SKIPPED), *self.skipped]
-        return list(dict.fromkeys(skipped)) if skipped and self.has_step(Tag.DRAINS, Tag.RESTARTS_DNS) else []
+        return list(dict.fromkeys(skipped)) if skipped and self.has_step(DrainStep, Tag.RESTARTS_DNS) else []
 
     @property
     def not_changed(self) -> str:
@@ -386,7 +387,8 @@ class Plan(AnyPlan):
         changed = [*(host.name for host in self.hosts), *self.dns_nodes, *self.unhealthy_hosts]
         if self.entries:
             changed += [*self.entries.names_on, *self.entries.routes_on]
-        unchanged_hosts = self.spared.describe(changed, self.has_step)
+        steps = (known_steps.find(spec.step) for spec in self.steps)
+        unchanged_hosts = self.spared.describe(changed, steps)
         return "; ".join(filter(None, [unchanged_hosts, self.untouched]))
 
     @property

@@ -10,7 +10,7 @@ from scaler.model.base import AliasedValue, Value
 from scaler.model.inventory import Subject
 from scaler.model.plans.plan import AnyPlan, Plan
 from scaler.model.plans.standby import Sizing  # noqa: TC001 - pydantic reads it
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 from scaler.model.pools import Autoscaling, Instance, Operation, Pool, PoolSpec
 from scaler.model.servers import ServerRequest
 
@@ -185,7 +185,7 @@ class PoolPlan(AnyPlan):
     @property
     def lowers_capacity(self) -> bool:
         """Return whether nodes leave the cluster."""
-        return self.wants.provider_picks or self.has_step(Tag.DRAINS, Tag.TRIMS_POOL, Tag.DELETES_POOL)
+        return self.wants.provider_picks or self.has_step(DrainStep, Tag.ENDS_UNDRAINED)
 
     @property
     def command(self) -> str:

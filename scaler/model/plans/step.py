@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 from enum import Enum, StrEnum, auto
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -12,71 +12,39 @@ class Tag(Enum):
     """What several steps have in common, for the code that reads plans and journals."""
 
     # Effects on the step's own hosts.
+    INSTALLS_TEMPLATES = auto()  # The inventory's variables for nodes decide what it writes.
     ADDS_NODE = auto()
-    UNCORDONS_NEW_NODE = auto()
-    INSTALLS_MEMBER = auto()
-    INSTALLS_WORKER = auto()  # From scaler's own templates.
-    PREFETCHES = auto()
     STAGES_BINARIES = auto()  # The host runs as before, so an unfinished run does not block it.
     ENDS_MEMBERSHIP = auto()  # The host has left the cluster for good, even if a later step fails.
     ADDS_TO_INVENTORY = auto()
     REMOVES_FROM_INVENTORY = auto()
-    CORDONS_FOR_MAINTENANCE = auto()
-    DRAINS = auto()
     STOPS_SERVICE = auto()  # Its undo gives the node its traffic back.
     STARTS_SERVICE = auto()
     REBOOTS = auto()
-    UPGRADES_NODE = auto()
-    CONFIGURES_NODE = auto()
     CONFIGURES_UNHEALTHY = auto()
     UNDO_RESTARTS_KUBELET = auto()  # On those of its hosts that are among the plan's restarted_kubelets.
     RESTARTS_DNS = auto()
-    SETS_MARKS = auto()
-    RESETS = auto()
-    MOVES_ASIDE = auto()
-    POWERS_ON = auto()
-    POWERS_OFF = auto()
-    FENCES = auto()
     REPLACES_EXPIRED = auto()  # A rollback would restore expired certificates.
-    ADDS_CERTIFICATE_NAME = auto()
-    SERVES_ENDPOINT = auto()
+    STARTS_BALANCER = auto()  # It makes its hosts load balancers of the API.
     ADDS_BALANCER = auto()
-    RESETS_BALANCER = auto()
-    MOVES_KUBECONFIGS = auto()
     HALTS_CONTROL_PLANE = auto()
-    FENCES_LOST_HOSTS = auto()
-    SWAPS_DATA = auto()
-    UPDATES_FENCE = auto()
     # Effects on other hosts. Each has a line under "Changes on existing hosts" in the plan.
     SETS_BACKENDS = auto()
-    DELETES_WORKER_BACKENDS = auto()
     UPDATES_WORKER_BACKENDS = auto()
     SETS_PEERS = auto()
     DISABLES_BACKEND = auto()
     RESTARTS_API_SERVERS = auto()
     PAUSES_API_SERVERS = auto()
-    BLOCKS_MEMBER = auto()
     MOVES_VIP = auto()
     RETURNS_VIP = auto()
-    MOVES_ENDPOINT = auto()
-    ADDS_ENTRIES = auto()
-    REMOVES_ENTRIES = auto()
-    RESTARTS_CNI = auto()
     EVICTS_DNS = auto()
-    REPAIRS_NODES = auto()
-    RENEWS_POD_ADDRESSES = auto()
-    MOVES_RESTORED_OBJECTS = auto()
     # Effects on a cloud's pools.
-    TRIMS_POOL = auto()
-    RESTORES_LIMITS = auto()
-    WITHDRAWS_REQUESTS = auto()
-    TERMINATES = auto()
+    ENDS_UNDRAINED = auto()  # It may terminate machines that no step has drained.
     DELETES_POOL = auto()
     # Checks and waits.
     SMOKE_TESTS = auto()
     CHECKS_POD_START = auto()
     CHECKS_CAPACITY = auto()
-    VALIDATES_BACKENDS = auto()
     GUARDS_ETCD = auto()  # The step runs between any two changes of etcd's members.
     AWAITS_FIRST_API = auto()
     AWAITS_EVICTED_PODS = auto()
@@ -87,8 +55,8 @@ class Tag(Enum):
     DEPENDS_ON_PODS = (
         auto()
     )  # Whether a plan has the step depends on where pods run, so it does not count in the digest.
+    NEEDED_ONCE = auto()  # A run that continues this one does not plan it again.
     NEEDS_DRAIN = auto()  # It stops a node or its pods, so the engine first checks that the node's drain still holds.
-    NEEDS_ONLY_API = auto()  # A failure is no fault of the host.
     RUNS_HOOKS = auto()
     SKIPS_LOST_HOSTS = auto()
     LEAVES_NO_TRACE = auto()  # The step follows a complete change, and only the journal shows whether it ran.
@@ -106,6 +74,9 @@ class Right(StrEnum):
     PROBE_API_SERVERS = "probe-api-servers"
 
 
+HostGroup = Literal[
+    "nodes", "workers", "masters", "etcd", "load balancers", "balancers of the API", "balancers of workers"
+]
 Failures = dict[str, str]
 """Map each host on which a step failed to the reason; the step succeeded on all other hosts."""
 
@@ -124,6 +95,10 @@ class Step(ABC):
     description: Sequence[str]
     tags: tuple[Tag, ...] = ()
     rights: tuple[Right, ...] = ()
+    # The causes of problems in scaler status that an unfinished run with this step brings about or repairs.
+    explains: tuple[str, ...] = ()
+    # The groups of hosts that it may change beside its own hosts, unless a tag says so already.
+    also_changes: tuple[HostGroup, ...] = ()
     # After the step, a host that joins one of these groups is a member for good, even if a later step fails.
     completes_join: Collection[str] = ()
     # The reason why a later failure undoes nothing on a host where the step has succeeded; empty for most steps.
@@ -152,6 +127,10 @@ class DrainStep(Step):
     @abstractmethod
     def changed_nodes(self, context: Any, names: Sequence[str]) -> dict[str, str]:  # noqa: ANN401 - as above
         """Return why each of the nodes ``names`` that this run has drained needs another drain."""
+
+
+# What selects steps: one step, a tag, or the class of all drains.
+type StepFilter = Step | Tag | type[DrainStep]
 
 
 class NoUndo(Step):

@@ -2,50 +2,46 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING
 
 from pydantic import Field
 
 from scaler.model.base import Value
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import HostGroup, Step, Tag
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Iterable
 
     from scaler.model.inventory import Cluster
 
-Group = Literal["nodes", "workers", "masters", "etcd", "load balancers", "balancers of the API", "balancers of workers"]
 
-# The groups that a step may change beside its own hosts.
-_CHANGED_GROUPS: dict[Tag, tuple[Group, ...]] = {
-    Tag.UPDATES_FENCE: ("masters", "etcd"),
-    Tag.RESTARTS_CNI: ("nodes",),
+# The groups that a step with one of these tags may change beside its own hosts.
+_CHANGED_GROUPS: dict[Tag, tuple[HostGroup, ...]] = {
     Tag.RESTARTS_API_SERVERS: ("masters", "balancers of the API"),
     Tag.PAUSES_API_SERVERS: ("masters",),
     Tag.SETS_BACKENDS: ("balancers of the API",),
     Tag.DISABLES_BACKEND: ("balancers of the API",),
     Tag.STARTS_SERVICE: ("balancers of workers",),
     Tag.STOPS_SERVICE: ("balancers of workers",),
-    Tag.DELETES_WORKER_BACKENDS: ("balancers of workers",),
 }
 
 
 class Spared(Value):
     """The ``groups`` that "Not changed" lists as far as that is true, and the ``members`` of all groups."""
 
-    groups: tuple[Group, ...] = ()
-    members: dict[Group, frozenset[str]] = Field(default={})
+    groups: tuple[HostGroup, ...] = ()
+    members: dict[HostGroup, frozenset[str]] = Field(default={})
 
-    def describe(self, named_hosts: Iterable[str], has_step: Callable[[Tag], bool]) -> str:
+    def describe(self, named_hosts: Iterable[str], steps: Iterable[Step]) -> str:
         """Return a text like "the other nodes (2), the load balancers and etcd"; empty if all of them change.
 
-        A plan changes its ``named_hosts``, and the groups of the tags for which it ``has_step``.
+        A plan changes its ``named_hosts``, and the groups that its ``steps`` change.
         """
         if not self.groups:
             return ""
         changed = set(named_hosts)
-        for tag in filter(has_step, _CHANGED_GROUPS):
-            for group in _CHANGED_GROUPS[tag]:
+        for step in set(steps):
+            for group in _groups_changed_by(step):
                 changed |= self.members[group]
         texts = [_describe_group(group, self.members[group], changed) for group in self.groups]
         texts = [text for text in texts if text]
@@ -54,7 +50,7 @@ class Spared(Value):
         return "".join(texts)
 
 
-def spare(cluster: Cluster, *groups: Group) -> Spared:
+def spare(cluster: Cluster, *groups: HostGroup) -> Spared:
     """Return the ``groups`` of ``cluster`` for a plan's "Not changed"."""
     api_balancers = cluster.loadbalancers
     if cluster.settings.balancer_on_each_node:
@@ -72,7 +68,14 @@ def spare(cluster: Cluster, *groups: Group) -> Spared:
     return Spared.model_validate({"groups": groups, "members": members})
 
 
-def _describe_group(group: Group, members: frozenset[str], changed: set[str]) -> str:
+def _groups_changed_by(step: Step) -> list[HostGroup]:
+    groups = list(step.also_changes)
+    for tag in step.tags:
+        groups += _CHANGED_GROUPS.get(tag, ())
+    return groups
+
+
+def _describe_group(group: HostGroup, members: frozenset[str], changed: set[str]) -> str:
     """Return the words for the ``members`` that are not ``changed``; empty if there are none."""
     unchanged = members - changed
     if not unchanged:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.clients.kube import ForbiddenError
 from scaler.model import coredns
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
 from scaler.nodes.dns import recipe
 from scaler.smoke_tests import dns_placement
 
@@ -31,7 +31,7 @@ def add_to_join_plan(session: Session, plan: Plan) -> Plan:
     if placement is None:
         return plan
     # A worker that becomes a master is drained first, and loses its DNS pods.
-    drained_nodes = set(plan.hosts_of(Tag.DRAINS))
+    drained_nodes = set(plan.hosts_of(DrainStep))
     nodes_keeping_dns = placement.nodes - drained_nodes
     if len(nodes_keeping_dns) > 1:
         return plan

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model.plans.plan import StepSpec
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import StepFilter, Tag
 from scaler.nodes.dns.steps import CHECK_DNS, SPREAD_DNS
-lazy from scaler.model.plans.step import Step
+from scaler.nodes.join.steps.uncordon import UNCORDON_NODES
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -20,7 +20,7 @@ def after_join(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
 
     The step comes as early as possible: once the API servers restart, the controllers may pause for half a minute.
     """
-    positions = _positions_after(plan, Tag.SMOKE_TESTS, Tag.UNCORDONS_NEW_NODE)
+    positions = _positions_after(plan, Tag.SMOKE_TESTS, UNCORDON_NODES)
     position = max(positions, default=len(plan.steps) - 1)
     return _insert(plan, position, evicts_on)
 
@@ -37,7 +37,7 @@ def after_upgrade(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
     return _insert(plan, position, evicts_on)
 
 
-def _positions_after(plan: Plan, *wanted: Step | Tag) -> list[int]:
+def _positions_after(plan: Plan, *wanted: StepFilter) -> list[int]:
     """Return the position right after each step that matches one of ``wanted``."""
     return [index + 1 for index, spec in enumerate(plan.steps) if spec.matches(*wanted)]
 

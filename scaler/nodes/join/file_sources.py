@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model.plans.step import Tag
+from scaler.nodes.join.steps.prefetch_hosts import PREFETCH_HOSTS
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
@@ -25,7 +26,7 @@ def add_to_plan(cluster: Cluster, state: ClusterState | None, plan: Plan) -> Pla
     """
     settings, nodes = cluster.settings, {node.name: node for node in state.nodes} if state else {}
     compared, own = plan.from_model.compared if plan.from_model else "", {host.name for host in plan.hosts}
-    receivers = [name for name in plan.hosts_of(Tag.ADDS_NODE, Tag.PREFETCHES) if not plan.keeps_files(name)]
+    receivers = [name for name in plan.hosts_of(Tag.ADDS_NODE, PREFETCH_HOSTS) if not plan.keeps_files(name)]
     wanted = {_arch(cluster, plan.host(name)) for name in receivers}
 
     def rank(host: Host) -> tuple[bool, ...]:

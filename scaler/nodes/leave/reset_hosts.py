@@ -56,7 +56,7 @@ class ResetHosts(NoUndo):
     title = "Reset hosts"
     phase = "Remove"
     words = "reset the host"
-    tags = (Tag.RESETS, Tag.SKIPS_LOST_HOSTS)
+    tags = (Tag.SKIPS_LOST_HOSTS,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

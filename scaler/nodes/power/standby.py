@@ -19,7 +19,7 @@ from scaler.model.findings import Finding
 from scaler.model.journal_facts import PowerOnIntent, facts_of_type
 from scaler.model.plans.step import NoUndo, Step, Tag
 from scaler.model.run_state import RunState
-from scaler.nodes.rejoin.aside import FOUND_AFTER_BOOT
+from scaler.nodes.rejoin.aside import FOUND_AFTER_BOOT, MOVE_ASIDE
 from scaler.preflight import asides, refusals, warnings_in
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class PowerOnHosts(Step):
     title = "Power on hosts"
     phase = "Boot"
     words = "power on, wait for SSH"
-    tags = (Tag.POWERS_ON,)
+    tags = (Tag.NEEDED_ONCE,)
     description = ("Power on the host if it is off. Wait until SSH answers, for at most the host's power_timeout.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -80,7 +80,7 @@ class RunPreflight(NoUndo):
         context.warn(*warnings_in(findings))
         with_fixes = [replace(finding, message=f"{finding.message} ({finding.fix})") for finding in findings]
         context[FOUND_AFTER_BOOT] = asides(findings)
-        unplanned = context[FOUND_AFTER_BOOT].keys() - context.plan.hosts_of(Tag.MOVES_ASIDE)
+        unplanned = context[FOUND_AFTER_BOOT].keys() - context.plan.hosts_of(MOVE_ASIDE)
         why = "leftovers: it has an earlier installation, and this plan moves nothing aside (add --prepare)"
         return _record_unusable(context, dict.fromkeys(unplanned, why) | refusals(with_fixes))
 
@@ -92,7 +92,7 @@ class PowerOffHosts(NoUndo):
     title = "Shut down hosts"
     phase = "Power off"
     words = "shut down"
-    tags = (Tag.LEAVES_NO_TRACE, Tag.POWERS_OFF)
+    tags = (Tag.LEAVES_NO_TRACE,)
     description = ("Run systemctl poweroff on the host if its BMC answers, and wait until that reports it as off.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

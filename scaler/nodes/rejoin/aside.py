@@ -38,7 +38,7 @@ class MoveAside(Step):
     title = "Move earlier installations aside"
     phase = "Prepare"
     words = "move an earlier installation aside"
-    tags = (Tag.MOVES_ASIDE,)
+    tags = (Tag.NEEDED_ONCE,)
     description = (
         "Verify that no pod and no component of Kubernetes runs. Stop and disable the services that are in the way.",
         f"Move the files to {DIRECTORY}, or to .scaler-aside at the mount point of another file system.",

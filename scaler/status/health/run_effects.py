@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.model.plans.known_steps import step_matches
+from scaler.model.plans import known_steps
 from scaler.model.plans.step import Tag
 
 if TYPE_CHECKING:
@@ -41,16 +41,10 @@ _OF_HALT = {
     "no-backend-up",
     "vip-not-held",
 }
-# The problems that a run with one of these steps causes or repairs.
-_BY_STEP: Mapping[str, tuple[Tag, ...]] = {
+
+# The problems that a run with one of these tags causes or repairs; a step ``explains`` further ones.
+_BY_TAG: Mapping[str, tuple[Tag, ...]] = {
     "backend-disabled": (Tag.DISABLES_BACKEND, Tag.RESTARTS_API_SERVERS, Tag.SETS_BACKENDS),
-    "bypasses-endpoint": (Tag.MOVES_KUBECONFIGS, Tag.REBOOTS),
-    "cni-etcd-list-differs": (Tag.RESTARTS_CNI,),
-    "dns-behind": (Tag.UPGRADES_NODE,),
-    "labels-differ": (Tag.SETS_MARKS,),
-    "masters-differ-in-version": (Tag.UPGRADES_NODE,),
-    "node-behind": (Tag.UPGRADES_NODE,),
-    "settings-outdated": (Tag.CONFIGURES_NODE, Tag.UPGRADES_NODE),
     "worker-backends-differ": (Tag.STARTS_SERVICE, Tag.STOPS_SERVICE),
 }
 
@@ -64,4 +58,7 @@ def explains(traces: RunTraces, problem: Finding) -> bool:
         return True
     if cause in _OF_HALT and traces.is_halted:
         return True
-    return any(step_matches(step, *_BY_STEP.get(cause, ())) for step in traces.steps)
+    for step in filter(None, map(known_steps.get, traces.steps)):
+        if cause in step.explains or any(tag in step.tags for tag in _BY_TAG.get(cause, ())):
+            return True
+    return False

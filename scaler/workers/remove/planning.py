@@ -18,7 +18,7 @@ from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster, Connection, Host
 from scaler.model.names import NodeName
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep
 from scaler.model.state import MASTER_ROLES, ClusterState
 from scaler.model.summaries import host_list
 from scaler.nodes import networks
@@ -109,7 +109,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
-    at_once = max(map(len, plan.batches(Tag.DRAINS)), default=1)
+    at_once = max(map(len, plan.batches(DrainStep)), default=1)
     return prepare(
         session,
         [host.name for host in plan.hosts],

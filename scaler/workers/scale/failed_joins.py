@@ -18,6 +18,7 @@ from scaler.model.findings import Finding
 from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.standby import FAILED_JOINS, FailedJoin
 from scaler.model.plans.step import Tag
+from scaler.nodes.join.steps.register_nodes import REGISTER_NODES
 
 if TYPE_CHECKING:
     from scaler.clients.kube import Kube
@@ -64,7 +65,7 @@ class JoinRecorder:
     def on_event(self, event: Event) -> None:
         """Collect the failures of joining hosts, except in steps that use only the API, where no host is at fault."""
         for name in self._joining.intersection(event.hosts):
-            if event.kind == "host-failed" and not step_matches(event.step, Tag.NEEDS_ONLY_API):
+            if event.kind == "host-failed" and not step_matches(event.step, REGISTER_NODES):
                 self._failed[name] = FailedJoin(address=self._plan.host(name).address, run=event.run, at=event.at)
             # "host-left" reports a host that was not rolled back.
             # The event names a step only if a rollback was tried and failed at that step.

@@ -10,11 +10,11 @@ from scaler.cloud.recipes import pools as recipes_pools
 from scaler.cloud.recipes import removal as recipes_removal
 from scaler.cloud.recipes.removal import MachineRemoval
 from scaler.cloud.sizes import size_of
+from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
 from scaler.errors import ConflictError, GuardError, InputError
 from scaler.model.drain import Drain
 from scaler.model.plans.plan import RecordedIdentity, StepSpec
 from scaler.model.plans.pool_plan import NodeMachine
-from scaler.model.plans.step import Tag
 from scaler.model.pools import Autoscaling, Instance, Pool, PoolSpec
 from tests.messages import causes
 
@@ -132,7 +132,7 @@ def test_nodes_leave_in_batches_and_the_size_is_what_is_left() -> None:
     ]
     assert plan.wants.sizes == {"np-1": 1}
     with_broken_node = recipes_removal.shrink("prod", going._replace(not_ready={"n1"}), Drain(), max_unavailable=1)
-    assert with_broken_node.batches(Tag.TERMINATES) == [("n3",), ("n1",), ("n2",)]
+    assert with_broken_node.batches(REMOVE_INSTANCES) == [("n3",), ("n1",), ("n2",)]
 
 
 def leaving(pools: int = 1, *, autoscaled: bool = True) -> MachineRemoval:

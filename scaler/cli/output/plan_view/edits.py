@@ -8,12 +8,20 @@ from scaler.engine.change_view import view_of
 from scaler.host.static_routes import UNIT_PATH
 from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list
+lazy from scaler.control_plane.etcd.clients import UPDATE_ETCD_CLIENTS
+lazy from scaler.control_plane.load_balancers.steps.members import RESET_BALANCERS
+lazy from scaler.control_plane.steps.move_endpoint import MOVE_ENDPOINT
+lazy from scaler.drain.traffic.backends import DELETE_BACKENDS
 lazy from scaler.engine.change_view import PlannedEdit
 lazy from scaler.engine.host_identity import is_detached
 lazy from scaler.install import installer
 lazy from scaler.model.inventory import Cluster, Host
 lazy from scaler.model.plans.plan import Plan, StepSpec
 lazy from scaler.network import load_balancers
+lazy from scaler.nodes.fence import UPDATE_FENCE
+lazy from scaler.nodes.join.steps.entries import ADD_ENTRIES, REMOVE_ENTRIES
+lazy from scaler.nodes.leave.reset_hosts import RESET_HOSTS
+lazy from scaler.nodes.power.standby import POWER_OFF_HOSTS
 
 
 def planned_edits(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> list[PlannedEdit]:
@@ -31,20 +39,20 @@ def _common_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     The list of host names can be empty; the caller drops such a change.
     """
     # The fence is a set of firewall rules that keeps permanently lost hosts away from etcd and the API servers.
-    if plan.has_step(Tag.UPDATES_FENCE):
+    if plan.has_step(UPDATE_FENCE):
         yield _reachable(plan, [*cluster.masters, *cluster.etcd]), "update the rules of scaler-fence.service"
     yield from _backend_edits(plan, cluster)
     yield from _worker_backend_edits(plan, cluster)
     yield from _api_server_edits(plan, cluster)
     yield from _vip_edits(plan, cluster)
-    if plan.has_step(Tag.MOVES_ENDPOINT):
+    if plan.has_step(MOVE_ENDPOINT):
         for move in plan.endpoint_moves:
             yield ["this machine"], f"change {move.setting} from {move.old} to {move.new}"
     yield from _balancer_edits(plan, cluster)
     yield from _hosts_file_and_route_edits(plan)
     yield from _cni_edits(plan, cluster)
     yield from _reset_edits(plan, cluster)
-    yield plan.hosts_of(Tag.POWERS_OFF), "shut down"
+    yield plan.hosts_of(POWER_OFF_HOSTS), "shut down"
     nodes = {host.name for host in cluster.nodes}
     tainted = [name for name in plan.unhealthy_hosts if name in nodes]
     yield tainted, "left out; if its kubelet does not answer, its Node is tainted during the run and gets no pods"
@@ -99,7 +107,7 @@ def _describe_new_backends(plan: Plan, cluster: Cluster) -> str:
 def _worker_backend_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield (host names, description) for each section of ``worker_backends`` whose server lines may change."""
     started = plan.hosts_of(Tag.STARTS_SERVICE)
-    deleted = plan.hosts_of(Tag.DELETES_WORKER_BACKENDS)
+    deleted = plan.hosts_of(DELETE_BACKENDS)
     paused = [name for name in plan.hosts_of(Tag.STOPS_SERVICE) if name not in deleted]
     joining = [host for host in plan.joining if host.name in started]
     enabled = sorted(set(started) - {host.name for host in joining} - set(paused))
@@ -177,7 +185,7 @@ def _balancer_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
         text = "set Keepalived's peers and priority, reload" if vip else "reload, if its configuration is stale"
         yield staying_balancers, text
 
-    removed = [name for name in plan.hosts_of(Tag.RESETS_BALANCER) if name not in plan.dead]
+    removed = [name for name in plan.hosts_of(RESET_BALANCERS) if name not in plan.dead]
     yield removed, f"stop {programs}, restore the previous files; its clients connect again"
 
 
@@ -193,7 +201,7 @@ def _hosts_file_and_route_edits(plan: Plan) -> Iterator[PlannedEdit]:
     hosts_with_etc_hosts_lines = entries.names_on
     hosts_with_routes = entries.routes_in_file_on
 
-    added_nodes = plan.hosts_of(Tag.ADDS_ENTRIES)
+    added_nodes = plan.hosts_of(ADD_ENTRIES)
     if added_nodes:
         added = host_list(added_nodes).summary
         yield hosts_with_etc_hosts_lines, f"add {added} to /etc/hosts"
@@ -201,7 +209,7 @@ def _hosts_file_and_route_edits(plan: Plan) -> Iterator[PlannedEdit]:
         yield entries.routes_on_masters, f"add the route to the pods of {added}, also in {UNIT_PATH}"
         yield list(entries.master_routes), f"add the other masters' routes to pods and Services, also in {UNIT_PATH}"
 
-    removed_nodes = plan.hosts_of(Tag.REMOVES_ENTRIES)
+    removed_nodes = plan.hosts_of(REMOVE_ENTRIES)
     if removed_nodes:
         removed = host_list(removed_nodes).summary
         yield hosts_with_etc_hosts_lines, f"delete {removed} from /etc/hosts, except in lines written by hand"
@@ -214,7 +222,7 @@ def _hosts_file_and_route_edits(plan: Plan) -> Iterator[PlannedEdit]:
 
 def _cni_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield the restart, on all nodes, of a CNI that stores its data in etcd."""
-    if plan.has_step(Tag.RESTARTS_CNI):
+    if plan.has_step(UPDATE_ETCD_CLIENTS):
         masters = cluster.masters if cluster.settings.masters_are_nodes else ()
         nodes = _reachable(plan, [*masters, *cluster.workers])
         yield nodes, f"restart the pods of {cluster.settings.cni} with the new list of etcd members"
@@ -223,7 +231,7 @@ def _cni_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
 def _reset_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield (host names, description) for each group of leaving hosts that are reset in the same way."""
     hosts_by_text: dict[str, list[str]] = {}
-    for name in plan.hosts_of(Tag.RESETS):
+    for name in plan.hosts_of(RESET_HOSTS):
         text = _describe_reset(plan, name, cluster)
         hosts_by_text.setdefault(text, []).append(name)
     for text, names in hosts_by_text.items():

@@ -11,6 +11,8 @@ from scaler.model.plans.plan import Plan
 from scaler.model.plans.pool_plan import PoolPlan
 from scaler.model.plans.step import Tag
 from scaler.nodes.join.steps.prepare_hosts import planned_preparations
+lazy from scaler.control_plane.steps.stage_master import STAGE_MASTER
+lazy from scaler.nodes.join.steps.prefetch_hosts import PREFETCH_HOSTS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -106,7 +108,7 @@ def preparations(view: ChangeView) -> Iterator[str]:
 
 def file_sources(plan: Plan, cluster: Cluster) -> Iterator[str]:
     """Yield the line that says which hosts serve binaries and images to the new hosts, if any do."""
-    new_hosts = plan.hosts_of(Tag.ADDS_NODE, Tag.INSTALLS_MEMBER, Tag.PREFETCHES)
+    new_hosts = plan.hosts_of(Tag.ADDS_NODE, STAGE_MASTER, PREFETCH_HOSTS)
     # A host that joins again may still have its files.
     downloading = [name for name in new_hosts if not plan.keeps_files(name)]
     # For each CPU architecture, the plan can name one running worker as the source.

@@ -10,7 +10,9 @@ from scaler.engine.change_view import format_count
 from scaler.model.plans import known_steps
 from scaler.model.plans.plan import Plan
 from scaler.model.plans.pool_plan import PoolPlan
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, Tag
+lazy from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
+lazy from scaler.nodes.join.steps.uncordon import UNCORDON_NODES
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -83,7 +85,7 @@ def _batches(plan: AnyPlan) -> set[tuple[str, ...]]:
     resizes_cloud_pool = isinstance(plan, PoolPlan) and bool(plan.wants.sizes) and not plan.wants.replacement
     if resizes_cloud_pool:
         # Such a plan terminates all machines together, so only the drains show the batches.
-        return set(plan.batches(Tag.DRAINS))
+        return set(plan.batches(DrainStep))
     # Ignore the final hooks and shutdowns (tagged "leaves-no-trace"): they run after the change is complete.
     main_steps = [spec for spec in plan.steps if not spec.matches(Tag.LEAVES_NO_TRACE)]
     if not main_steps:
@@ -183,7 +185,7 @@ def _step_label(plan: AnyPlan, spec: StepSpec) -> str:
     if getattr(plan, "applies_inventory", False) and spec.matches(Tag.ADDS_TO_INVENTORY, Tag.REMOVES_FROM_INVENTORY):
         return "record the change"
     if isinstance(plan, PoolPlan) and any(plan.wants.kept.values()):
-        if spec.matches(Tag.TERMINATES):
+        if spec.matches(REMOVE_INSTANCES):
             label = "keep the instance" if all(plan.wants.kept.values()) else "keep or terminate the instance"
         if spec.matches(Tag.DELETES_POOL):
             label = "take the kept instances out, delete the pool with the others"
@@ -194,7 +196,7 @@ def _step_label(plan: AnyPlan, spec: StepSpec) -> str:
         return f"{label} ({hook_names})"
     # A command can override the default label of a step; ``kind.words`` has those labels by step name.
     has_default_label = known_steps.find(spec.step) not in plan.kind.words()
-    if spec.matches(Tag.DRAINS) and has_default_label:
+    if spec.matches(DrainStep) and has_default_label:
         return _drain_label(plan, spec)
     return "" if _has_no_effect(plan, spec) else label
 
@@ -219,7 +221,7 @@ def _has_no_effect(plan: AnyPlan, spec: StepSpec) -> bool:
         return False
     # In an adopted cluster, a new node copies an existing node (the model), including its cordon.
     new_node_stays_cordoned = plan.from_model is not None and plan.from_model.cordoned
-    if spec.matches(Tag.UNCORDONS_NEW_NODE) and new_node_stays_cordoned:
+    if new_node_stays_cordoned and spec.matches(UNCORDON_NODES):
         return True
     # A host that runs only etcd is no backend of the load balancers.
     return spec.matches(Tag.SETS_BACKENDS) and plan.only_adds_etcd

@@ -11,8 +11,8 @@ from scaler.engine.undo import has_undo
 from scaler.model.plans import known_steps
 from scaler.model.plans.plan import Plan
 from scaler.model.plans.pool_plan import PoolPlan
-from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list
+lazy from scaler.control_plane.steps.stage_master import STAGE_MASTER
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -90,5 +90,5 @@ def _were_promoted(plan: AnyPlan, names: set[str]) -> bool:
     if not isinstance(plan, Plan) or plan.adds_to not in {"masters", "etcd"}:
         return False
     # A plan installs only the hosts that are not voting members of etcd yet.
-    not_yet_promoted = plan.hosts_of(Tag.INSTALLS_MEMBER)
+    not_yet_promoted = plan.hosts_of(STAGE_MASTER)
     return names.isdisjoint(not_yet_promoted)

@@ -68,7 +68,7 @@ class AddBalancers(Step):
     title = "Add load balancers"
     phase = "Load balancers"
     words = "configure, start, test"
-    tags = (Tag.ADDS_BALANCER, Tag.SETS_PEERS)
+    tags = (Tag.ADDS_BALANCER, Tag.SETS_PEERS, Tag.STARTS_BALANCER)
     commits = "it is a load balancer, and may have clients"
     description = (
         "With a VIP, add the host to the peers of Keepalived on the other load balancers; the VIP does not move.",
@@ -99,7 +99,7 @@ class ResetBalancers(NoUndo):
     title = "Reset the load balancer"
     phase = "Remove"
     words = "reset the load balancer"
-    tags = (Tag.RESETS_BALANCER, Tag.SKIPS_LOST_HOSTS)
+    tags = (Tag.SKIPS_LOST_HOSTS,)
     commits = "its load balancer is reset"
     description = ("Stop the load balancer and Keepalived, and restore their files. Its clients connect again.",)
 

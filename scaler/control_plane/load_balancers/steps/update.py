@@ -49,7 +49,7 @@ class ValidateLoadBalancers(NoUndo):
     title = "Validate load balancer configurations"
     phase = "Prepare"
     words = "validate load balancers"
-    tags = (Tag.ACTS_ELSEWHERE, Tag.VALIDATES_BACKENDS)
+    tags = (Tag.ACTS_ELSEWHERE,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

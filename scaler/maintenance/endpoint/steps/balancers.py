@@ -26,7 +26,7 @@ class SetUpBalancers(Step):
     title = "Set up the load balancers"
     phase = "Load balancers"
     words = "configure, start"
-    tags = (Tag.SERVES_ENDPOINT,)
+    tags = (Tag.STARTS_BALANCER,)
     description = ("Configure and start the load balancer, and Keepalived for a VIP; wait until its backends are up.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

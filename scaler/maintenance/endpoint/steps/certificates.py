@@ -16,7 +16,7 @@ from scaler.maintenance.endpoint.facts import TextEdit
 from scaler.maintenance.endpoint.steps import edits
 from scaler.maintenance.endpoint.steps.kubeconfigs import move_all_back
 from scaler.model.journal_facts import RestartIntent, facts_of_type
-from scaler.model.plans.step import Step, Tag
+from scaler.model.plans.step import Step
 from scaler.pki import bundles, names
 
 if TYPE_CHECKING:
@@ -52,7 +52,6 @@ class AddName(Step):
     title = "Add the name to the API server's certificate"
     phase = "Certificates"
     words = "add the new name"
-    tags = (Tag.ADDS_CERTIFICATE_NAME,)
     description = (
         "Sign the certificate again with the new name; its key, its end and its other names stay.",
         "Wait until the API server has reloaded it; otherwise restart the API server, out of the load balancers.",

@@ -45,7 +45,8 @@ class MoveKubeconfigs(Step):
     title = "Move hosts to the new endpoint"
     phase = "Move hosts"
     words = "one first, then batches: test the connection, change kubeconfigs, restart, verify"
-    tags = (Tag.MOVES_KUBECONFIGS, Tag.UNDO_RESTARTS_KUBELET)
+    tags = (Tag.UNDO_RESTARTS_KUBELET,)
+    explains = ("bypasses-endpoint",)
     description = (
         "Request /readyz at the new endpoint from the host, then change server: in its components' kubeconfigs.",
         "Restart these components, and wait until the kubelet renews its Lease.",

@@ -194,6 +194,7 @@ class WaitForBoot(NoUndo):
     phase = "Reboot"
     words = "wait for a new boot ID"
     tags = (Tag.REBOOTS,)
+    explains = ("bypasses-endpoint",)
     commits = RequestReboot.commits
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
@@ -255,7 +256,6 @@ class FenceHosts(NoUndo):
     title = "Cut the power"
     phase = "Fence"
     words = "cut the power"
-    tags = (Tag.FENCES,)
     description = ("Switch the host off without a shutdown, so that its pods cannot run twice.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

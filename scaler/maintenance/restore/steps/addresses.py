@@ -35,7 +35,7 @@ class RenewPodAddresses(NoUndo):
     title = "Compare the pods' addresses with the CNI's records"
     phase = "Start"
     words = "check pod addresses"
-    tags = (Tag.ACTS_ELSEWHERE, Tag.RENEWS_POD_ADDRESSES)
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = ("Restart each pod whose address the restored records lack; it keeps its name and its volumes.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

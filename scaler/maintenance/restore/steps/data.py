@@ -22,7 +22,7 @@ from scaler.model.base import Value
 from scaler.model.etcd import peer_url
 from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles, RestoreRecord
 from scaler.model.journal_facts import DataVerified
-from scaler.model.plans.step import NoUndo, Tag
+from scaler.model.plans.step import NoUndo
 from scaler.model.run_state import RunState
 from scaler.model.versions import parts
 
@@ -286,7 +286,6 @@ class SwapData(NoUndo):
     title = "Move the old data aside, and the restored data in"
     phase = "Replace"
     words = "swap the data"
-    tags = (Tag.SWAPS_DATA,)
     commits = "its data is replaced"
     description = ("Rename the directory 'member' to 'member.before-TIME'; it is never deleted.",)
 

@@ -28,7 +28,7 @@ class MoveRestoredObjects(NoUndo):
     title = "Update objects with a former API endpoint"
     phase = "Reconfigure"
     words = "replace former endpoints"
-    tags = (Tag.ACTS_ELSEWHERE, Tag.MOVES_RESTORED_OBJECTS)
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = (
         "Replace former endpoints and masters in the system's ConfigMaps and workloads, as set-endpoint does.",
         "Restart their pods one at a time.",

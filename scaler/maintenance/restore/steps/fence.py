@@ -59,7 +59,7 @@ class FenceLostHosts(NoUndo):
     title = "Fence the lost hosts"
     phase = "Replace"
     words = "fence the lost hosts"
-    tags = (Tag.FENCES_LOST_HOSTS, Tag.SETS_BACKENDS)
+    tags = (Tag.SETS_BACKENDS,)
     description = (
         "Drop connections from the lost hosts to etcd and the API servers; the unit scaler-fence repeats that at boot.",
         "Remove them from --etcd-servers and from the backends of all load balancers.",

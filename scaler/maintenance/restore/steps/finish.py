@@ -13,8 +13,9 @@ from scaler.engine.host_context import failures_on, hosts_except
 from scaler.engine.host_identity import LEAVING_ANNOTATION
 from scaler.errors import StepError
 from scaler.maintenance.restore.steps import addresses, traffic
+from scaler.maintenance.restore.steps.addresses import RENEW_POD_ADDRESSES
 from scaler.maintenance.restore.steps.data import Paths, restore_of, run_script
-from scaler.maintenance.restore.steps.nodes import REPAIRED, join_command, leave_cordoned
+from scaler.maintenance.restore.steps.nodes import REPAIR_NODES, REPAIRED, join_command, leave_cordoned
 from scaler.maintenance.restore.steps.observe import READ_HOSTS, member_hosts
 from scaler.maintenance.rolling import dns
 from scaler.model.findings import Finding
@@ -118,7 +119,7 @@ class FinishRestore(NoUndo):
         restore = restore_of(context)
         context.warn(*_missing_nodes(context), *_unexpected_nodes(context))
         context.warn(*_member_differences(context), *_dns_differences(context))
-        if context.plan.has_step(Tag.RENEWS_POD_ADDRESSES):
+        if context.plan.has_step(RENEW_POD_ADDRESSES):
             context.warn(*addresses.unrecorded_pods(context))
 
         def finish(host: Host) -> None:
@@ -140,7 +141,7 @@ def _missing_nodes(context: StepContext) -> Iterator[Finding]:
     for host in hosts_except(member_hosts(context.cluster), {*names, *context.postponed}):
         name, fix = host.name, join_command(context, host.name)
         is_unread = name not in context[READ_HOSTS] and name not in context.plan.dead
-        if is_unread and context.plan.has_step(Tag.REPAIRS_NODES):
+        if is_unread and context.plan.has_step(REPAIR_NODES):
             message = "the data has no Node for it, and its host cannot be read"
             yield Finding.unmet("node-not-created", message, fix=f"once it answers: {fix}", subject=name)
         else:

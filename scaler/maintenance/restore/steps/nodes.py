@@ -90,7 +90,7 @@ class RepairNodes(NoUndo):
     title = "Compare the Nodes with their hosts"
     phase = "Start"
     words = "repair Nodes"
-    tags = (Tag.ACTS_ELSEWHERE, Tag.REPAIRS_NODES)
+    tags = (Tag.ACTS_ELSEWHERE,)
     description = (
         "Read each node's host. Create its Node, cordoned, if it is missing or has another pod CIDR or role.",
         "Delete the Nodes of removed hosts, and deny only these hosts a new Node.",

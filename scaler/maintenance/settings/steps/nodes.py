@@ -25,7 +25,8 @@ class ConfigureNodes(RollOutNodes):
     title = "Configure nodes"
     phase = "Configure nodes"
     words = "configure the node"
-    tags = (Tag.CONFIGURES_NODE, Tag.NEEDS_DRAIN)
+    tags = (Tag.NEEDS_DRAIN,)
+    explains = ("settings-outdated",)
     rollout = SETTINGS
     description = (
         "Keep the present files, write the new ones, and restart the services that read them. Containers keep running.",
@@ -40,7 +41,7 @@ class UpdateMarks(Step):
     title = "Set labels and taints"
     phase = "Configure nodes"
     words = "set labels and taints"
-    tags = (Tag.SETS_MARKS,)
+    explains = ("labels-differ",)
     description = ("Set those of the node's pool and failure domain, and remove those that the inventory had before.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

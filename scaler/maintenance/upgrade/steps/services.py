@@ -61,7 +61,8 @@ class UpgradeNode(RollOutNodes):
     title = "Upgrade nodes"
     phase = "Upgrade nodes"
     words = "upgrade the node"
-    tags = (Tag.NEEDS_DRAIN, Tag.UPGRADES_NODE)
+    tags = (Tag.NEEDS_DRAIN,)
+    explains = ("dns-behind", "masters-differ-in-version", "node-behind", "settings-outdated")
     rollout = UPGRADE
     description = (
         "Keep the present files, install the new ones, and restart the node's services. Containers keep running.",

@@ -20,7 +20,7 @@ from scaler.model.endpoints import by_family, split_pair
 from scaler.model.entry_lines import node_line
 from scaler.model.findings import Finding
 from scaler.model.plans.plan import NodeEntries
-from scaler.model.plans.step import NoUndo, Step, Tag
+from scaler.model.plans.step import NoUndo, Step
 from scaler.model.worker_model import NodeValues, fill_placeholders, is_for_peers, peer_values, placeholder
 from scaler.nodes import routed_masters
 
@@ -193,7 +193,6 @@ class AddEntries(Step):
     title = "Add host names and routes"
     phase = "Join the node"
     words = "add names and routes"
-    tags = (Tag.ADDS_ENTRIES,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
@@ -258,7 +257,6 @@ class RemoveEntries(NoUndo):
     title = "Remove host names and routes"
     phase = "Remove"
     words = "delete names and routes"
-    tags = (Tag.REMOVES_ENTRIES,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

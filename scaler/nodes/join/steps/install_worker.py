@@ -37,7 +37,7 @@ class InstallWorker(Step):
     title = "Install and start the node's services"
     phase = "Join the node"
     words = "install"
-    tags: tuple[Tag, ...] = (Tag.INSTALLS_WORKER,)
+    tags: tuple[Tag, ...] = (Tag.INSTALLS_TEMPLATES,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.install import installer
-from scaler.model.plans.step import NoUndo, Tag
+from scaler.model.plans.step import NoUndo
 from scaler.nodes import send_ahead
 
 if TYPE_CHECKING:
@@ -24,7 +24,6 @@ class PrefetchHosts(NoUndo):
     title = "Prefetch binaries and images"
     phase = "Prepare"
     words = "copy binaries and images"
-    tags = (Tag.PREFETCHES,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""

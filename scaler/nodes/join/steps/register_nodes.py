@@ -54,7 +54,7 @@ class RegisterNodes(Step):
     title = "Register nodes, cordoned"
     phase = "Join the node"
     words = "register"
-    tags = (Tag.ADDS_NODE, Tag.NEEDS_ONLY_API)
+    tags = (Tag.ADDS_NODE,)
     rights = (Right.JOIN,)
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:

@@ -9,7 +9,7 @@ from scaler.drain.traffic import daemon_pods
 from scaler.errors import ScalerError
 from scaler.install.installer import node_installer
 from scaler.model.findings import Finding
-from scaler.model.plans.step import NoUndo, Tag
+from scaler.model.plans.step import NoUndo
 from scaler.model.rejoin import BEFORE_ANNOTATION, RUN_ANNOTATION
 from scaler.nodes.join.steps import kept_marks
 from scaler.nodes.join.steps.flush import flush_nodes
@@ -31,7 +31,6 @@ class UncordonNodes(NoUndo):
     title = "Uncordon nodes"
     phase = "Join the node"
     words = "uncordon"
-    tags = (Tag.UNCORDONS_NEW_NODE,)
     completes_join = ("workers",)
     # From now on the node may run workloads.
     commits = "it has joined and stays; only what failed is missing"

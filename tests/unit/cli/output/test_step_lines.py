@@ -11,9 +11,10 @@ from scaler.cli.output import runs_view
 from scaler.cli.output.progress import ProgressPrinter
 from scaler.engine import history
 from scaler.engine.events import Event
+from scaler.maintenance.endpoint.steps.certificates import ADD_NAME
 from scaler.model.plans import known_steps
 from scaler.model.plans.known_steps import step_matches
-from scaler.model.plans.step import Tag
+from scaler.model.plans.step import DrainStep, StepFilter, Tag
 from tests.fakes.clock import BEGIN
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.coredns import FakeCoreDns
@@ -83,11 +84,11 @@ CHANGES = [
     ("kubeconfigs", "set-endpoint --address 10.0.0.2:6443"),
 ]
 # These steps leave the other hosts as they found them: they pause an API server, or disable a backend for a while.
-TEMPORARY: tuple[Tag, ...] = (
+TEMPORARY: tuple[StepFilter, ...] = (
     Tag.DISABLES_BACKEND,
     Tag.RESTARTS_API_SERVERS,
     Tag.PAUSES_API_SERVERS,
-    Tag.ADDS_CERTIFICATE_NAME,
+    ADD_NAME,
 )
 
 
@@ -130,14 +131,14 @@ def test_the_printed_hosts_are_those_that_change(
 
     lines = [line for line in result.stderr.splitlines() if line.startswith("✓")]
     all_changed: set[str] = set()
-    drained = {name for event, _ in done if step_matches(event.step, Tag.DRAINS) for name in event.hosts}
+    drained = {name for event, _ in done if step_matches(event.step, DrainStep) for name in event.hosts}
     wrong = []
     for line, (event, changed) in zip(lines, done, strict=True):
         named = words_in(line) & cluster.hosts().keys()
         # The plan of a reboot names the pause at the step that moves etcd's leader.
         if step_matches(event.step, *TEMPORARY) or event.step == "reboot_requested":
             changed.intersection_update(named)
-        if step_matches(event.step, Tag.DRAINS):
+        if step_matches(event.step, DrainStep):
             # Until their own drain, the other nodes of the run have a taint that keeps evicted pods away.
             changed.difference_update(drained - named)
         all_changed |= changed

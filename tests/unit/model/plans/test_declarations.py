@@ -109,9 +109,28 @@ def test_each_right_has_rules_and_each_tag_has_a_step_and_a_reader() -> None:
     assert [tag for tag in Tag if not re.search(rf"\b{tag}\b", code)] == []
 
 
+def test_a_tag_marks_one_step_only_for_code_that_cannot_import_that_step() -> None:
+    of_one_step = {tag.name for tag in Tag if sum(tag in step.tags for step in STEPS.values()) == 1}
+    assert of_one_step == {
+        "ADDS_BALANCER",
+        "AWAITS_FIRST_API",
+        "CHECKS_CAPACITY",
+        "CHECKS_POD_START",
+        "DELETES_POOL",
+        "HALTS_CONTROL_PLANE",
+        "REBOOTS",
+        "REMOVES_FROM_INVENTORY",
+        "REPLACES_EXPIRED",
+        "RESTARTS_API_SERVERS",
+        "RETURNS_VIP",
+        "STAGES_BINARIES",
+        "UPDATES_WORKER_BACKENDS",
+    }
+
+
 def test_the_name_of_a_step_stands_once() -> None:
     quoted = re.compile(f"[\"']({'|'.join(STEPS)})[\"']")
-    assert sorted(name for _, text in sources() for name in quoted.findall(text)) == sorted(STEPS)
+    assert sorted(name for _, text in sources("(?!migrations)") for name in quoted.findall(text)) == sorted(STEPS)
 
 
 def test_shared_code_compares_no_name_of_a_change() -> None:
