@@ -138,7 +138,7 @@ class _Planner:
     def _was_changed_earlier(self, name: str) -> bool:
         return any(run.has_changed(name) for run in self.runs.own(name))
 
-    def _begun(self, tag: Tag) -> set[str]:
+    def _begun(self, step: Step) -> set[str]:
         """Return the hosts on which an unfinished rollout has begun a step with ``tag``."""
         return {name for name in self._available() if self.runs.has_begun(name, tag)}
 
