@@ -139,8 +139,8 @@ class _Planner:
         return any(run.has_changed(name) for run in self.runs.own(name))
 
     def _begun(self, step: Step) -> set[str]:
-        """Return the hosts on which an unfinished rollout has begun a step with ``tag``."""
-        return {name for name in self._available() if self.runs.has_begun(name, tag)}
+        """Return the hosts on which an unfinished rollout has begun ``step``."""
+        return {name for name in self._available() if self.runs.has_begun(name, step)}
 
     def _is_in_rollout(self, name: str) -> bool:
         return self.runs.has_begun(name, CORDON_FOR_REBOOT, CONFIGURE_NODES)
