@@ -31,7 +31,7 @@ from scaler.maintenance.settings.steps.nodes import CONFIGURE_NODES, UPDATE_MARK
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.plans.plan import Plan
-from scaler.model.plans.step import DrainStep, Tag
+from scaler.model.plans.step import DrainStep, Step, Tag
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.model.summaries import without_name
 from scaler.nodes import marks as pool_marks
