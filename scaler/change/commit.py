@@ -47,7 +47,7 @@ class InventoryEdits(NamedTuple):
 
 
 def _declared_edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
-    """Return the edits that the catalog names for the change of ``plan``; most changes have none."""
+    """Return the edits that the change of ``plan`` declares; most changes have none."""
     if plan.kind.inventory_edits is None:
         return InventoryEdits()
     list_edits = plan.kind.inventory_edits()

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, pool_rules, sizes, zones
 from scaler.cloud.machines import alive
-from scaler.cloud.recipes import removal as recipes_removal
+from scaler.cloud.recipes import removal as removal_recipe
 from scaler.cloud.recipes import resize
 from scaler.model.plans.pool_plan import NodeMachine
 from scaler.model.pools import Instance
@@ -86,8 +86,8 @@ def _plan_shrink(
     pool = before.pool
     pool_rules.must_allow_removal(pool, size, options.autoscaler, limits)
     leaving = {machine.id.lower(): NodeMachine.from_instance(pool, machine) for machine in before.machines[size:]}
-    removal = recipes_removal.MachineRemoval(leaving, {pool.id: pool}, identities={}, pods=())
-    return recipes_removal.shrink(
+    removal = removal_recipe.MachineRemoval(leaving, {pool.id: pool}, identities={}, pods=())
+    return removal_recipe.shrink(
         session.name, removal, options.drain, max_unavailable=1, autoscaler=options.autoscaler, limits=limits
     )
 

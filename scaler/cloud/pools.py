@@ -12,7 +12,7 @@ from scaler.cloud.machines import members, nodes_of, prepaid_impact
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.providers import copy_warnings
 from scaler.cloud.recipes import extra_steps
-from scaler.cloud.recipes import pools as recipes_pools
+from scaler.cloud.recipes import pools as pool_recipe
 from scaler.cloud.remove_nodes import node_uids, read_state
 from scaler.cloud.servers.kept import with_kept_servers
 from scaler.drain.check import check_drain
@@ -57,7 +57,7 @@ def create(
     if not existing:
         pool_rules.must_keep_a_node(original, spec.size)
         session.cloud.check_copy(original, spec)
-    plan = recipes_pools.create(session.name, original, spec, existing=existing, verify=verify)
+    plan = pool_recipe.create(session.name, original, spec, existing=existing, verify=verify)
     if spec.differences:
         plan = plan.with_warnings(Finding.note("pool-settings", f"the new pool gets {spec.differences}"))
     return plan.with_warnings(*copy_warnings(session.cloud, original, spec))
@@ -85,7 +85,7 @@ def delete(session: CloudSession, ref: str, drain: Drain) -> PoolPlan:
         # The cloud would refuse the deletion after the drains. A pool with errors is exempt: it may never get idle.
         pool_rules.must_be_idle(pool)
     drained = check_drain(session, state, names, drain)
-    plan = recipes_pools.delete(session.name, pool, identities=node_uids(state, names), pods=drained.pods, drain=drain)
+    plan = pool_recipe.delete(session.name, pool, identities=node_uids(state, names), pods=drained.pods, drain=drain)
     plan = extra_steps.with_hooks(plan, session.cluster.settings.hooks)
     plan = with_kept_servers(session.cloud, session.kube, plan, [pool])
     return plan.with_warnings(*prepaid_impact(instances), *drained.warnings)
@@ -109,7 +109,7 @@ def autoscale(session: CloudSession, ref: str, *, low: int | None, high: int | N
     on = (not off) if switchable else pool.autoscaled
     limits = Autoscaling(on=on, min=least, max=most)
     pool_rules.must_accept_limits(pool, limits)
-    plan = recipes_pools.autoscale(session.name, pool, limits, off=off)
+    plan = pool_recipe.autoscale(session.name, pool, limits, off=off)
     if on and pool.limits and not pool.autoscaled:
         only_limits = f"scaler scale --pool {pool.name} --min {least} --max {most}"
         message = f"this turns the autoscaler of pool {pool.name} on; to change only the limits: {only_limits}"

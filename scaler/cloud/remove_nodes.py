@@ -10,7 +10,7 @@ from scaler.cloud import cluster_autoscaler, pool_rules, rebalancing
 from scaler.cloud.machines import Machines, failed_beyond_size, holding_a_place, prepaid_impact
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.recipes import extra_steps
-from scaler.cloud.recipes import removal as recipes_removal
+from scaler.cloud.recipes import removal as removal_recipe
 from scaler.cloud.recipes.removal import MachineRemoval
 from scaler.cloud.servers.kept import with_kept_servers
 from scaler.cloud.session import api_version
@@ -161,7 +161,7 @@ def _plan(
     for pool_id, size in removal.sizes().items():
         cluster_autoscaler.must_be_switchable(session, pools[pool_id], options.autoscaler)
         pool_rules.must_allow_removal(pools[pool_id], size, options.autoscaler, options.limits)
-    plan = recipes_removal.shrink(
+    plan = removal_recipe.shrink(
         session.name,
         removal,
         options.drain,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.cloud import pools, rebalancing, remove_nodes, scale
 from scaler.cloud.machines import not_leaving
 from scaler.cloud.old_machines import OldMachines
-from scaler.cloud.recipes import pools as recipes_pools
+from scaler.cloud.recipes import pools as pool_recipe
 from scaler.cloud.replace import runs as replacements
 from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
 from scaler.cloud.steps.resize_pool import WITHDRAW_REQUESTS
@@ -110,7 +110,7 @@ def replan_removal(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -
         # The limits are set last.
         pool = session.cloud.pool(plan.wants.pool)
         if pool and _still_needs(pool, limits):
-            rest = recipes_pools.autoscale(session.name, pool, limits)
+            rest = pool_recipe.autoscale(session.name, pool, limits)
     return rest.with_warnings(*high_targets)
 
 
@@ -163,7 +163,7 @@ def replan_deletion(session: CloudSession, plan: PoolPlan, _resumed: ResumedRun)
     pool = session.cloud.pool(plan.wants.pool)
     if pool is not None and pool.state != "deleting":
         return pools.delete(session, pool.id, plan.drain or Drain())
-    steps = recipes_pools.await_deletion(plan) if pool else ()
+    steps = pool_recipe.await_deletion(plan) if pool else ()
     units = tuple(host for host in plan.hosts if host.what == "pool")
     rest = {"hosts": units, "steps": steps, "identities": {}, "pods": (), "warnings": (), "without_api": False}
     return plan.model_copy(update=rest)

@@ -18,7 +18,7 @@ from scaler.cloud.machines import (
     without_stopped,
 )
 from scaler.cloud.own_nodes import must_have_own_nodes
-from scaler.cloud.recipes import resize as recipes_resize
+from scaler.cloud.recipes import resize as resize_recipe
 from scaler.cloud.servers import kept
 from scaler.cloud.steps import count_nodes
 from scaler.drain.check import check_drain, read_workload
@@ -178,7 +178,7 @@ def _plan_size_request(
     if options.verify:
         verify = options.earlier_verify or _nodes_to_verify(nodes, size, broken)
 
-    plan = recipes_resize.grow(
+    plan = resize_recipe.grow(
         session.name,
         pool,
         size,
@@ -250,7 +250,7 @@ def _plan_removal(session: CloudSession, resize: _Resize, options: ScaleOptions)
     if no_node_can_leave and limits and limits.min < (pool.min or 0):
         # With the lower min, the autoscaler removes nodes once their pods allow it.
         lowered = limits.including(pool.target)
-        plan = recipes_resize.grow(session.name, pool, pool.target, autoscaler="keep", limits=lowered, settled=True)
+        plan = resize_recipe.grow(session.name, pool, pool.target, autoscaler="keep", limits=lowered, settled=True)
         return plan.model_copy(update={"sizing": with_choice(requested, choice)})
     sizing = apply_choice(requested, choice, partial=options.partial_shrink)
     leaving = {name: present[name] for name in choice.chosen}

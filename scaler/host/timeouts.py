@@ -1,6 +1,6 @@
 """The timeouts of all code on hosts, multiplied by ``timeout_factor``."""
 
-# The loader of gateways.host_sources sets this value on the host.
+# The loader of clients.host_sources sets this value on the host.
 TIMEOUT_FACTOR = 1.0
 
 

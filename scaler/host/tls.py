@@ -21,7 +21,7 @@ from scaler.host.common import (
 )
 from scaler.host.timeouts import scaled
 
-# Set by gateways.ssh.host_script. Maps the digest of certificate, server name and CAs to the reason why the certificate
+# Set by clients.ssh.host_script. Maps the digest of certificate, server name and CAs to the reason why the certificate
 # is refused ("why") and the "remedy", or to {} if it is valid.
 VERDICTS: Dict[str, Dict[str, str]] = {}
 

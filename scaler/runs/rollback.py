@@ -183,7 +183,7 @@ def _taken_over(run: Run, all_runs: Sequence[Run], begun: Mapping[str, tuple[str
 
 
 def _why_undeclared(run: Run, before: EarlierRuns, host: Host) -> str:
-    """Return which journal has a step for ``host`` that the catalog does not allow; empty if none has."""
+    """Return which journal has a step for ``host`` that its change does not declare; empty if none has."""
     for journal in (run, *before.runs.get(host.name, ())):
         if why := journal.why_undeclared(host.name):
             return why

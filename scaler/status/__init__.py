@@ -15,7 +15,7 @@ from scaler.clients.timeouts import Exact, scaled
 from scaler.control_plane import host_state
 from scaler.control_plane.api_clients import checks as api_clients
 from scaler.control_plane.endpoint import resolve_names
-from scaler.control_plane.etcd import state as status_etcd
+from scaler.control_plane.etcd import state as etcd_state
 from scaler.control_plane.host_state import SECONDS, HostSnapshot
 from scaler.control_plane.load_balancers.moves import left_out_hosts
 from scaler.engine import history, lock
@@ -142,7 +142,7 @@ def _combine(
     left: int,
 ) -> Status:
     cluster, settings = session.cluster, session.cluster.settings
-    etcd, unknown = status_etcd.combine(cluster, snapshots)
+    etcd, unknown = etcd_state.combine(cluster, snapshots)
     unknown += [
         _unknown(f"host {name}", snapshot.running, host=name, down_host=_if_down(name, snapshot.running))
         for name, snapshot in snapshots.items()
@@ -450,7 +450,7 @@ def _membership(
             for name, found in running.items()
             if not isinstance(found, ScalerError) and found.etcd_servers is not None
         },
-        by_url={url: host.name for url, host in status_etcd.hosts_by_url(cluster, cluster.hosts().values()).items()},
+        by_url={url: host.name for url, host in etcd_state.hosts_by_url(cluster, cluster.hosts().values()).items()},
         backends=[
             membership.backends(b.name, (s.name for s in b.backends)) for b in balancers if b.backends is not None
         ],

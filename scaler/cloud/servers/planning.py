@@ -11,7 +11,7 @@ from scaler.cloud import pool_rules
 from scaler.cloud.machines import Machines, ready_nodes_of
 from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.providers import AcceptsServers
-from scaler.cloud.recipes import masters as recipes_masters
+from scaler.cloud.recipes import masters as masters_recipe
 from scaler.cloud.servers import recipe, record
 from scaler.errors import ConflictError, InputError, NotOfferedError, PreflightError
 from scaler.model.findings import Finding
@@ -74,7 +74,7 @@ def add_masters(
     states = {each.id: each.state for each in cast("OwnMasters", session.cloud).masters()}
     masters = set(states)
     awaited = _pending_servers(session).intersection(servers)
-    plan = recipes_masters.add_masters(session.name, sorted(masters - awaited), servers, allow_even=allow_even)
+    plan = masters_recipe.add_masters(session.name, sorted(masters - awaited), servers, allow_even=allow_even)
     request, warnings = _plan_request(session, None, servers, masters, options)
     broken = Finding.unmet("server-failed", "it is a master already, and has failed", fix="repair it in the console")
     warnings += [broken.about(name) for name in plan.present if states[name] == "failed"]
@@ -118,7 +118,7 @@ def replan_masters(session: CloudSession, plan: PoolPlan, _resumed: ResumedRun) 
     requested = {each.id for each in cast("OwnMasters", session.cloud).masters()} | record.read(session.kube).keys()
     options = AddServerOptions((plan.wants.servers or ServerRequest()).setup)
     request, warnings = _plan_request(session, None, [host.name for host in plan.hosts], requested, options)
-    changes = {"steps": recipes_masters.await_masters(plan), "without_api": False, "warnings": tuple(warnings)}
+    changes = {"steps": masters_recipe.await_masters(plan), "without_api": False, "warnings": tuple(warnings)}
     return plan.wanting(servers=request).model_copy(update=changes)
 
 

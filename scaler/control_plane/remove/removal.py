@@ -12,7 +12,7 @@ from scaler.control_plane.add import addition
 from scaler.control_plane.api_clients import checks as api_clients
 from scaler.control_plane.down_hosts import with_down_host_hints
 from scaler.control_plane.etcd import health as etcd_health
-from scaler.control_plane.etcd import state as status_etcd
+from scaler.control_plane.etcd import state as etcd_state
 from scaler.control_plane.etcd import watch
 from scaler.control_plane.load_balancers import plan_checks
 from scaler.control_plane.remove import recipe
@@ -226,8 +226,8 @@ def _wait_for_etcd(
         if e.reason not in {etcd_health.Reason.UNKNOWN, etcd_health.Reason.NO_QUORUM}:
             raise
         # A member that is cut off from the others reports no quorum either: query each member on its own host.
-        etcd = status_etcd.inspect(session)
-        if not status_etcd.lost_quorum(etcd):
+        etcd = etcd_state.inspect(session)
+        if not etcd_state.lost_quorum(etcd):
             raise
         unknown = ", ".join(member.name for member in etcd.voting_members if member.state is MemberState.UNKNOWN)
         first = f"make sure that etcd does not run on {unknown}, which scaler cannot query; " if unknown else ""

@@ -67,9 +67,9 @@ class Filter:
         # Only a plan for a cloud's node pools has the key "wants".
         is_pool_plan = "wants" in plan
         # Each kind of change, like add-node, lists in ``fields`` the further keys of its plan that may be shared.
-        catalog_entry = find_change(plan["change"], of_pools=is_pool_plan)
+        kind = find_change(plan["change"], of_pools=is_pool_plan)
         warnings = [self._redact_and_shorten(warning) for warning in plan.get("warnings", ())]
-        shared_plan = _shareable_part(plan, path="plan", extra_shared_keys=catalog_entry.fields)
+        shared_plan = _shareable_part(plan, path="plan", extra_shared_keys=kind.fields)
         return {**shared_plan, "warnings": warnings}
 
     def _redact_and_shorten(self, text: str) -> str:

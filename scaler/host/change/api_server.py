@@ -1,7 +1,7 @@
 """Pause the API server while etcd's leader changes, or a member stops.
 
 The operation starts first and then waits, so that all API servers are paused at almost the same time. It exchanges
-signals with ``gateways.ssh.api_pause`` through files in PLACE: it creates ``ready``, pauses the API server when
+signals with ``clients.ssh.api_pause`` through files in PLACE: it creates ``ready``, pauses the API server when
 ``hold`` appears, creates ``held``, and resumes the API server when ``hold`` is deleted.
 """
 

@@ -247,7 +247,7 @@ def _binding(name: str, role: str) -> Iterator[Grant]:
     yield Grant("bind", "clusterroles", _RBAC, names=(role,))
 
 
-# The grants for each right in the catalog of steps.
+# The grants for each right that a step may declare.
 GRANTS: dict[Right, Callable[..., Iterable[Grant]]] = {
     Right.DRAIN: lambda _: _drain(),
     Right.JOIN: _join,

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
 
 class Tag(Enum):
-    """What several steps have in common, for the code that reads plans and journals."""
+    """What several steps have in common; of one step, only what code must know that cannot import that step."""
 
     # Effects on the step's own hosts.
     INSTALLS_TEMPLATES = auto()  # The inventory's variables for nodes decide what it writes.
@@ -28,7 +28,7 @@ class Tag(Enum):
     STARTS_BALANCER = auto()  # It makes its hosts load balancers of the API.
     ADDS_BALANCER = auto()
     HALTS_CONTROL_PLANE = auto()
-    # Effects on other hosts. Each has a line under "Changes on existing hosts" in the plan.
+    # Effects on other hosts.
     SETS_BACKENDS = auto()
     UPDATES_WORKER_BACKENDS = auto()
     SETS_PEERS = auto()
@@ -49,12 +49,10 @@ class Tag(Enum):
     AWAITS_FIRST_API = auto()
     AWAITS_EVICTED_PODS = auto()
     # How the step runs.
-    ACTS_ELSEWHERE = (
-        auto()
-    )  # It changes other hosts, a pool, the cluster or this machine: its line omits its own hosts.
-    DEPENDS_ON_PODS = (
-        auto()
-    )  # Whether a plan has the step depends on where pods run, so it does not count in the digest.
+    # It changes other hosts, a pool, the cluster or this machine: its line omits its own hosts.
+    ACTS_ELSEWHERE = auto()
+    # Whether a plan has the step depends on where pods run, so it does not count in the digest.
+    DEPENDS_ON_PODS = auto()
     NEEDED_ONCE = auto()  # A run that continues this one does not plan it again.
     NEEDS_DRAIN = auto()  # It stops a node or its pods, so the engine first checks that the node's drain still holds.
     RUNS_HOOKS = auto()

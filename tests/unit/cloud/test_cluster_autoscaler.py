@@ -9,7 +9,7 @@ import pytest
 
 from scaler.clients.kube import KubeError, resources
 from scaler.cloud import cluster_autoscaler
-from scaler.cloud.recipes import removal as recipes_removal
+from scaler.cloud.recipes import removal as removal_recipe
 from scaler.cloud.recipes import resize
 from scaler.errors import GuardError, InputError, NotOfferedError
 from scaler.model.drain import Drain
@@ -89,8 +89,8 @@ def warnings(session: Session, *, size: int = 5, autoscaler: Autoscaler = "") ->
 
 
 def removal(autoscaler: Autoscaler = "", *, pool: str = WEB.id, instance: str = "i-1") -> PoolPlan:
-    machines = recipes_removal.MachineRemoval({"n1": NodeMachine(pool=pool, instance=instance)}, {WEB.id: WEB}, {}, ())
-    return recipes_removal.shrink("prod", machines, Drain(), max_unavailable=1, autoscaler=autoscaler)
+    machines = removal_recipe.MachineRemoval({"n1": NodeMachine(pool=pool, instance=instance)}, {WEB.id: WEB}, {}, ())
+    return removal_recipe.shrink("prod", machines, Drain(), max_unavailable=1, autoscaler=autoscaler)
 
 
 @pytest.mark.parametrize("text", [OLD_TEXT, NEW_TEXT])

@@ -6,8 +6,8 @@ import pytest
 
 from scaler.cloud import pool_rules
 from scaler.cloud.recipes import masters, resize
-from scaler.cloud.recipes import pools as recipes_pools
-from scaler.cloud.recipes import removal as recipes_removal
+from scaler.cloud.recipes import pools as pool_recipe
+from scaler.cloud.recipes import removal as removal_recipe
 from scaler.cloud.recipes.removal import MachineRemoval
 from scaler.cloud.sizes import size_of
 from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
@@ -79,7 +79,7 @@ def test_bounds_that_do_not_move_hold_for_a_pinned_size_too() -> None:
 def test_an_autoscaler_that_is_off_is_not_disabled_in_silence() -> None:
     assert causes(resize.grow("prod", pool(), 5, autoscaler="disable").findings) == ["note: autoscaler-off"]
     assert resize.grow("prod", pool(autoscaled=True), 5, autoscaler="disable").warnings == ()
-    shrunk = recipes_removal.shrink("prod", leaving(autoscaled=False), Drain(), max_unavailable=2, autoscaler="disable")
+    shrunk = removal_recipe.shrink("prod", leaving(autoscaled=False), Drain(), max_unavailable=2, autoscaler="disable")
     assert causes(shrunk.findings) == ["note: autoscaler-off"]
 
 
@@ -108,7 +108,7 @@ def test_of_zones_with_as_many_nodes_each_any_node_may_go() -> None:
     # What is there is no new size.
     pool_rules.must_allow_size(zonal.model_copy(update={"target": 5}), 5, "")
     with pytest.raises(GuardError, match="multiple of 3"):
-        recipes_pools.create("prod", zonal, PoolSpec(name="batch", size=4), existing=None)
+        pool_recipe.create("prod", zonal, PoolSpec(name="batch", size=4), existing=None)
 
 
 @pytest.mark.parametrize("autoscaler", ["", "keep"])
@@ -121,7 +121,7 @@ def test_nodes_leave_in_batches_and_the_size_is_what_is_left() -> None:
     machines = {name: NodeMachine(pool="np-1", instance=f"i-{name}") for name in ("n1", "n2", "n3")}
     seen = {name: RecordedIdentity(uid=name) for name in ("n1", "n2")}
     going = MachineRemoval(machines, {"np-1": pool()}, seen, ())
-    plan = recipes_removal.shrink("prod", going, Drain(), max_unavailable=2)
+    plan = removal_recipe.shrink("prod", going, Drain(), max_unavailable=2)
     assert [(spec.step, spec.hosts) for spec in plan.steps] == [
         ("nodes_cordoned", ("n1", "n2")),
         ("pool_instances_removed", ("n3",)),
@@ -131,7 +131,7 @@ def test_nodes_leave_in_batches_and_the_size_is_what_is_left() -> None:
         ("pool_instances_removed", ("n1", "n2")),
     ]
     assert plan.wants.sizes == {"np-1": 1}
-    with_broken_node = recipes_removal.shrink("prod", going._replace(not_ready={"n1"}), Drain(), max_unavailable=1)
+    with_broken_node = removal_recipe.shrink("prod", going._replace(not_ready={"n1"}), Drain(), max_unavailable=1)
     assert with_broken_node.batches(REMOVE_INSTANCES) == [("n3",), ("n1",), ("n2",)]
 
 
@@ -152,13 +152,11 @@ def test_an_autoscaler_is_disabled_before_nodes_go_and_pinned_after() -> None:
         ("pin", Autoscaling(on=True, min=2, max=2), [], ["pool_autoscaling_set"]),
         ("keep", None, [], []),
     ):
-        plan = recipes_removal.shrink(
-            "prod", leaving(), Drain(), max_unavailable=2, autoscaler=cast("Autoscaler", word)
-        )
+        plan = removal_recipe.shrink("prod", leaving(), Drain(), max_unavailable=2, autoscaler=cast("Autoscaler", word))
         assert (steps(plan), plan.wants.autoscaling) == ([*first, *removal, *last], wanted)
         # Where it fails, it fails for all of them.
         assert all(spec.hosts == ("n0", "n1") for spec in plan.steps)
-    untouched = recipes_removal.shrink(
+    untouched = removal_recipe.shrink(
         "prod", leaving(autoscaled=False), Drain(), max_unavailable=2, autoscaler="disable"
     )
     assert steps(untouched) == removal
@@ -166,7 +164,7 @@ def test_an_autoscaler_is_disabled_before_nodes_go_and_pinned_after() -> None:
 
 def test_the_autoscalers_of_several_pools_are_not_one_plans() -> None:
     with pytest.raises(GuardError, match="np-0, np-1"):
-        recipes_removal.shrink("prod", leaving(2), Drain(), max_unavailable=1, autoscaler="disable")
+        removal_recipe.shrink("prod", leaving(2), Drain(), max_unavailable=1, autoscaler="disable")
 
 
 def test_a_node_without_a_machine_does_not_reduce_the_size() -> None:
@@ -175,7 +173,7 @@ def test_a_node_without_a_machine_does_not_reduce_the_size() -> None:
 
 
 def test_the_nodes_of_a_pool_that_is_deleted_share_its_fate() -> None:
-    plan = recipes_pools.delete(
+    plan = pool_recipe.delete(
         "prod",
         pool(),
         identities={"n1": RecordedIdentity(uid="1"), "n2": RecordedIdentity(uid="2")},
@@ -187,15 +185,15 @@ def test_the_nodes_of_a_pool_that_is_deleted_share_its_fate() -> None:
 
 def test_a_pool_that_is_there_already_is_only_waited_for() -> None:
     spec = PoolSpec(name="batch", size=2)
-    assert [each.step for each in recipes_pools.create("prod", pool(), spec, existing=pool(name="batch")).steps] == [
+    assert [each.step for each in pool_recipe.create("prod", pool(), spec, existing=pool(name="batch")).steps] == [
         "pool_nodes_ready"
     ]
 
 
 def test_bounds_that_would_terminate_nodes_are_refused() -> None:
     with pytest.raises(GuardError):
-        recipes_pools.autoscale("prod", pool(), Autoscaling(on=True, min=0, max=3))
-    assert recipes_pools.autoscale("prod", pool(), Autoscaling(on=False, min=1, max=9)).empty
+        pool_recipe.autoscale("prod", pool(), Autoscaling(on=True, min=0, max=3))
+    assert pool_recipe.autoscale("prod", pool(), Autoscaling(on=False, min=1, max=9)).empty
 
 
 def test_masters_come_to_an_odd_number() -> None:

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Literal, cast
 
 from scaler.cloud.recipes import masters, resize
-from scaler.cloud.recipes import pools as recipes_pools
-from scaler.cloud.recipes import removal as recipes_removal
+from scaler.cloud.recipes import pools as pool_recipe
+from scaler.cloud.recipes import removal as removal_recipe
 from scaler.cloud.replace import recipe as replace
 from scaler.cloud.replace.rounds import Round
 from scaler.cloud.servers.recipe import add_workers
@@ -99,18 +99,18 @@ def host_plans() -> dict[str, Plan]:
 def pool_plans() -> dict[str, PoolPlan]:
     """Return plans for a managed cluster, by their command lines."""
     identities = {name: RecordedIdentity(uid=name) for name in ("w1", "w2")}
-    removal = recipes_removal.MachineRemoval(_machines("w1 w2"), {"web": _POOL}, identities, _PODS)
+    removal = removal_recipe.MachineRemoval(_machines("w1 w2"), {"web": _POOL}, identities, _PODS)
     return {
         "scale --pool web --to +1 --verify": resize.grow("prod", _POOL, 3, verify=NodesToVerify(which="new")),
         "add-node i-1 --pool web --verify": add_workers(
             "prod", _POOL, ["i-1"], ServerRequest(reinstalls=("i-1",)), verify=True
         ),
-        "remove-node w1 w2": recipes_removal.shrink("prod", removal, Drain(), max_unavailable=1),
+        "remove-node w1 w2": removal_recipe.shrink("prod", removal, Drain(), max_unavailable=1),
         "replace-node w1 --verify": _replace_machines("w1", None),
         "pool replace web new --verify": _replace_machines("w1 w2", _NEW_POOL),
-        "pool create new --verify": recipes_pools.create("prod", _POOL, _NEW_POOL, existing=None, verify=True),
-        "pool delete web": recipes_pools.delete("prod", _POOL, identities=identities, pods=_PODS, drain=Drain()),
-        "pool autoscale web": recipes_pools.autoscale("prod", _POOL, Autoscaling(on=True, min=1, max=5)),
+        "pool create new --verify": pool_recipe.create("prod", _POOL, _NEW_POOL, existing=None, verify=True),
+        "pool delete web": pool_recipe.delete("prod", _POOL, identities=identities, pods=_PODS, drain=Drain()),
+        "pool autoscale web": pool_recipe.autoscale("prod", _POOL, Autoscaling(on=True, min=1, max=5)),
         "add-master m4 m5": masters.add_masters("prod", ("m1", "m2", "m3"), ("m4", "m5")),
     }
 

@@ -17,7 +17,7 @@ from scaler.cli.main import app
 from scaler.cli.output import plan_view
 from scaler.cli.output.report import Output, Report
 from scaler.cloud.recipes import masters, pools, resize
-from scaler.cloud.recipes import removal as recipes_removal
+from scaler.cloud.recipes import removal as removal_recipe
 from scaler.install import settings_record
 from scaler.model.base import Detail
 from scaler.model.clouds import MANAGED, CloudCluster
@@ -248,8 +248,8 @@ def test_plans_for_pools_have_their_sizes(shown: Show, tmp_path: Path) -> None:
     assert "3 → 0" in shown(pools.delete("prod", pool, identities={}, pods=(), drain=Drain()), known)
     assert "2 to 9" in shown(pools.autoscale("prod", pool, Autoscaling(on=True, min=2, max=9)), known)
     assert "masters 1 → 3" in shown(masters.add_masters("prod", ["a"], ["b", "c"]), known)
-    going = recipes_removal.MachineRemoval({"n1": NodeMachine(pool="np-1", instance="i-1")}, {"np-1": pool}, {}, ())
-    shrunk = shown(recipes_removal.shrink("prod", going, Drain(), max_unavailable=1), known)
+    going = removal_recipe.MachineRemoval({"n1": NodeMachine(pool="np-1", instance="i-1")}, {"np-1": pool}, {}, ())
+    shrunk = shown(removal_recipe.shrink("prod", going, Drain(), max_unavailable=1), known)
     assert "nodes of pool web 3 → 2" in shrunk
     assert "node n1 (i-1)" in shrunk
 
