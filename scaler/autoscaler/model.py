@@ -10,8 +10,8 @@ from pydantic import Field
 
 from scaler.model.base import Value
 from scaler.model.inventory import Cluster
-from scaler.model.plans.standby import FailedJoin
 from scaler.model.state import Node
+from scaler.workers.scale.standby import FailedJoin
 
 SCHEME = "scaler://"
 

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 from scaler.autoscaler.model import SCHEME, Batch, Failure, GroupInstance, MachineRequest, State
 from scaler.drain.forecast.annotations import node_protections
 from scaler.errors import GuardError
-from scaler.model.plans.standby import MAX_FAILED_JOINS, StandbyCandidate, pick
+from scaler.workers.scale.standby import MAX_FAILED_JOINS, StandbyCandidate, pick
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -11,7 +11,7 @@ from scaler.clients.local.scaler_process import CommandResult, Envelope
 from scaler.engine import lock
 from scaler.errors import ScalerError
 from scaler.model.findings import FindingKind
-from scaler.model.plans.standby import FAILED_JOINS
+from scaler.workers.scale.standby import FAILED_JOINS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

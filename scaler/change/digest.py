@@ -18,7 +18,7 @@ from scaler.model import certificates, clouds, etcd_data, inventory, node_marks,
 from scaler.model.drain import Drain
 from scaler.model.plans.endpoint_change import EndpointChange
 from scaler.model.plans.plan import AnyPlan, CombinedPlan, FromModel, Plan
-from scaler.model.plans.standby import Sizing
+from scaler.model.plans.sizing import Sizing
 from scaler.model.plans.step import Tag
 from scaler.model.redaction import forms
 from scaler.model.upgrade import HostUpgrade

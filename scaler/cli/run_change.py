@@ -32,13 +32,13 @@ lazy from scaler.model.inventory import Cluster, Host
 lazy from scaler.model.plans.changes import find_change
 lazy from scaler.model.plans.plan import AnyPlan, Plan
 lazy from scaler.model.plans.pool_plan import PoolPlan
-lazy from scaler.model.plans.standby import FAILED_JOINS
 lazy from scaler.session import inventories
 lazy from scaler.session import session as sessions
 lazy from scaler.session.session import Session
 lazy from scaler.workers.scale import next_spare
 lazy from scaler.workers.scale.next_spare import Round
 lazy from scaler.workers.scale.rounds import WorkerRounds
+lazy from scaler.workers.scale.standby import FAILED_JOINS
 
 
 @contextmanager

@@ -29,7 +29,7 @@ from scaler.errors import GuardError, InputError
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding, refuse
 from scaler.model.plans.pool_plan import NodesToVerify
-from scaler.model.plans.standby import Sizing
+from scaler.model.plans.sizing import Sizing
 from scaler.model.sizes import SizeRange
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from scaler.errors import InputError
 from scaler.inventory import connections, power, role_values
 from scaler.model.base import needs_quotes
 from scaler.model.inventory import Settings
-from scaler.model.plans.standby import natural_key
+from scaler.model.names import natural_key
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping

@@ -20,7 +20,7 @@ from scaler.jobs.targets import Mail
 from scaler.model.clouds import BINARY
 from scaler.model.findings import Finding
 from scaler.model.inventory import Cluster
-from scaler.model.plans.standby import pool_title
+from scaler.model.plans.sizing import pool_title
 from scaler.model.sizes import SizeRange
 from scaler.workers.scale.planning import find_pool
 

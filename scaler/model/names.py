@@ -181,3 +181,8 @@ ArchivePath = Annotated[
 ]
 _IMAGE = re.compile(r"[-a-z0-9./_:]+(:[-A-Za-z0-9_.]+)?(@sha256:[0-9a-f]+)?")
 ImageName = Annotated[str, matches(_IMAGE, "an image's name")]
+
+
+def natural_key(name: str) -> list[tuple[bool, int, str]]:
+    """Return a sort key that puts n2 before n10."""
+    return [(part.isdigit(), int(part) if part.isdigit() else 0, part) for part in re.findall(r"\d+|\D+", name)]

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from scaler.engine.run import Outcome
     from scaler.model.plans.plan import Plan
-    from scaler.model.plans.standby import Sizing
+    from scaler.model.plans.sizing import Sizing
 
 
 def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[str, Any]:

@@ -11,8 +11,7 @@ from urllib.parse import urlsplit
 
 from scaler.model.endpoints import is_loopback
 from scaler.model.findings import Finding
-from scaler.model.names import canonical, is_address
-from scaler.model.plans.standby import natural_key
+from scaler.model.names import canonical, is_address, natural_key
 from scaler.model.status import ApiClient
 from scaler.model.summaries import host_list
 

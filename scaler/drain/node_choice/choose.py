@@ -16,8 +16,8 @@ from scaler.drain.forecast.endpoints import Endpoints, immovable
 from scaler.drain.forecast.forecast import Forecast, forecast
 from scaler.drain.forecast.obstacles import Cause
 from scaler.errors import GuardError, PreflightError
+from scaler.model.names import natural_key
 from scaler.model.plans.pods import Fate
-from scaler.model.plans.standby import natural_key
 from scaler.model.resources import Resources, quantity
 from scaler.model.workload import Workload
 lazy from scaler.model.state import Node
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     from scaler.model.drain import Drain
     from scaler.model.findings import Finding
-    from scaler.model.plans.standby import Sizing
+    from scaler.model.plans.sizing import Sizing
     from scaler.model.workload import Workload
 
 # The search's budget, which lasts some seconds: the total number of pods in the forecasts that try a single node.

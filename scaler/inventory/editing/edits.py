@@ -9,7 +9,7 @@ from scaler.inventory.editing.folding import Folded
 from scaler.inventory.editing.ini_file import IniFile
 from scaler.inventory.editing.yaml_file import YamlFile
 from scaler.inventory.sources import SourceKind, files_of, kind_of
-from scaler.model.plans.standby import natural_key
+from scaler.model.names import natural_key
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence

@@ -8,7 +8,7 @@ from bisect import bisect_left
 from itertools import groupby, pairwise
 from typing import TYPE_CHECKING
 
-from scaler.model.plans.standby import natural_key
+from scaler.model.names import natural_key
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence

@@ -13,8 +13,9 @@ from scaler.cloud.session import pool_named
 from scaler.errors import PreflightError
 from scaler.jobs.actions import AddNode, RemoveNode, Scale
 from scaler.jobs.guards import NodeChange
-from scaler.model.plans import standby
+from scaler.model.plans.sizing import pool_title
 from scaler.model.sizes import SizeRange
+from scaler.workers.scale import standby
 from scaler.workers.scale.planning import find_pool
 
 if TYPE_CHECKING:
@@ -167,7 +168,7 @@ class OwnPools:
             shortage = f"has {count} workers too many, but {len(chosen)} can leave"
             hint = "raise the size: each pool keeps its min, and hosts with another role stay"
         if len(chosen) < count and not (action.partial and chosen):
-            raise PreflightError(f"{standby.pool_title(action.pool)} {shortage}", hint=hint)
+            raise PreflightError(f"{pool_title(action.pool)} {shortage}", hint=hint)
         return self.nodes.symmetric_difference(host.name for host in chosen)
 
     def _removable(self, workers: Sequence[Host]) -> Iterator[Host]:

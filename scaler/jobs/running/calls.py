@@ -21,7 +21,7 @@ from scaler.jobs import health
 from scaler.jobs.history import CommandRecord
 from scaler.model.durations import as_text
 from scaler.model.findings import Finding, FindingKind
-from scaler.model.plans.standby import FAILED_JOINS
+from scaler.workers.scale.standby import FAILED_JOINS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

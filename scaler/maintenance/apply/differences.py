@@ -9,9 +9,9 @@ from scaler.errors import GuardError, InputError, PreflightError
 from scaler.model import quorum
 from scaler.model.findings import Finding
 from scaler.model.plans.changes import REMOVE_COMMANDS
-from scaler.model.plans.standby import check_limits
 from scaler.model.rejoin import RUN_ANNOTATION
 from scaler.model.summaries import host_list
+from scaler.workers.scale.standby import check_limits
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

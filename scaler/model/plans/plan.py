@@ -27,7 +27,7 @@ from scaler.model.plans.endpoint_change import EndpointChange
 from scaler.model.plans.known_steps import step_matches
 from scaler.model.plans.pods import Leaving
 from scaler.model.plans.restored_nodes import RestoredNodes
-from scaler.model.plans.standby import Sizing
+from scaler.model.plans.sizing import Sizing
 from scaler.model.plans.step import DrainStep, StepFilter, Tag
 from scaler.model.plans.untouched import Spared
 from scaler.model.preparation import Preparation

@@ -9,7 +9,7 @@ from pydantic import Field
 from scaler.model.base import AliasedValue, Value
 from scaler.model.inventory import Subject
 from scaler.model.plans.plan import AnyPlan, Plan
-from scaler.model.plans.standby import Sizing  # noqa: TC001 - pydantic reads it
+from scaler.model.plans.sizing import Sizing  # noqa: TC001 - pydantic reads it
 from scaler.model.plans.step import DrainStep, Tag
 from scaler.model.pools import Autoscaling, Instance, Operation, Pool, PoolSpec
 from scaler.model.servers import ServerRequest

@@ -18,9 +18,9 @@ from scaler.model import node_marks, versions
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding
 from scaler.model.inventory import Host
+from scaler.model.names import natural_key
 from scaler.model.node_marks import Marks
 from scaler.model.plans.plan import Plan
-from scaler.model.plans.standby import failure_rank, natural_key
 from scaler.model.plans.step import Tag
 from scaler.model.pods import HOSTNAME, Pod
 from scaler.model.state import ClusterState, Condition, Meta, Node, NodeSpec, NodeStatus, Taint
@@ -35,6 +35,7 @@ from scaler.workers.replace import recipe
 from scaler.workers.scale import failed_joins
 from scaler.workers.scale.candidates import excluded_after, next_spares, with_replacements
 from scaler.workers.scale.planning import find_pool, standby_passed_over
+from scaler.workers.scale.standby import failure_rank
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence

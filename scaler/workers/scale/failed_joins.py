@@ -16,9 +16,9 @@ from scaler.clients.kube import KubeError, SilentServerError, resources
 from scaler.errors import ScalerError
 from scaler.model.findings import Finding
 from scaler.model.plans.known_steps import step_matches
-from scaler.model.plans.standby import FAILED_JOINS, FailedJoin
 from scaler.model.plans.step import Tag
 from scaler.nodes.join.steps.register_nodes import REGISTER_NODES
+from scaler.workers.scale.standby import FAILED_JOINS, FailedJoin
 
 if TYPE_CHECKING:
     from scaler.clients.kube import Kube

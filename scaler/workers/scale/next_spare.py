@@ -6,10 +6,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from scaler.model.findings import Finding
-from scaler.model.plans.standby import FAILED_JOINS, MAX_FAILED_JOINS
 from scaler.model.plans.step import Tag
 from scaler.model.summaries import host_list, shown
 from scaler.nodes.power.standby import UNUSABLE
+from scaler.workers.scale.standby import FAILED_JOINS, MAX_FAILED_JOINS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

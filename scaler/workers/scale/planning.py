@@ -16,9 +16,8 @@ from scaler.errors import InputError, PreflightError
 from scaler.inventory import preview
 from scaler.model.drain import Drain
 from scaler.model.findings import Finding, FindingKind, of_kind
-from scaler.model.plans import standby
 from scaler.model.plans.plan import Plan
-from scaler.model.plans.standby import Sizing, StandbyCandidate
+from scaler.model.plans.sizing import Sizing
 from scaler.model.summaries import host_list, without_name
 from scaler.nodes.join import lost_names, outdated_settings
 from scaler.nodes.leave.checks import SilentHostError
@@ -26,8 +25,9 @@ from scaler.workers.add import planning as add_node
 from scaler.workers.add import recipe
 from scaler.workers.add.examination import Examination, examine
 from scaler.workers.remove import planning as remove_node
-from scaler.workers.scale import failed_joins, next_spare
+from scaler.workers.scale import failed_joins, next_spare, standby
 from scaler.workers.scale.candidates import excluded_after, next_spares
+from scaler.workers.scale.standby import StandbyCandidate
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from scaler.engine.change_view import ChangeView
     from scaler.model.clouds import CloudCluster
     from scaler.model.plans.plan import AnyPlan
-    from scaler.model.plans.standby import Sizing
+    from scaler.model.plans.sizing import Sizing
 
 
 def describe(view: ChangeView, cluster: Cluster | CloudCluster, arrow: str) -> Iterable[str]:

@@ -11,11 +11,11 @@ from scaler.drain.node_choice.choose import ChoiceRules, choose
 from scaler.errors import GuardError, InputError
 from scaler.model.drain import Drain
 from scaler.model.machine_pools import MachinePool
-from scaler.model.plans import standby
-from scaler.model.plans.standby import StandbyCandidate, pick
 from scaler.model.state import ClusterState
 from scaler.model.workload import Workload
+from scaler.workers.scale import standby
 from scaler.workers.scale.planning import removal_candidates
+from scaler.workers.scale.standby import StandbyCandidate, pick
 from tests.messages import naming
 from tests.unit.examples import M1, cluster, host, settings
 

@@ -11,6 +11,8 @@ from pydantic import AwareDatetime, Field
 from scaler.errors import GuardError, InputError
 from scaler.model.base import Value
 from scaler.model.machine_pools import MachinePool
+from scaler.model.names import natural_key
+from scaler.model.plans.sizing import pool_title
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
     from scaler.model.sizes import SizeRange
     from scaler.model.state import ClusterState
 
-_MAX_LISTED = 20
+
 # The key in a run's measures of the hosts that failed to join and were rolled back: others can take their place.
 FAILED_JOINS = "failed_joins"
 # If this many hosts fail in a row, the cluster is the likely cause, and no further host is tried.
@@ -45,44 +47,6 @@ def failure_rank(failure: FailedJoin | None) -> float:
     return failure.at.timestamp() if failure else 0.0
 
 
-class Sizing(Value):
-    """A requested number of workers, for a plan in which no hosts were named.
-
-    ``pool`` is None for all workers. ``before`` is the number of workers before the change, ``wanted`` the requested
-    number, and ``short`` the number of workers by which the plan misses ``wanted``. ``passed_over`` has the reason for
-    each standby host that cannot be used, or each node that must stay. ``chosen`` has the reason for each node that
-    leaves.
-    """
-
-    pool: str | None = None
-    before: int
-    wanted: int
-    short: int = 0
-    passed_over: dict[str, str] = Field(default={})
-    chosen: dict[str, str] = Field(default={})
-    # The command-line options with which more nodes could leave.
-    options: str = Field(default="", exclude=True)
-
-    @property
-    def staying(self) -> list[str]:
-        """Return a line with the reason for each node that cannot be removed; a long list is shortened."""
-        lines = [f"{name} stays: {why}" for name, why in self.passed_over.items()]
-        if len(lines) > _MAX_LISTED:
-            lines[_MAX_LISTED:] = [f"and {len(lines) - _MAX_LISTED} more stay"]
-        return lines
-
-    @property
-    def way_to_remove_more(self) -> str:
-        """Return the options with which more nodes could leave, also as a job's keys; empty if there are none."""
-        keys = ", ".join(f"{option[2:].replace('-', '_')}: true" for option in self.options.split())
-        return self.options and f"to accept this, use {self.options} (in a job: {keys})"
-
-    @property
-    def display_name(self) -> str:
-        """Return the name of the pool, or of the cluster, for messages."""
-        return pool_title(self.pool)
-
-
 class StandbyCandidate(NamedTuple):
     """A host on standby and its preflight result: ``refusal`` is why the host fails preflight.
 
@@ -104,11 +68,6 @@ class Picked(NamedTuple):
 
     hosts: tuple[Host, ...]
     passed_over: dict[str, str]
-
-
-def pool_title(pool: str | None) -> str:
-    """Return the name of the pool, or of the cluster if ``pool`` is None, for messages."""
-    return f"pool {pool}" if pool else "the cluster"
 
 
 def parse_size(wanted: str, before: int, pool: str | None) -> int:
@@ -188,8 +147,3 @@ def pick(
         sizes[best.host.pool] += 1
     passed_over |= {each.host.name: each.failed_join.message for each in left if each.failed_join}
     return Picked(tuple(chosen), passed_over)
-
-
-def natural_key(name: str) -> list[tuple[bool, int, str]]:
-    """Return a sort key that puts n2 before n10."""
-    return [(part.isdigit(), int(part) if part.isdigit() else 0, part) for part in re.findall(r"\d+|\D+", name)]
