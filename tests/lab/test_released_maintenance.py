@@ -83,8 +83,18 @@ def cluster(release: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator
         lab.down(NAME)
 
 
+def forget_runs(cluster: Cluster) -> None:
+    """Delete all journals: a release cannot read those of today's scaler, which have finished its runs."""
+    assert unfinished(cluster) == []
+    cluster.kubectl("-n", "kube-system", "delete", "secrets", "-l", "scaler.dev/journal")
+    for journal in (cluster.state / NAME).glob("*/*.jsonl"):
+        journal.unlink()
+    (cluster.state / NAME / "shared" / "index.json").unlink(missing_ok=True)
+
+
 def kill_at(cluster: Cluster, release: Path, *argv: str, **fields: object) -> str:
     """Kill a change of the release at the first event that has ``fields``; return the name of its run."""
+    forget_runs(cluster)
     event: dict[str, Any] = {}
     with start(cluster, release, *argv) as process:
         for event in map(json.loads, process.stdout or ()):
