@@ -75,9 +75,7 @@ def add_run(session: Runner, plan: AnyPlan, run: str) -> list[Finding]:
     copy = WorkingCopy(session.cluster)
     if not is_round_of_apply(plan):
         if _moves_hosts(plan):
-            # Without the record, the journal's change of hosts needs a person.
-            with suppress(ScalerError):
-                applied.update(session.kube, lambda record: _with_other_run(record, session, copy, run))
+            _add_beside_others(session, copy, run)
         return []
     try:
         applied.update(session.kube, lambda record: _with_apply(record, session, copy, run))
@@ -91,13 +89,24 @@ def add_run(session: Runner, plan: AnyPlan, run: str) -> list[Finding]:
     return []
 
 
+def _add_beside_others(session: Runner, copy: WorkingCopy, run: str) -> None:
+    # Without the record, the change in the run's journal needs a person.
+    with suppress(ScalerError):
+        applied.update(session.kube, lambda record: _with_other_run(record, session, copy, run))
+
+
 def add_outcome(session: Runner, plan: Plan, outcome: Outcome) -> None:
     """Record the inventory as the run has left it."""
     if plan.creates_cluster and not outcome.failed:
         add_matching(session, AppliedRecord())
-    if not (is_round_of_apply(plan) or _moves_hosts(plan)):
+    has_repaired_api = plan.without_api and plan.has_step(Tag.CONFIGURES_UNHEALTHY) and not outcome.failed
+    if not (is_round_of_apply(plan) or _moves_hosts(plan) or has_repaired_api):
         return
     copy = WorkingCopy(session.cluster)
+    if has_repaired_api:
+        # Nothing could be read or recorded before this run, and it has changed only the services that were down.
+        session.download_journals()
+        _add_beside_others(session, copy, outcome.run)
 
     def edit(record: AppliedRecord) -> AppliedRecord:
         if record.last_run != outcome.run or not record.inventories:
@@ -160,11 +169,11 @@ def _must_stay(record: AppliedRecord, inventory: AppliedInventory, copy: Working
 
 def _with_run(record: AppliedRecord, session: Runner, run: str) -> AppliedRecord:
     """Return the record that has all earlier runs, with ``run`` as the last one."""
-    stored = journals_of(session)
+    stored = {name: journal for name, journal in journals_of(session).items() if name != run}
     record = last_changes.merge(record, stored)
     if record.find_unrecorded_apply():
         record = record.with_gap()
-    orders = [journal.summary.order for name, journal in stored.items() if name != run]
+    orders = [journal.summary.order for journal in stored.values()]
     update: dict[str, object] = {"applied_after": max(orders, default=record.applied_after)}
     if run:
         update |= {"last_run": run, "has_last_run_ended": False}
