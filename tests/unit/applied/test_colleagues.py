@@ -543,3 +543,18 @@ def test_a_record_that_cannot_be_read_needs_a_person(team, fault):
     assert refusal(team) == naming("record")
     assert naming("may undo", "record") in team.review_and_apply()
     assert (team.kubelet(), bool(team.kube.objects[RECORD]["data"])) == (200, fault == "damaged")
+
+
+def test_repairing_the_api_does_not_make_a_stale_checkout_acceptable(team):
+    push(team, 200)
+    team.apply()
+    files = team.hosts.files_on_hosts
+    files.fatal.add("4321")
+    team.write("group_vars/all/api.yml", API_SERVER)
+    files.install_unverified("m1", "kube-apiserver.service")
+
+    team.use("timer")
+    assert team.apply(exit_code=3)["error"]["message"] == naming(LACKS)
+    assert (files.hosts_running("4321"), team.kubelet()) == (set(), 200)
+    pull(team)
+    assert_job_applies(team, 200)
