@@ -21,7 +21,7 @@ from scaler.model.names import canonical
 from scaler.nodes import logins
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     from scaler.model.inventory import Cluster
@@ -132,13 +132,42 @@ def show(cluster: Cluster, hosts: Sequence[SshTarget]) -> Keys:
     return _summarize(found, errors, trusted=False)
 
 
-def offer(cluster: Cluster, hosts: Sequence[SshTarget], accept: Callable[[Mapping[str, str]], None]) -> Keys:
-    """Add the keys that ``hosts`` present, if ``accept`` raises no error for their fingerprints."""
-    found, errors = _fetch_keys(cluster, hosts)
-    by_name = {host.name: host.hop.address for host in hosts}
-    accept({n if n == by_name[n] else f"{n} ({by_name[n]})": fingerprint(key) for n, key in found.items()})
-    _write(cluster.settings.known_hosts, hosts, {name: [key] for name, key in found.items()})
-    return _summarize(found, errors, trusted=True)
+class PresentedKeys(NamedTuple):
+    """The keys that ``hosts`` have presented, and the errors of those that have not, by name."""
+
+    hosts: Sequence[SshTarget]
+    found: Mapping[str, paramiko.PKey]
+    errors: Mapping[str, ScalerError]
+
+    @property
+    def fingerprints(self) -> dict[str, str]:
+        """The fingerprint of each key, by the name and the address of its host."""
+        addresses = {host.name: host.hop.address for host in self.hosts}
+        fingerprints = {}
+        for name, key in self.found.items():
+            label = name if name == addresses[name] else f"{name} ({addresses[name]})"
+            fingerprints[label] = fingerprint(key)
+        return fingerprints
+
+
+def fetch(cluster: Cluster, hosts: Sequence[SshTarget]) -> PresentedKeys:
+    """Return the keys that ``hosts`` present, for the operator to confirm."""
+    return PresentedKeys(hosts, *_fetch_keys(cluster, hosts))
+
+
+def fetch_new(cluster: Cluster, hosts: Sequence[Host]) -> PresentedKeys | None:
+    """Return the keys of those ``hosts`` that have none yet, if any; preflight reports a host that is down."""
+    named = [SshTarget(host.name, hop_of(host.connection), host) for host in hosts if not host.off_on_standby]
+    with suppress(UnreachableError):
+        if new := without_key(cluster, named):
+            return fetch(cluster, new)
+    return None
+
+
+def add_confirmed(cluster: Cluster, keys: PresentedKeys) -> Keys:
+    """Add the ``keys`` that the operator has confirmed to known_hosts."""
+    _write(cluster.settings.known_hosts, keys.hosts, {name: [key] for name, key in keys.found.items()})
+    return _summarize(keys.found, keys.errors, trusted=True)
 
 
 def without_key(cluster: Cluster, hosts: Sequence[SshTarget]) -> list[SshTarget]:
@@ -147,14 +176,6 @@ def without_key(cluster: Cluster, hosts: Sequence[SshTarget]) -> list[SshTarget]
     if path.exists() and has_authority(path):
         return []
     return [host for host in hosts if not path.exists() or not all_keys_of(path, host.hop.known_as)]
-
-
-def offer_new_keys(cluster: Cluster, hosts: Sequence[Host], accept: Callable[[Mapping[str, str]], None]) -> None:
-    """Let the operator confirm the keys of those ``hosts`` that have none; preflight reports one that is down."""
-    named = [SshTarget(host.name, hop_of(host.connection), host) for host in hosts if not host.off_on_standby]
-    with suppress(UnreachableError):
-        if new := without_key(cluster, named):
-            offer(cluster, new, accept)
 
 
 def trust(cluster: Cluster, hosts: Sequence[SshTarget], expected: Sequence[str]) -> Keys:

@@ -95,8 +95,10 @@ def trust(
             keys = trusting.import_keys(known, chosen, known_hosts.expanduser())
         elif fingerprint:
             keys = trusting.trust(known, chosen, fingerprint)
-        elif (prompt := host_keys.prompt_for(report)) and (new := trusting.without_key(known, chosen)):
-            keys = trusting.offer(known, new, prompt)
+        elif host_keys.can_prompt(report) and (new := trusting.without_key(known, chosen)):
+            presented = trusting.fetch(known, new)
+            host_keys.prompt(report, presented.fingerprints)
+            keys = trusting.add_confirmed(known, presented)
         else:
             keys = trusting.show(known, chosen)
         listed = [

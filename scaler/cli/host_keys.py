@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from functools import partial
 from typing import TYPE_CHECKING
 
 import typer
@@ -12,23 +11,20 @@ from scaler.cli.output.report import Output
 from scaler.errors import AbortedError, InputError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Mapping
 
     from scaler.cli.output.report import Report
 
-    # Raises an error unless the operator accepts these fingerprints, by host.
-    Accept = Callable[[Mapping[str, str]], None]
 
-
-def prompt_for(report: Report) -> Accept | None:
-    """Return the function that prompts for keys; None without a terminal."""
-    return partial(_prompt, report) if sys.stdin.isatty() and report.output is Output.text else None
+def can_prompt(report: Report) -> bool:
+    """Return whether somebody can answer a prompt."""
+    return sys.stdin.isatty() and report.output is Output.text
 
 
 def accept(report: Report, keys: Mapping[str, str], *, trusts_all: bool, may_prompt: bool) -> None:
     """Show the fingerprints ``keys``, and raise an error unless an option or the operator accepts them."""
-    if not trusts_all and may_prompt and (prompt := prompt_for(report)):
-        prompt(keys)
+    if not trusts_all and may_prompt and can_prompt(report):
+        prompt(report, keys)
         return
     _show(report, keys)
     if not trusts_all:
@@ -40,7 +36,8 @@ def accept(report: Report, keys: Mapping[str, str], *, trusts_all: bool, may_pro
         )
 
 
-def _prompt(report: Report, keys: Mapping[str, str]) -> None:
+def prompt(report: Report, keys: Mapping[str, str]) -> None:
+    """Show the fingerprints ``keys``, and raise AbortedError unless the operator confirms them."""
     _show(report, keys)
     if not typer.confirm("Are these the hosts' own keys?"):
         raise AbortedError("aborted: the SSH host keys were not confirmed; nothing was written")

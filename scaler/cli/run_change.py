@@ -88,8 +88,11 @@ class ChangeCommand:
 
     def offer_host_keys(self, cluster: Cluster, hosts: Sequence[Host]) -> None:
         """Prompt for the SSH host keys of those ``hosts`` that have none yet, if somebody can answer."""
-        if not self.flags.yes and (prompt := host_keys.prompt_for(self.report)):
-            trust.offer_new_keys(cluster, hosts, prompt)
+        if self.flags.yes or not host_keys.can_prompt(self.report):
+            return
+        if presented := trust.fetch_new(cluster, hosts):
+            host_keys.prompt(self.report, presented.fingerprints)
+            trust.add_confirmed(cluster, presented)
 
     @contextmanager
     def locked(self, doing: str, cluster: Cluster | None = None, *, is_about_runs: bool = False) -> Iterator[Session]:

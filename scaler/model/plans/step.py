@@ -103,7 +103,7 @@ class Step(ABC):
     commits = ""
 
     def __init__(self) -> None:
-        LOADED_STEPS[self.name] = self
+        LOADED_STEPS.setdefault(self.name, self)
 
     def describe(self, plan: Any, settings: Any) -> Sequence[str]:  # noqa: ANN401 - depends on the kind of plan
         """Describe what the step will do to each of its hosts, one sentence per line."""
