@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from dataclasses import replace
 from functools import partial
-from typing import Annotated
+from typing import Annotated, Any
 lazy from datetime import timedelta
 
 import typer
@@ -17,10 +17,13 @@ from scaler.cli.output.report import reporting
 from scaler.cli.run_change import changing
 from scaler.errors import InputError
 lazy from scaler.change.change import Proposal
-lazy from scaler.cli.output import certs_view, requests_view
+lazy from scaler.cli.output import certs_view
+lazy from scaler.cli.output.console import out, paragraph
 lazy from scaler.maintenance.certs import listing, planning, serving
+lazy from scaler.maintenance.certs.serving import ServingRequests
 lazy from scaler.model.durations import of_option
 lazy from scaler.model.plans.plan import AnyPlan
+lazy from scaler.model.summaries import host_list, shown
 lazy from scaler.session import session as sessions
 
 Hosts = Annotated[
@@ -139,10 +142,25 @@ def approve_requests(
             proposal = Proposal(plan, needs_confirmation=bool(hosts))
             command.change.report_digest(session, proposal)
             if command.report.unexpected_plan and command.must_show(proposal):
-                requests_view.show(found, plan_only=True, verbose=verbose)
+                _show_requests(found, plan_only=True, verbose=verbose)
             command.change.must_be_expected(session, proposal)
             if not flags.plan:
                 serving.approve(session, found)
         command.report.warn(*found.refused)
-        show = partial(requests_view.show, found, plan_only=flags.plan, verbose=verbose)
-        command.report.result(requests_view.data(found, plan_only=flags.plan), show)
+        show = partial(_show_requests, found, plan_only=flags.plan, verbose=verbose)
+        command.report.result(_requests_data(found, plan_only=flags.plan), show)
+
+
+def _requests_data(found: ServingRequests, *, plan_only: bool) -> dict[str, Any]:
+    """Return the requests for programs; the report fills ``later``."""
+    return {"approved": found.matching, "later": {}, "changed": bool(found.matching) and not plan_only}
+
+
+def _show_requests(found: ServingRequests, *, plan_only: bool, verbose: bool) -> None:
+    """Print the nodes whose requests are approved."""
+    if found.matching:
+        verb, each = "would approve" if plan_only else "approved", found.matching.items()
+        which = ", ".join(f"{node} ({name})" for node, name in each) if verbose else shown(host_list(found.matching))
+        paragraph(out(), f"{verb} the requests of {which}")
+    elif not found.refused:
+        out().print("no kubelet waits for a serving certificate: nothing to do")
