@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from typing import TYPE_CHECKING
+lazy from collections.abc import Sequence
 
 from scaler.applied import checkout
 from scaler.applied import record as records
@@ -45,11 +46,27 @@ class InventoryReview:
     @property
     def update_advice(self) -> str:
         """How the inventory gets the missing changes."""
-        if not self._copy.is_in_git:
+        copy = self._copy
+        if not copy.is_in_git:
             return "copy the inventory that was applied last"
-        if self._copy.git.is_shallow():
-            return "git pull; this clone may also lack the history: git fetch --unshallow"
-        return "git pull, once what was applied is committed and pushed"
+        lacking = copy.lacks(self.record)
+        if lacking and all(copy.git.contains(applied.commit) for applied in lacking):
+            # Only the files that git does not track differ.
+            if any(applied.untracked for applied in lacking):
+                return "copy the files that git does not track from the checkout that applied them"
+            files = sorted(map(str, copy.untracked))
+            add = shlex.join(["git", "-C", str(copy.cluster.directory), "add", *files])
+            return f"encrypt any secret in these files with Ansible Vault, then run: {add} && {self._commit(files)}"
+        pull = "git pull --autostash" if copy.uncommitted else "git pull"
+        if copy.git.is_shallow():
+            return f"{pull}; this clone may also lack the history: git fetch --unshallow"
+        return f"{pull}, once whoever applied that inventory has committed and pushed it"
+
+    def _commit(self, files: Sequence[str]) -> str:
+        """Return the command that commits ``files``."""
+        return shlex.join(
+            ["git", "-C", str(self._copy.cluster.directory), "commit", "-m", "Edit the inventory", *files]
+        )
 
     def error(self) -> checkout.OutdatedInventoryError:
         """Return the refusal of a command that nobody watches."""
@@ -87,8 +104,7 @@ class InventoryReview:
         commits_own_edits = commits and not runs_as_job()
         if not (commits_own_edits or self._is_clean()):
             files = [str(file) for file in self._copy.uncommitted]
-            commit = ["git", "-C", str(self._copy.cluster.directory), "commit", "-m", "Edit the inventory", *files]
-            raise self._refusal("has uncommitted changes", files, shlex.join(commit))
+            raise self._refusal("has uncommitted changes", files, self._commit(files))
 
     def _is_clean(self) -> bool:
         """Return whether all edits are committed, or were confirmed in an earlier run."""
@@ -98,7 +114,7 @@ class InventoryReview:
     def _refusal(self, state: str, lines: list[str], advice: str) -> checkout.OutdatedInventoryError:
         confirm = f"confirm it in a terminal: {self._command}"
         if not runs_as_job():
-            confirm = f"run the command in a terminal without --yes, or use: {self._command} --allow-outdated"
+            confirm = f"run the command in a terminal without --yes, or use: {self._command} --allow-outdated --yes"
         return checkout.OutdatedInventoryError(
             "\n".join([f"{self._copy.cluster.directory} {state}, so it is not applied:", *lines]),
             hint=f"{advice}; to apply this inventory as it is, {confirm}",

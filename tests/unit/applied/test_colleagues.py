@@ -558,3 +558,26 @@ def test_repairing_the_api_does_not_make_a_stale_checkout_acceptable(team):
     assert (files.hosts_running("4321"), team.kubelet()) == (set(), 200)
     pull(team)
     assert_job_applies(team, 200)
+
+
+def test_a_new_file_is_refused_with_the_commands_that_commit_it(team):
+    push(team, 200)
+    team.apply()
+    team.write("group_vars/all/more.yml", "kubelet_max_pods: 150\n")
+    hint = team.apply(exit_code=3)["error"]["hint"]
+    for command in hint.split(";")[0].partition("then run: ")[2].split(" && "):
+        team.git(*shlex.split(command)[1:])
+    team.apply()
+    assert team.kubelet() == 150
+
+
+def test_a_stale_checkout_with_edits_can_pull_as_advised(team):
+    push(team, 200)
+    team.apply()
+    team.use("timer")
+    team.edit("kubelet_config", "{eventBurst: 50}")
+    hint = team.apply(exit_code=3)["error"]["hint"]
+    assert hint == naming("--allow-outdated --yes")
+    team.git(*hint.partition(",")[0].split()[1:])
+    assert "kubelet_max_pods: 200" in team.variables()
+    assert "eventBurst: 50" in team.variables()
