@@ -41,7 +41,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MovingCluster]
     state = tmp_path_factory.mktemp("state")
     with own_cluster(state) as found:
         create_hosts(NAME, state, *WITHOUT_BALANCER, "--loadbalancers", "2")
-        found.does("add-master", "m2", "m3", "--yes")
+        # m1 is the endpoint, so the restart of its API server is left undone.
+        found.does("add-master", "m2", "m3", "--yes", code=2)
         found.create_workloads()
         yield found
 
