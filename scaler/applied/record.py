@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from contextlib import suppress
 from datetime import timedelta
 from typing import TYPE_CHECKING, TypeGuard
@@ -78,7 +79,7 @@ def add_run(session: Runner, plan: AnyPlan, run: str) -> list[Finding]:
             _add_beside_others(session, copy, run)
         return []
     try:
-        applied.update(session.kube, lambda record: _with_apply(record, session, copy, run))
+        applied.update(session.kube, lambda record: _with_apply(_with_lines(record, copy, plan), session, copy, run))
     except (ForbiddenError, InvalidError) as e:
         unrecorded = Finding.action(
             "applied-not-recorded",
@@ -139,6 +140,20 @@ def add_matching(session: Runner, reviewed: AppliedRecord | None) -> None:
 
     with suppress(ScalerError):
         applied.update(session.kube, edit)
+
+
+def digest_line(line: str) -> str:
+    """Return the digest of a line in a plan, which has no secrets."""
+    return hashlib.sha256(line.encode()).hexdigest()[:16]
+
+
+def _with_lines(record: AppliedRecord, copy: WorkingCopy, plan: Plan) -> AppliedRecord:
+    """Return the record with the lines that ``plan`` deletes against the rule, and without those that it writes."""
+    lines = set(record.overruled_lines)
+    if copy.lacks(record):
+        lines.update(map(digest_line, plan.changed_lines("-")))
+    lines.difference_update(map(digest_line, plan.changed_lines("+")))
+    return record.model_copy(update={"overruled_lines": frozenset(lines)})
 
 
 def _with_apply(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: str) -> AppliedRecord:

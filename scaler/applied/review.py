@@ -74,6 +74,7 @@ class InventoryReview:
 
     def annotate[P: Plan](self, plan: P, *, is_reviewed: bool, commits: bool = False) -> P:
         """Return ``plan`` with each change that it may undo; refuse it unless the rule holds or it ``is_reviewed``."""
+        self.lines += self._find_overruled_lines(plan)
         if not (is_reviewed or plan.empty):
             self._must_follow_rule(commits=commits)
         if not self.lines or self.accepts_as_applied(plan, is_reviewed=False):
@@ -152,6 +153,12 @@ class InventoryReview:
             names = copy.find_other_values(applied)
             if names and not may_replace:
                 yield f"{_describe(applied)} had other values for {', '.join(names)}"
+
+    def _find_overruled_lines(self, plan: Plan) -> Iterator[str]:
+        """Yield the lines that ``plan`` would bring back: after a squash, no commit shows that they are old."""
+        for line in sorted(plan.changed_lines("+")):
+            if records.digest_line(line) in self.record.overruled_lines:
+                yield f"a person has confirmed an apply that deleted this line of {line}"
 
     def _describe_lack(self, applied: AppliedInventory) -> str:
         copy = self._copy

@@ -65,6 +65,8 @@ class AppliedRecord(Value):
     has_last_run_ended: bool = False
     # When a person last confirmed an inventory that lacked the one before it.
     overruled_at: Moment | None = None
+    # The digests of the lines that such runs have deleted on hosts, and that no later run has written again.
+    overruled_lines: frozenset[str] = frozenset()
     # Unknown inventories may have been applied.
     has_gap: bool = False
 

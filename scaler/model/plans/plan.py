@@ -32,7 +32,7 @@ from scaler.model.plans.step import DrainStep, StepFilter, Tag
 from scaler.model.plans.untouched import Spared
 from scaler.model.preparation import Preparation
 from scaler.model.rejoin import Rejoin
-from scaler.model.settings_change import SettingsChange
+from scaler.model.settings_change import FileChange, SettingsChange
 from scaler.model.upgrade import Upgrade
 from scaler.model.worker_model import WorkerModel
 
@@ -433,6 +433,16 @@ class Plan(AnyPlan):
         relabelled = {name for name, change in self.marks_changes.items() if not change.is_record_only}
         return relabelled.union(self.settings_change.hosts if self.settings_change else ())
 
+    def changed_lines(self, sign: Literal["+", "-"]) -> set[str]:
+        """Return the lines that new settings add to files of running hosts, or delete, each after its path."""
+        files: set[FileChange] = set()
+        for change in self.settings_change.hosts.values() if self.settings_change else ():
+            files.update(change.files)
+        lines: set[str] = set()
+        for file in files:
+            lines.update(f"{file.path}: {line[1:]}" for line in file.lines if line.startswith(sign))
+        return lines
+
     @property
     def reconfigured_units(self) -> set[str]:
         """Return the units that restart with new settings on any host."""
@@ -548,3 +558,7 @@ class CombinedPlan(Plan):
         for part in self.rounds:
             findings += part.findings
         return tuple(findings)
+
+    def changed_lines(self, sign: Literal["+", "-"]) -> set[str]:
+        """Return the changed lines of all rounds."""
+        return set[str]().union(*(part.changed_lines(sign) for part in self.rounds))

@@ -581,3 +581,18 @@ def test_a_stale_checkout_with_edits_can_pull_as_advised(team):
     team.git(*hint.partition(",")[0].split()[1:])
     assert "kubelet_max_pods: 200" in team.variables()
     assert "eventBurst: 50" in team.variables()
+
+
+def test_no_job_brings_back_an_overruled_setting_that_a_later_commit_has(team):
+    team.edit(PODS, 150)
+    team.apply("--allow-outdated")
+    team.use("timer")
+    confirm(team)
+    team.use("laptop")
+    team.push()
+    pull(team)
+    assert refusal(team) == naming(OVERRULED, "maxPods")
+
+    confirm(team)
+    push(team, 110)
+    assert_job_applies(team, 110)
