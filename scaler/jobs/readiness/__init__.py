@@ -56,6 +56,8 @@ def _check_cluster(
         managed = ManagedPools.read(session, nodes)
         cloud_pools = [future.pool for future in managed.pools]
         yield from check_sizes(managed, known, jobs, now)
+        if managed.why_autoscaler_is_unknown:
+            yield managed.why_autoscaler_is_unknown
         yield from access.check_rights(session, jobs)
     else:
         yield from access.check_logins(session, jobs)

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from scaler.cloud.forecast import FuturePool
     from scaler.cloud.session import CloudSession
     from scaler.jobs.actions import Action
+    from scaler.model.findings import Finding
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import Node
 
@@ -59,6 +60,7 @@ class ManagedPools:
     ready: int
     # The IDs of the pools that a Cluster Autoscaler resizes.
     autoscaled: frozenset[str]
+    why_autoscaler_is_unknown: Finding | None = field(compare=False)
 
     @classmethod
     def read(cls, session: CloudSession, nodes: Sequence[Node]) -> Self:
@@ -67,8 +69,8 @@ class ManagedPools:
         ready = [node for node in nodes if node.ready]
         broken = tuple(max(pool.target - len(members(pool, (), ready)), 0) for pool in pools)
         futures = tuple(forecast.read(session, pool) for pool in pools)
-        autoscaled, _ = cluster_autoscaler.managed_pools(session, pools)
-        return cls(session, futures, broken, len(ready), autoscaled)
+        autoscaled, why_unknown = cluster_autoscaler.managed_pools(session, pools)
+        return cls(session, futures, broken, len(ready), autoscaled, why_unknown)
 
     def size(self, action: Scale) -> int:
         """Return the size of the pool that ``action`` scales."""

@@ -258,7 +258,11 @@ class _Planner:
     def compare_marks(self) -> None:
         """Find the changes of labels and taints."""
         for name, change in pool_marks.changes(self.cluster, self.state).items():
-            if name not in self.hosts or name in self.unavailable or name in self.only_repaired:
+            if name not in self.hosts:
+                continue
+            if name in self.unavailable or name in self.only_repaired:
+                if not change.is_record_only:
+                    self.skipped[name] += f"; still to change: {', '.join(change.lines())}"
                 continue
             # The pods of a node that is not Ready do not terminate, so it cannot be drained.
             if change.evicts_pods and not self._is_in_rollout(name) and (fault := self._fault_of(name, "node")):

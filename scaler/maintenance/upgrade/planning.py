@@ -142,8 +142,9 @@ class _Planner:
         """Yield how to upgrade each host that --skip-unhealthy leaves out."""
         fix = f"repair that, then run: scaler upgrade --to {upgrade.versions['kubernetes']}"
         for name, reasons in self.refused.items():
+            state = "not upgraded" if name in self.found else "its versions are unknown"
             for why in reasons:
-                yield Finding.action(UNHEALTHY_SKIPPED, f"not upgraded: {why}", fix=fix, subject=name)
+                yield Finding.action(UNHEALTHY_SKIPPED, f"{state}: {why}", fix=fix, subject=name)
 
     def _choose_versions(self) -> Upgrade:
         settings = self.cluster.settings

@@ -9,6 +9,8 @@ import pytest
 
 from tests.fakes.scheduled import on, scale_job
 from tests.messages import naming
+from scaler.clients.kube import KubeError
+from scaler.cloud import cluster_autoscaler
 
 if TYPE_CHECKING:
     from tests.fakes.scheduled import CloudCluster, OwnCluster, Scheduled
@@ -30,6 +32,19 @@ def test_a_size_above_the_maximum_fails_pool_check(cloud: CloudCluster) -> None:
     assert cloud.text("inventory", "check") == naming("not checked", "limits")
     cloud.write_jobs(up=scale_job("06:00", at_least=10))
     cloud.text("pool", "check")
+
+
+@on("eks")
+def test_job_check_says_that_it_cannot_see_the_cluster_autoscaler(
+    cloud: CloudCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(_session: object) -> None:
+        raise KubeError("configmaps is forbidden")
+
+    cloud.add_pool(3)
+    cloud.write_jobs(up=scale_job("06:00", at_least=4))
+    monkeypatch.setattr(cluster_autoscaler, "read_status", refuse)
+    assert cloud.text("job", "check") == naming("Cluster Autoscaler", "configmaps is forbidden")
 
 
 @on("eks", "tke")

@@ -250,6 +250,13 @@ def test_labels_follow_the_pool(build: Build) -> None:
     assert "tier" not in cluster.kube.of("Node")["w3"]["metadata"]["labels"]
 
 
+def test_a_worker_that_is_left_out_is_named_with_the_label_that_it_lacks(build: Build) -> None:
+    cluster = build(masters=1)
+    change_settings(cluster, pools={"web": {"labels": {"tier": "front"}}})
+    cluster.power_off("w1")
+    assert failure() == naming("w1", "left out", "tier=front")
+
+
 def test_the_plan_says_that_coredns_differs(build: Build) -> None:
     cluster = build(masters=1, coredns_image="coredns:1.11.1")
     CREATE_CLUSTER_OBJECTS.apply(cluster.context, [])

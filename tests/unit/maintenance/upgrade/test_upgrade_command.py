@@ -172,7 +172,9 @@ def test_a_master_that_is_down_blocks_workers_only_until_the_control_plane_is_up
     cluster.power_on("m2")
     upgrade("--to", NEXT, "--control-plane-only")
     cluster.power_off("m2")
-    assert upgrade("--to", NEXT, "--skip-unhealthy")["data"]["upgraded"] == WORKERS
+    skipping = upgrade("--to", NEXT, "--skip-unhealthy")["data"]
+    assert skipping["upgraded"] == WORKERS
+    assert naming("m2", "its versions are unknown") in skipping["plan"]["warnings"]
 
 
 def test_an_api_server_that_is_not_ready_blocks_the_restart_of_another(cluster: UpgradingCluster) -> None:
