@@ -5,9 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model.findings import Finding
-from scaler.model.plans.plan import StepSpec
 from scaler.model.pools import Autoscaling
-lazy from scaler.model.plans.step import Step
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -17,12 +15,6 @@ if TYPE_CHECKING:
 
 # What a plan that only adds nodes leaves unchanged.
 ADDS_ONLY = "all other pools, and all existing nodes"
-
-
-def step_for(step: Step, hosts: Iterable[str], *, when: bool = True) -> tuple[StepSpec, ...]:
-    """Return the step, or none if it is not needed or has nothing to act on."""
-    hosts = tuple(hosts)
-    return (StepSpec(step=step.name, hosts=hosts),) if when and hosts else ()
 
 
 def names_by_id(pools: Iterable[Pool]) -> dict[str, str]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.recipes.common import step_for
 from scaler.cloud.steps.drains import AFTER_DRAIN, AFTER_REMOVE, BEFORE_DRAIN
 from scaler.cloud.steps.grow_pool import GROW_POOL
 from scaler.cloud.steps.pools import DELETE_POOL
@@ -13,6 +12,7 @@ from scaler.cloud.steps.suspend_rebalancing import SUSPEND_REBALANCING
 from scaler.drain.steps.cordon import CORDON_NODES
 from scaler.drain.traffic.traffic import STOP_TRAFFIC
 from scaler.model.plans.plan import StepSpec
+from scaler.model.plans.recipe import together
 from scaler.model.plans.step import DrainStep
 lazy from scaler.model.plans.step import Step
 
@@ -27,7 +27,7 @@ def suspend_rebalancing(plan: PoolPlan) -> PoolPlan:
     """Return ``plan``, which terminates machines, with the suspension of zone rebalancing before its first cordon."""
     removes_nodes = [spec.matches(CORDON_NODES) or spec.matches(REMOVE_INSTANCES) for spec in plan.steps]
     at = removes_nodes.index(True)
-    suspend = step_for(SUSPEND_REBALANCING, plan.hosts_of(REMOVE_INSTANCES))
+    suspend = together(plan.hosts_of(REMOVE_INSTANCES), SUSPEND_REBALANCING)
     return plan.model_copy(update={"steps": (*plan.steps[:at], *suspend, *plan.steps[at:])})
 
 
@@ -58,4 +58,4 @@ def restart_round(done: Sequence[StepSpec], nodes: Sequence[str], pools: Sequenc
     """Return the first steps of a run that continues a replacement at the round of ``nodes``, after ``done``."""
     # Each run resumes the rebalancing of zones at its end.
     suspended = any(spec.matches(SUSPEND_REBALANCING) for spec in done)
-    return (*step_for(GROW_POOL, (*nodes, *pools)), *step_for(SUSPEND_REBALANCING, nodes, when=suspended))
+    return (*together((*nodes, *pools), GROW_POOL), *together(nodes, SUSPEND_REBALANCING, when=suspended))

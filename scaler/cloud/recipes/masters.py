@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.recipes.common import step_for
 from scaler.cloud.steps.add_masters import ADD_MASTERS
 from scaler.errors import GuardError
 from scaler.model.plans.pool_plan import PoolPlan, PoolUnit, Wants
+from scaler.model.plans.recipe import together
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -39,7 +39,7 @@ def add_masters(
         change="add-master",
         cluster=cluster,
         hosts=tuple(PoolUnit(name=name, what="machine") for name in new),
-        steps=step_for(ADD_MASTERS, new),
+        steps=together(new, ADD_MASTERS),
         present=tuple(name for name in machines if name in existing),
         untouched="all pools",
         on_failure="stop",
@@ -49,4 +49,4 @@ def add_masters(
 
 def await_masters(plan: PoolPlan) -> tuple[StepSpec, ...]:
     """Return the step that resumes ``plan``: it skips machines that are masters already, and waits for all of them."""
-    return step_for(ADD_MASTERS, (host.name for host in plan.hosts))
+    return together((host.name for host in plan.hosts), ADD_MASTERS)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud import pool_rules
-from scaler.cloud.recipes.common import ADDS_ONLY, names_by_id, step_for
+from scaler.cloud.recipes.common import ADDS_ONLY, names_by_id
 from scaler.cloud.steps.pools import CREATE_POOL, DELETE_POOL, SET_AUTOSCALING
 from scaler.cloud.steps.verify_nodes import VERIFY_NODES
 from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES
@@ -14,6 +14,7 @@ from scaler.drain.recipe import pod_start_steps
 from scaler.drain.steps.cordon import CORDON_NODES
 from scaler.errors import GuardError
 from scaler.model.plans.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
+from scaler.model.plans.recipe import together
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -35,10 +36,10 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, existing: Pool | None, v
         cluster=cluster,
         hosts=(PoolUnit(name=spec.name, what="pool", id=existing.id if existing else ""),),
         steps=(
-            *step_for(CREATE_POOL, [spec.name], when=existing is None),
-            *step_for(WAIT_FOR_NODES, [spec.name]),
-            *step_for(VERIFY_NODES, [spec.name], when=verify),
-            *step_for(SET_AUTOSCALING, [spec.name], when=lowers_min),
+            *together([spec.name], CREATE_POOL, when=existing is None),
+            *together([spec.name], WAIT_FOR_NODES),
+            *together([spec.name], VERIFY_NODES, when=verify),
+            *together([spec.name], SET_AUTOSCALING, when=lowers_min),
         ),
         untouched=ADDS_ONLY,
         on_failure="stop",
@@ -67,10 +68,10 @@ def delete(
         hosts=tuple(units),
         steps=(
             *pod_start_steps(nodes, pods),
-            *step_for(CORDON_NODES, nodes),
+            *together(nodes, CORDON_NODES),
             *drain_recipe.take_out(nodes, stops=True),
             # This step includes the Nodes, so that they are uncordoned if the pool is not deleted after all.
-            *step_for(DELETE_POOL, [*nodes, pool.name]),
+            *together([*nodes, pool.name], DELETE_POOL),
         ),
         untouched="all other pools",
         on_failure="undo-all",
@@ -99,7 +100,7 @@ def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = Fals
         change="pool-autoscale",
         cluster=cluster,
         hosts=(PoolUnit(name=pool.name, what="pool", id=pool.id),),
-        steps=step_for(SET_AUTOSCALING, [pool.name], when=not unchanged),
+        steps=together([pool.name], SET_AUTOSCALING, when=not unchanged),
         present=(pool.name,) if unchanged else (),
         untouched="the size of the pool, and all nodes",
         on_failure="stop",
@@ -109,4 +110,4 @@ def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = Fals
 
 def await_deletion(plan: PoolPlan) -> tuple[StepSpec, ...]:
     """Return the step that resumes ``plan`` while the cloud deletes its pool."""
-    return step_for(DELETE_POOL, [plan.hosts[-1].name])
+    return together([plan.hosts[-1].name], DELETE_POOL)

@@ -12,7 +12,7 @@ from itertools import batched
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import pool_rules
-from scaler.cloud.recipes.common import limits_for_option, names_by_id, nothing_to_disable, step_for
+from scaler.cloud.recipes.common import limits_for_option, names_by_id, nothing_to_disable
 from scaler.cloud.steps.keep_nodes import KEEP_NODES
 from scaler.cloud.steps.pools import PREPARE_LIMITS, SET_AUTOSCALING
 from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
@@ -24,6 +24,7 @@ from scaler.errors import GuardError
 from scaler.model.findings import Finding
 from scaler.model.plans.changes import ROLLBACK
 from scaler.model.plans.pool_plan import PoolPlan, PoolUnit, Wants
+from scaler.model.plans.recipe import together
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -86,14 +87,14 @@ def shrink(
     with_node = [name for name in running if name in removal.identities]
     steps = [
         # The cloud may accept no other change before the terminations of an earlier run have ended.
-        *step_for(REMOVE_INSTANCES, terminating),
+        *together(terminating, REMOVE_INSTANCES),
         *pod_start_steps(running, removal.pods),
-        *step_for(SET_AUTOSCALING, names, when=disables_first),
-        *step_for(PREPARE_LIMITS, running, when=sets_limits_last and falls_below_min),
-        *step_for(WITHDRAW_REQUESTS, running, when=bool(removal.missing)),
-        *step_for(CORDON_NODES, with_node),
+        *together(names, SET_AUTOSCALING, when=disables_first),
+        *together(running, PREPARE_LIMITS, when=sets_limits_last and falls_below_min),
+        *together(running, WITHDRAW_REQUESTS, when=bool(removal.missing)),
+        *together(with_node, CORDON_NODES),
         *_drain_and_terminate(removal, running, max_unavailable),
-        *step_for(SET_AUTOSCALING, names, when=sets_limits_last),
+        *together(names, SET_AUTOSCALING, when=sets_limits_last),
     ]
     return PoolPlan(
         change="remove-node",
@@ -141,7 +142,7 @@ def _drain_and_terminate(removal: MachineRemoval, names: Sequence[str], max_unav
     # Machines without a Node come first: they could join during the drains, and get pods.
     without_node = [name for name in names if name not in removal.identities]
     for batch in batched(without_node, TERMINATED_AT_ONCE, strict=False):
-        steps += step_for(REMOVE_INSTANCES, batch)
+        steps += together(batch, REMOVE_INSTANCES)
     nodes = [name for name in names if name in removal.identities]
     drained: list[str] = []
     for batch in batched(nodes, max_unavailable, strict=False):
@@ -149,9 +150,9 @@ def _drain_and_terminate(removal: MachineRemoval, names: Sequence[str], max_unav
         drained += batch
         # A budget may allow the next eviction only once the pods of a broken node have ended.
         if len(drained) >= TERMINATED_AT_ONCE or any(name in removal.not_ready for name in batch):
-            steps += step_for(REMOVE_INSTANCES, drained)
+            steps += together(drained, REMOVE_INSTANCES)
             drained = []
-    return [*steps, *step_for(REMOVE_INSTANCES, drained)]
+    return [*steps, *together(drained, REMOVE_INSTANCES)]
 
 
 def keep_nodes(removal: PoolPlan, run: str, staying: Collection[str], terminating: Collection[str]) -> PoolPlan:
@@ -164,7 +165,7 @@ def keep_nodes(removal: PoolPlan, run: str, staying: Collection[str], terminatin
         change=ROLLBACK,
         cluster=removal.cluster,
         hosts=hosts,
-        steps=step_for(KEEP_NODES, (host.name for host in hosts)),
+        steps=together((host.name for host in hosts), KEEP_NODES),
         warnings=tuple(too_late.about(name) for name in machines),
         untouched="the sizes and the limits of all pools",
         identities=removal.identities,

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.recipes.common import ADDS_ONLY, limits_for_option, nothing_to_disable, step_for
+from scaler.cloud.recipes.common import ADDS_ONLY, limits_for_option, nothing_to_disable
 from scaler.cloud.steps.pools import PREPARE_LIMITS, SET_AUTOSCALING
 from scaler.cloud.steps.resize_pool import RESIZE_POOL
 from scaler.cloud.steps.verify_nodes import VERIFY_NODES
@@ -17,6 +17,7 @@ from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES
 from scaler.errors import NotOfferedError
 from scaler.model.findings import Finding
 from scaler.model.plans.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
+from scaler.model.plans.recipe import together
 
 if TYPE_CHECKING:
     from scaler.model.plans.plan import StepSpec
@@ -46,8 +47,8 @@ def grow(  # noqa: PLR0913 - all but three are keyword-only
         _must_follow_max(pool, size, autoscaling)
     steps = (
         *_resize_steps(pool, size, autoscaling, settled=settled),
-        *step_for(WAIT_FOR_NODES, [pool.name], when=not settled),
-        *step_for(VERIFY_NODES, [pool.name], when=verify is not None),
+        *together([pool.name], WAIT_FOR_NODES, when=not settled),
+        *together([pool.name], VERIFY_NODES, when=verify is not None),
     )
     warnings = [Finding.note("pool-error", error.sentence) for error in pool.troubles]
     if autoscaler == "keep" and pool.autoscaled and steps and not limits:
@@ -94,12 +95,12 @@ def _must_follow_max(pool: Pool, size: int, limits: Autoscaling | None) -> None:
 
 def _resize_steps(pool: Pool, size: int, limits: Autoscaling | None, *, settled: bool) -> tuple[StepSpec, ...]:
     """Return the steps that set the size and the limits, in an order that the cloud accepts."""
-    resize = step_for(RESIZE_POOL, [pool.name], when=not settled)
+    resize = together([pool.name], RESIZE_POOL, when=not settled)
     if limits is None:
         return resize
     # A pool that accepts no size follows its min, which is lowered again afterwards.
     follows_min = limits.on and not pool.accepts_size and size > max(pool.target, limits.min)
-    set_limits = step_for(SET_AUTOSCALING, [pool.name], when=follows_min or not pool.has(limits))
+    set_limits = together([pool.name], SET_AUTOSCALING, when=follows_min or not pool.has(limits))
     if size == pool.target:
         is_busy = pool.strict_limits and pool.state == "changing"
         return (*resize, *set_limits) if is_busy else (*set_limits, *resize)
@@ -108,5 +109,5 @@ def _resize_steps(pool: Pool, size: int, limits: Autoscaling | None, *, settled:
         # With the old limits, the autoscaler could undo the resize.
         return (*set_limits, *resize)
     # In this order, the limits include the size at all times.
-    prepare = step_for(PREPARE_LIMITS, [pool.name], when=pool.limits_for(size, limits) != pool.limits)
+    prepare = together([pool.name], PREPARE_LIMITS, when=pool.limits_for(size, limits) != pool.limits)
     return (*prepare, *resize, *set_limits)

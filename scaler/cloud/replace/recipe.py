@@ -10,7 +10,6 @@ from itertools import batched
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, rebalancing
-from scaler.cloud.recipes.common import step_for
 from scaler.cloud.replace import effects
 from scaler.cloud.servers.kept import with_kept_servers
 from scaler.cloud.steps.check_capacity import CHECK_CAPACITY
@@ -28,6 +27,7 @@ from scaler.model.drain import Drain
 from scaler.model.plans.changes import ROLLBACK
 from scaler.model.plans.plan import RecordedIdentity
 from scaler.model.plans.pool_plan import Growth, NodesToVerify, PoolPlan, PoolUnit, Wants
+from scaler.model.plans.recipe import together
 from scaler.model.pools import Autoscaling
 from scaler.model.traffic_signal import is_out_of_service
 
@@ -168,29 +168,29 @@ def _steps(request: ReplaceRequest, work: Work, growth: Growth, with_node: Colle
     last_round = batches_by_round[-1] if batches_by_round else []
     last_batch = last_round[-1] if deleted and last_round else ()
 
-    yield from step_for(WAIT_FOR_POOLS, (pool.name for pool in work.pools if pool.state == "changing"))
-    yield from step_for(LIFT_LIMITS, stays, when=work.grows.name in growth.lifted)
-    yield from step_for(UNCORDON_NODES, stays, when=bool(growth.uncordon))
+    yield from together((pool.name for pool in work.pools if pool.state == "changing"), WAIT_FOR_POOLS)
+    yield from together(stays, LIFT_LIMITS, when=work.grows.name in growth.lifted)
+    yield from together(stays, UNCORDON_NODES, when=bool(growth.uncordon))
     for each, batches in zip(work.rounds, batches_by_round, strict=True):
         is_first = each is work.rounds[0]
         # With the pools among the hosts, the run counts as unfinished until both are done.
-        yield from step_for(GROW_POOL, [*each.nodes, *stays, *deleted] if is_first else each.nodes)
-        yield from step_for(TRIM_POOL, stays, when=work.trims)
-        yield from step_for(VERIFY_REPLACEMENTS, each.nodes or stays, when=request.options.verify)
-        yield from step_for(CHECK_CAPACITY, each.nodes)
+        yield from together([*each.nodes, *stays, *deleted] if is_first else each.nodes, GROW_POOL)
+        yield from together(stays, TRIM_POOL, when=work.trims)
+        yield from together(each.nodes or stays, VERIFY_REPLACEMENTS, when=request.options.verify)
+        yield from together(each.nodes, CHECK_CAPACITY)
         if is_first:
             yield from pod_start_steps(list(work.machines), work.drained.pods)
             # The old pool is not changed until the cloud has delivered the first new nodes.
-            yield from step_for(LIFT_LIMITS, (name for name in deleted if name in growth.lifted))
-        yield from step_for(CORDON_NODES, (name for name in each.nodes if name in with_node))
+            yield from together((name for name in deleted if name in growth.lifted), LIFT_LIMITS)
+        yield from together((name for name in each.nodes if name in with_node), CORDON_NODES)
         for batch in batches:
             yield from drain_recipe.take_out([name for name in batch if name in with_node], stops=True)
-            yield from step_for(REMOVE_INSTANCES, batch, when=batch != last_batch)
+            yield from together(batch, REMOVE_INSTANCES, when=batch != last_batch)
     if not work.rounds:
-        yield from step_for(TRIM_POOL, stays, when=work.trims)
-        yield from step_for(REMOVE_INSTANCES, work.machines)
-    yield from step_for(RESTORE_LIMITS, stays, when=_restores_limits(request.replacement, work, growth))
-    yield from step_for(DELETE_POOL, [*last_batch, *deleted])
+        yield from together(stays, TRIM_POOL, when=work.trims)
+        yield from together(work.machines, REMOVE_INSTANCES)
+    yield from together(stays, RESTORE_LIMITS, when=_restores_limits(request.replacement, work, growth))
+    yield from together([*last_batch, *deleted], DELETE_POOL)
 
 
 def _restores_limits(replacement: Replacement, work: Work, growth: Growth) -> bool:

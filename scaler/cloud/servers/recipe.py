@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.recipes.common import ADDS_ONLY, step_for
+from scaler.cloud.recipes.common import ADDS_ONLY
 from scaler.cloud.steps.add_servers import ADD_SERVERS, VERIFY_SERVERS
 from scaler.model.plans.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
+from scaler.model.plans.recipe import together
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -31,7 +32,7 @@ def add_workers(
         change="add-node",
         cluster=cluster,
         hosts=tuple(PoolUnit(name=name, what="machine") for name in tested or joining),
-        steps=(*step_for(ADD_SERVERS, joining), *step_for(VERIFY_SERVERS, tested)),
+        steps=(*together(joining, ADD_SERVERS), *together(tested, VERIFY_SERVERS)),
         present=tuple(present),
         untouched=ADDS_ONLY,
         on_failure="isolate",

@@ -8,7 +8,7 @@ from scaler.model.plans.plan import StepSpec
 lazy from scaler.model.plans.step import Step
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable
 
 
 def only_if(condition: object, *steps: Step) -> tuple[Step, ...]:
@@ -16,11 +16,12 @@ def only_if(condition: object, *steps: Step) -> tuple[Step, ...]:
     return steps if condition else ()
 
 
-def together(names: Sequence[str], *steps: Step) -> tuple[StepSpec, ...]:
+def together(names: Iterable[str], *steps: Step, when: bool = True) -> tuple[StepSpec, ...]:
     """Return a StepSpec for each of ``steps``, which runs on all the hosts ``names`` at once.
 
-    Without hosts, the result is empty.
+    The result is empty without hosts, or unless ``when`` is true.
     """
-    if not names:
+    hosts = tuple(names)
+    if not (hosts and when):
         return ()
-    return tuple(StepSpec(step=step.name, hosts=tuple(names)) for step in steps)
+    return tuple(StepSpec(step=step.name, hosts=hosts) for step in steps)
