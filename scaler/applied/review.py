@@ -41,7 +41,8 @@ class InventoryReview:
         else:
             self._gap = self._describe_gap()
         self.lacks_hosts = checkout.describe_unseen_changes(session, self._copy, self.record)
-        self.lines = [*self.lacks_hosts, *self._find_doubts()]
+        self._doubts = [*self.lacks_hosts, *self._find_doubts()]
+        self.lines = self._doubts
 
     @property
     def update_advice(self) -> str:
@@ -74,7 +75,7 @@ class InventoryReview:
 
     def annotate[P: Plan](self, plan: P, *, is_reviewed: bool, commits: bool = False) -> P:
         """Return ``plan`` with each change that it may undo; refuse it unless the rule holds or it ``is_reviewed``."""
-        self.lines += self._find_overruled_lines(plan)
+        self.lines = [*self._doubts, *self._find_overruled_lines(plan)]
         if not (is_reviewed or plan.empty):
             self._must_follow_rule(commits=commits)
         if not self.lines or self.accepts_as_applied(plan, is_reviewed=False):
