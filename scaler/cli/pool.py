@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from itertools import chain
 from typing import Annotated
-lazy from collections.abc import Iterator, Sequence
+lazy from collections.abc import Sequence
 
 import typer
 
@@ -26,23 +26,17 @@ from scaler.cli.run_change import changing, require_managed
 from scaler.errors import InputError, ScalerError
 from scaler.model.findings import Finding
 lazy from scaler.cli.output import machine_pools_view, pool_check_view, pool_outcome
-lazy from scaler.cli.output.pool_check_view import of_job
 lazy from scaler.cli.output.report import Report
-lazy from scaler.clients import kube
 lazy from scaler.cloud import check as cloud_check
 lazy from scaler.cloud import cluster_autoscaler
 lazy from scaler.cloud import pools as cloud_pools
 lazy from scaler.cloud import session as cloud_sessions
-lazy from scaler.cloud.check import AccessCheck
 lazy from scaler.cloud.pools import spec_of
 lazy from scaler.cloud.replace import runs as replacements
 lazy from scaler.cloud.replace.recipe import ReplaceOptions
 lazy from scaler.cloud.session import CloudSession
-lazy from scaler.jobs import config_file, readiness, service
+lazy from scaler.jobs import config_file, pool_check
 lazy from scaler.jobs.actions import Scale
-lazy from scaler.jobs.readiness import files
-lazy from scaler.jobs.readiness.pools import ManagedPools
-lazy from scaler.jobs.timers import probe
 lazy from scaler.model.clouds import CloudCluster
 lazy from scaler.model.machine_pools import PoolStatus
 lazy from scaler.model.plans.pool_plan import PoolPlan
@@ -234,24 +228,8 @@ def check(flags: ClusterFlags) -> None:
         with suppress(InputError):
             pools_of_jobs = _pools_of_jobs(known, only_enabled=True)
         session = cloud_sessions.CloudSession(known)
-        found = cloud_check.collect(session, pools_of_jobs, lambda: _check_jobs(session))
+        found = cloud_check.collect(session, pools_of_jobs, pool_check.check_jobs(session))
         report.result(pool_check_view.data(found), lambda: pool_check_view.show(found), found.error)
-
-
-def _check_jobs(session: CloudSession) -> Iterator[AccessCheck]:
-    """Yield whether the jobs can run at their times; a broken file of jobs is a failure."""
-    if not config_file.find(session.cluster.directory):
-        return
-    now = session.clock.now()
-    try:
-        known = service.read(str(session.cluster.directory))
-        pools = ManagedPools.read(session, kube.nodes(session.kube))
-    except ScalerError as e:
-        yield of_job(Finding.unmet("invalid-jobs", e.message, fix=e.hint))
-        return
-    yield from map(of_job, readiness.check_sizes(pools, known, known.enabled, now))
-    yield from map(of_job, files.check(known, known.enabled))
-    yield from map(of_job, probe.of_installed(known, known.enabled, now))
 
 
 @commands.command(epilog="Example: scaler pool delete batch --cluster prod-tke --plan")

@@ -17,7 +17,7 @@ from scaler.model.pools import PoolSpec
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from scaler.clients.kube.resources import Resource
     from scaler.cloud.providers import Offer
@@ -138,10 +138,8 @@ def _rights(test_namespace: str | None) -> Iterator[_Right]:
         yield _Right("verify", ["get"], resources.PODS, subresource, namespace=where)
 
 
-def collect(
-    session: CloudSession, pools_of_jobs: Mapping[str, str], check_jobs: Callable[[], Iterable[AccessCheck]]
-) -> AccessReport:
-    """Try the cloud and the Kubernetes API, each also if the other fails; if both work, check the jobs."""
+def collect(session: CloudSession, pools_of_jobs: Mapping[str, str], job_checks: Iterator[AccessCheck]) -> AccessReport:
+    """Try the cloud and the Kubernetes API, each also if the other fails; if both work, run the ``job_checks``."""
     pools = catch_error(lambda: session.cloud.pools())  # noqa: PLW0108 - an error in creating the driver is reported too
     nodes = catch_error(lambda: kube.nodes(session.kube))
     access_errors = [each for each in (pools, nodes) if isinstance(each, ScalerError)]
@@ -163,7 +161,7 @@ def collect(
     checks += _check_pools(session, pools, read_nodes)
     checks += _check_pools_of_jobs(pools, pools_of_jobs)
     if read_nodes is not None:
-        checks += check_jobs()
+        checks += job_checks
     not_offered = set[str](_OFFERS) - session.cloud.offers
     commands = _commands([*checks, *_lacking_pools(checks, pools)], not_offered)
     return AccessReport(checks, commands, _error(checks, access_errors))

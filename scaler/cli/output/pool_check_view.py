@@ -6,28 +6,16 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.cli.output.console import out, paragraph
 from scaler.cloud.check import AccessCheck
-from scaler.jobs.readiness.result import Passed
-from scaler.model.findings import FindingKind
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from scaler.cloud.check import AccessReport, CommandAccess
-    from scaler.jobs.readiness.result import JobCheck
 
 _MARKS = {"ok": ("✓", ""), "warning": ("!", "yellow"), "untested": ("?", "yellow"), "failed": ("✗", "red")}
 # The groups with many checks, and the words for their states and causes.
 _LISTS = {"permission": "permissions in the cloud", "rbac": "RBAC"}
 _WORDS = {"untested": "not tested", "permission-denied": "denied", "request-failed": "the request failed"}
-
-
-def of_job(check: JobCheck) -> AccessCheck:
-    """Return the check of a job as a line of this report."""
-    if isinstance(check, Passed):
-        return AccessCheck("job", "jobs", summary=check.message)
-    if check.kind is FindingKind.note:
-        return AccessCheck("job", "jobs", summary=str(check), is_tested=False)
-    return AccessCheck("job", "jobs", problem=check)
 
 
 def data(report: AccessReport) -> dict[str, Any]:

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.fakes.scheduled import on, scale_job
-from tests.messages import naming
 from scaler.clients.kube import KubeError
 from scaler.cloud import cluster_autoscaler
+from tests.fakes.scheduled import on, scale_job
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from tests.fakes.scheduled import CloudCluster, OwnCluster, Scheduled
