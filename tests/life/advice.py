@@ -141,7 +141,7 @@ class Operator:
         elif wait := re.search(r"try again in (\d+) s", hint):
             self._site.sleep(int(wait[1]) + 1)
             self._run_one([result.line], depth)
-        elif changing_role := re.search(r"(\w+): it is .* first list it only under 'standby'.*", message):
+        elif changing_role := re.search(r"(\w+): left out: it is .* first list it only under 'standby'.*", message):
             self._site.editor.edit(f"{changing_role[1]}=standby")
             self._run_one(list(self._commands(changing_role[0])), depth)
         elif "--allow-outdated" in hint:
