@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.change import host_plans
+from scaler.clients import kube
 from scaler.clients.kube import manifests
 from scaler.clients.kube.errors import TunnelError
 from scaler.clients.ssh import on_each
@@ -21,7 +22,8 @@ from scaler.model.state import NO_CLUSTER
 from scaler.network import cni
 from scaler.network.cidr_checks import must_be_supported
 from scaler.nodes import networks, node_variables
-from scaler.nodes.join import preflight
+from scaler.nodes.join import installed_node, preflight
+from scaler.nodes.join.rejoins import RejoinFinder
 from scaler.nodes.join.steps.join_kubelets import JOIN_SECONDS
 from scaler.preflight import NEXT_STEP, priorities
 from scaler.session import addresses
@@ -60,6 +62,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     host_plans.check(session, preflight.with_preparation(session, plan, ()))
     own = must_be_new(session, plan, progress=progress)
     if own:
+        _must_need_no_repair(session)
         node_variables.take_from_nodes(session)
     else:
         node_variables.take_defaults(session)
@@ -72,6 +75,25 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
             Finding.action("hosts-not-installed", f"init does not install {names}", fix="afterwards, run: scaler apply")
         )
     return preflight.with_preparation(session, plan, findings).model_copy(update={"warnings": tuple(warnings)})
+
+
+def _must_need_no_repair(session: Session) -> None:
+    """Refuse a master that has lost its Node or its pod CIDR: its pods would keep addresses that no node reaches."""
+    if not _api_answers(session):
+        return
+    (master,) = session.cluster.masters
+    state = kube.inspect(session.kube)
+    finder = RejoinFinder(session, state, as_masters=True)
+    finder.inspect([master])
+    if master.name not in finder.rejoins:
+        return
+    # An interrupted init has not registered the Node yet, and has not started the kubelet.
+    has_run_pods = finder.rejoins[master.name].kept_cidrs or installed_node.read(session.ssh, master).kubelet_unit
+    if state.node(master.name) or has_run_pods:
+        raise PreflightError(
+            f"{master.name} runs cluster {session.name} already, and its Node needs a repair",
+            hint=f"scaler add-master {master.name}; nothing was changed",
+        )
 
 
 def later_hosts(cluster: Cluster) -> list[Host]:
