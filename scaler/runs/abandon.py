@@ -179,19 +179,22 @@ def _put_back(session: Runner, context: RunContext, prepared: Abandonment) -> No
 
 
 def _must_leave_no_member(session: Session, run: Run, plan: Plan, busy: Collection[str]) -> None:
-    """Refuse to forget an etcd member that the inventory lacks: only the journal knows its host."""
+    """Refuse to forget a learner, or an etcd member that the inventory lacks: only the journal knows about them."""
+    new = {peer_url(host): host for host in plan.joining if plan.adds_to != "workers" and host.name in busy}
     listed = {host.name for host in session.cluster.etcd}
-    new = [host for host in plan.joining if plan.adds_to != "workers" and host.name in busy and host.name not in listed]
     for member in session.etcd.members() if new else ():
-        for host in (host for host in new if peer_url(host) in member.peer_urls):
-            group, remove = (
-                session.cluster.group_name(plan.adds_to),
-                f"scaler {REMOVE_COMMANDS[plan.adds_to]} {host.name}",
-            )
-            lost = f"; if the host is lost, put it under '{group}' in the inventory, then run: {remove} --dead"
+        host = next((new[url] for url in member.peer_urls if url in new), None)
+        if host is None:
+            continue
+        hint = plan.next_commands(run.name, undoable=member.learner)
+        if member.learner:
+            raise GuardError(f"run {run.name} cannot be given up: {host.name} is a learner of etcd", hint=hint)
+        if host.name not in listed:
+            group = session.cluster.group_name(plan.adds_to)
+            remove = f"scaler {REMOVE_COMMANDS[plan.adds_to]} {host.name} --dead"
             raise GuardError(
                 f"run {run.name} cannot be given up: {host.name} is a member of etcd, but not in the inventory",
-                hint=plan.next_commands(run.name, undoable=member.learner) + ("" if member.learner else lost),
+                hint=f"{hint}; if the host is lost, put it under '{group}' in the inventory, then run: {remove}",
             )
 
 

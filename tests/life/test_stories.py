@@ -6,6 +6,7 @@ import pytest
 
 from tests.life.controller import Moment
 from tests.life.life import living
+from tests.messages import naming
 
 
 @pytest.mark.long
@@ -242,3 +243,26 @@ def test_a_run_that_was_given_up_stays_so_after_a_later_run_on_its_host_has_ende
         assert life.run("certs renew m1 --all").code == 9
         assert [result.code for result in life.give_up()] == [0, 0]
         assert life.run("runs list --unfinished").data["runs"] == []
+
+
+def test_init_leaves_the_deleted_node_of_its_master_to_add_master() -> None:
+    with living("one master") as life:
+        life.delete_node("m1")
+        refused = life.run("init")
+        assert (refused.code, refused.error["hint"]) == (4, naming("scaler add-master m1"))
+        life.recover(refused)
+
+
+@pytest.mark.parametrize("is_off", [False, True])
+def test_an_apply_is_not_abandoned_while_its_learner_is_in_etcd(is_off):
+    with living("one master") as life:
+        life.editor.edit("m2=masters")
+        life.kill("apply --allow-even", Moment("learner_added", 1))
+        life.wait()
+        if is_off:
+            life.power_off("m2")
+        (run,) = life.status().data["runs"]
+        refused = life.run(f"runs abandon {run['run']}")
+        assert (refused.code, refused.error["message"]) == (5, naming("m2", "learner"))
+        life.run(f"runs rollback {run['run']}")
+        assert [member.learner for member in life.cluster.etcd.members()] == [False]
