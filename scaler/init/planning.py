@@ -79,10 +79,12 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
 
 def _must_need_no_repair(session: Session) -> None:
     """Refuse a master that has lost its Node or its pod CIDR: its pods would keep addresses that no node reaches."""
-    if not _api_answers(session):
+    try:
+        state = kube.inspect(session.kube.within(5))
+    except ScalerError:
+        # The steps of init start what does not run.
         return
     (master,) = session.cluster.masters
-    state = kube.inspect(session.kube)
     finder = RejoinFinder(session, state, as_masters=True)
     finder.inspect([master])
     if master.name not in finder.rejoins:
