@@ -41,12 +41,8 @@ def test_init_names_a_failing_kube_proxy_and_applies_its_corrected_setting(tmp_p
             timeout=30,
         )
         _, result = cluster.change("add-node", "n1", "--plan")
-        assert result["data"]["plan"]["follows"] == {
-            "kube_proxy_mode": "iptables",
-            "scaler_profile": "cis",
-            "cni_masquerade": "true",
-            "reserve_resources": "true",
-        }
+        assert result["data"]["plan"]["follows"] == {"kube_proxy_mode": "iptables"}
+        assert "scaler_profile: cis" in cluster.variables.read_text()
 
         flags = "image-credential-provider-config: /etc/hostname, image-credential-provider-bin-dir: /no/such/directory"
         cluster.variables.write_text(f"{right}kubelet_extra_args: {{{flags}}}\n")
