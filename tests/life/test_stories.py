@@ -266,3 +266,13 @@ def test_an_apply_is_not_abandoned_while_its_learner_is_in_etcd(is_off):
         assert (refused.code, refused.error["message"]) == (5, naming("m2", "learner"))
         life.run(f"runs rollback {run['run']}")
         assert [member.learner for member in life.cluster.etcd.members()] == [False]
+
+
+def test_a_worker_that_is_only_listed_on_standby_becomes_no_member_of_etcd() -> None:
+    with living("two masters and three etcd hosts") as life:
+        life.run("add-node e4")
+        life.editor.edit("e4=standby")
+        refused = life.run("add-etcd e4 --allow-even")
+        assert (refused.code, refused.error["hint"]) == (4, naming("scaler remove-node e4"))
+        life.run("remove-node e4")
+        assert life.run("add-etcd e4 --allow-even").code == 0

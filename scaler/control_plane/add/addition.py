@@ -9,7 +9,7 @@ from scaler.clients import kube
 from scaler.clients.kube import kubeconfig
 from scaler.clients.parallel import Threads
 from scaler.control_plane.add import parity, promotion
-from scaler.control_plane.add.recipe import quorum_warnings
+from scaler.control_plane.add.recipe import has_worker_node, quorum_warnings
 from scaler.control_plane.down_hosts import with_down_host_hints
 from scaler.control_plane.etcd import health as etcd_health
 from scaler.control_plane.etcd import watch as etcd_watch
@@ -198,6 +198,8 @@ def _inspect_cluster(
     state = _read_state(session, becomes)
     if becomes == "masters":
         _check_kubernetes_version(cluster, state)
+    else:
+        _must_be_no_workers(cluster, state, hosts_not_in_group)
     # Refuse masters and load balancers whose configuration scaler cannot edit safely.
     master_installer.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
     running_hosts = parity.RunningHosts(session, becomes, lost)
@@ -231,6 +233,15 @@ def _inspect_cluster(
     return ClusterSnapshot(
         state, membership_table, tuple(warnings), inherited_settings, build, tuple(findings), rejoin_finder.rejoins
     )
+
+
+def _must_be_no_workers(cluster: Cluster, state: ClusterState, new_members: Sequence[Host]) -> None:
+    """Refuse a host that still runs as a worker, although the inventory has it on standby."""
+    if workers := [host.name for host in new_members if has_worker_node(host, cluster, state)]:
+        raise PreflightError(
+            f"{', '.join(workers)}: a worker cannot become an etcd member while it is a node",
+            hint=f"run the same command again after: scaler remove-node {' '.join(workers)}",
+        )
 
 
 def _hosts_not_in_group(cluster: Cluster, hosts: Sequence[Host], group: Group) -> list[Host]:
