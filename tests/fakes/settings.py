@@ -24,7 +24,13 @@ if TYPE_CHECKING:
 _UPGRADED = set(VARIABLES.values()) - {"cni_plugins_version"}
 # Other commands change these settings in the inventory and on the hosts together.
 _FOLLOWED_SETTINGS = (*_UPGRADED, "api_endpoint", "vip", "loadbalancer", "runtime_source")
-_RESTARTED_BY_OTHER_FAKES = {ETCD, APISERVER, "kubelet.service", "kube-proxy.service"}
+_RESTARTED_BY_OTHER_FAKES = {
+    ETCD,
+    APISERVER,
+    "kube-controller-manager.service",
+    "kubelet.service",
+    "kube-proxy.service",
+}
 
 
 @dataclass(frozen=True)
