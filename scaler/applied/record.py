@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from contextlib import suppress
 from datetime import timedelta
-from typing import TYPE_CHECKING, Literal, TypeGuard
+from typing import TYPE_CHECKING, TypeGuard
 
 from scaler.applied.working_copy import WorkingCopy
 from scaler.clients.kube import ForbiddenError, InvalidError, applied
@@ -79,7 +79,7 @@ def add_run(session: Runner, plan: AnyPlan, run: str) -> list[Finding]:
             _add_beside_others(session, copy, run)
         return []
     try:
-        applied.update(session.kube, lambda record: _with_apply(record, session, copy, run, plan))
+        applied.update(session.kube, lambda record: _with_apply(_with_lines(record, copy, plan), session, copy, run))
     except (ForbiddenError, InvalidError) as e:
         unrecorded = Finding.action(
             "applied-not-recorded",
@@ -135,7 +135,7 @@ def add_matching(session: Runner, reviewed: AppliedRecord | None) -> None:
     def edit(record: AppliedRecord) -> AppliedRecord:
         is_recorded = [inventory.digest for inventory in record.inventories] == [copy.digest]
         if is_recorded or (reviewed and record.last_run == reviewed.last_run):
-            return _with_apply(record, session, copy)
+            return _with_apply(record, session, copy, run="")
         return record
 
     with suppress(ScalerError):
@@ -147,25 +147,22 @@ def digest_line(line: str) -> str:
     return hashlib.sha256(line.encode()).hexdigest()[:16]
 
 
-def _with_apply(
-    record: AppliedRecord, session: Runner, copy: WorkingCopy, run: str = "", plan: Plan | None = None
-) -> AppliedRecord:
-    """Return the record in which ``copy`` replaces all inventories.
+def _with_lines(record: AppliedRecord, copy: WorkingCopy, plan: Plan) -> AppliedRecord:
+    """Return the record with the lines that ``plan`` deletes against the rule, and without those that it writes."""
+    lines = set(record.overruled_lines)
+    if copy.lacks(record):
+        lines.update(map(digest_line, plan.changed_lines("-")))
+    lines.difference_update(map(digest_line, plan.changed_lines("+")))
+    return record.model_copy(update={"overruled_lines": frozenset(lines)})
 
-    The lines that ``plan`` deletes against the rule count as overruled, until a plan writes them again.
-    """
+
+def _with_apply(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: str) -> AppliedRecord:
+    """Return the record in which ``copy`` replaces all inventories."""
     record = _with_run(record, session, run)
     update: dict[str, object] = {"inventories": (_successor(record, session, copy, run),), "has_gap": False}
-    lines = record.overruled_lines
     if copy.lacks(record):
         update["overruled_at"] = session.clock.now()
-        lines |= _digest_lines(plan, "-")
-    update["overruled_lines"] = lines - _digest_lines(plan, "+")
     return record.model_copy(update=update)
-
-
-def _digest_lines(plan: Plan | None, sign: Literal["-", "+"]) -> frozenset[str]:
-    return frozenset(map(digest_line, plan.changed_lines(sign) if plan else ()))
 
 
 def _with_other_run(record: AppliedRecord, session: Runner, copy: WorkingCopy, run: str) -> AppliedRecord:
