@@ -12,7 +12,7 @@ from scaler.cloud.steps.suspend_rebalancing import SUSPEND_REBALANCING
 from scaler.drain.steps.cordon import CORDON_NODES
 from scaler.drain.traffic.traffic import STOP_TRAFFIC
 from scaler.model.plans.plan import StepSpec
-from scaler.model.plans.recipe import together
+from scaler.model.plans.recipe import only_if, together
 from scaler.model.plans.step import DrainStep
 lazy from scaler.model.plans.step import Step
 
@@ -58,4 +58,4 @@ def restart_round(done: Sequence[StepSpec], nodes: Sequence[str], pools: Sequenc
     """Return the first steps of a run that continues a replacement at the round of ``nodes``, after ``done``."""
     # Each run resumes the rebalancing of zones at its end.
     suspended = any(spec.matches(SUSPEND_REBALANCING) for spec in done)
-    return (*together((*nodes, *pools), GROW_POOL), *together(nodes, SUSPEND_REBALANCING, when=suspended))
+    return (*together((*nodes, *pools), GROW_POOL), *together(nodes, *only_if(suspended, SUSPEND_REBALANCING)))

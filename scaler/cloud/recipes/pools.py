@@ -14,7 +14,7 @@ from scaler.drain.recipe import pod_start_steps
 from scaler.drain.steps.cordon import CORDON_NODES
 from scaler.errors import GuardError
 from scaler.model.plans.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
-from scaler.model.plans.recipe import together
+from scaler.model.plans.recipe import only_if, together
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -36,10 +36,10 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, existing: Pool | None, v
         cluster=cluster,
         hosts=(PoolUnit(name=spec.name, what="pool", id=existing.id if existing else ""),),
         steps=(
-            *together([spec.name], CREATE_POOL, when=existing is None),
+            *together([spec.name], *only_if(existing is None, CREATE_POOL)),
             *together([spec.name], WAIT_FOR_NODES),
-            *together([spec.name], VERIFY_NODES, when=verify),
-            *together([spec.name], SET_AUTOSCALING, when=lowers_min),
+            *together([spec.name], *only_if(verify, VERIFY_NODES)),
+            *together([spec.name], *only_if(lowers_min, SET_AUTOSCALING)),
         ),
         untouched=ADDS_ONLY,
         on_failure="stop",
@@ -100,7 +100,7 @@ def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = Fals
         change="pool-autoscale",
         cluster=cluster,
         hosts=(PoolUnit(name=pool.name, what="pool", id=pool.id),),
-        steps=together([pool.name], SET_AUTOSCALING, when=not unchanged),
+        steps=together([pool.name], *only_if(not unchanged, SET_AUTOSCALING)),
         present=(pool.name,) if unchanged else (),
         untouched="the size of the pool, and all nodes",
         on_failure="stop",

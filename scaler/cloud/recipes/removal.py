@@ -24,7 +24,7 @@ from scaler.errors import GuardError
 from scaler.model.findings import Finding
 from scaler.model.plans.changes import ROLLBACK
 from scaler.model.plans.pool_plan import PoolPlan, PoolUnit, Wants
-from scaler.model.plans.recipe import together
+from scaler.model.plans.recipe import only_if, together
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -89,12 +89,12 @@ def shrink(
         # The cloud may accept no other change before the terminations of an earlier run have ended.
         *together(terminating, REMOVE_INSTANCES),
         *pod_start_steps(running, removal.pods),
-        *together(names, SET_AUTOSCALING, when=disables_first),
-        *together(running, PREPARE_LIMITS, when=sets_limits_last and falls_below_min),
-        *together(running, WITHDRAW_REQUESTS, when=bool(removal.missing)),
+        *together(names, *only_if(disables_first, SET_AUTOSCALING)),
+        *together(running, *only_if(sets_limits_last and falls_below_min, PREPARE_LIMITS)),
+        *together(running, *only_if(removal.missing, WITHDRAW_REQUESTS)),
         *together(with_node, CORDON_NODES),
         *_drain_and_terminate(removal, running, max_unavailable),
-        *together(names, SET_AUTOSCALING, when=sets_limits_last),
+        *together(names, *only_if(sets_limits_last, SET_AUTOSCALING)),
     ]
     return PoolPlan(
         change="remove-node",

@@ -17,7 +17,7 @@ from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES
 from scaler.errors import NotOfferedError
 from scaler.model.findings import Finding
 from scaler.model.plans.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
-from scaler.model.plans.recipe import together
+from scaler.model.plans.recipe import only_if, together
 
 if TYPE_CHECKING:
     from scaler.model.plans.plan import StepSpec
@@ -47,8 +47,8 @@ def grow(  # noqa: PLR0913 - all but three are keyword-only
         _must_follow_max(pool, size, autoscaling)
     steps = (
         *_resize_steps(pool, size, autoscaling, settled=settled),
-        *together([pool.name], WAIT_FOR_NODES, when=not settled),
-        *together([pool.name], VERIFY_NODES, when=verify is not None),
+        *together([pool.name], *only_if(not settled, WAIT_FOR_NODES)),
+        *together([pool.name], *only_if(verify is not None, VERIFY_NODES)),
     )
     warnings = [Finding.note("pool-error", error.sentence) for error in pool.troubles]
     if autoscaler == "keep" and pool.autoscaled and steps and not limits:
@@ -95,12 +95,12 @@ def _must_follow_max(pool: Pool, size: int, limits: Autoscaling | None) -> None:
 
 def _resize_steps(pool: Pool, size: int, limits: Autoscaling | None, *, settled: bool) -> tuple[StepSpec, ...]:
     """Return the steps that set the size and the limits, in an order that the cloud accepts."""
-    resize = together([pool.name], RESIZE_POOL, when=not settled)
+    resize = together([pool.name], *only_if(not settled, RESIZE_POOL))
     if limits is None:
         return resize
     # A pool that accepts no size follows its min, which is lowered again afterwards.
     follows_min = limits.on and not pool.accepts_size and size > max(pool.target, limits.min)
-    set_limits = together([pool.name], SET_AUTOSCALING, when=follows_min or not pool.has(limits))
+    set_limits = together([pool.name], *only_if(follows_min or not pool.has(limits), SET_AUTOSCALING))
     if size == pool.target:
         is_busy = pool.strict_limits and pool.state == "changing"
         return (*resize, *set_limits) if is_busy else (*set_limits, *resize)
@@ -109,5 +109,5 @@ def _resize_steps(pool: Pool, size: int, limits: Autoscaling | None, *, settled:
         # With the old limits, the autoscaler could undo the resize.
         return (*set_limits, *resize)
     # In this order, the limits include the size at all times.
-    prepare = together([pool.name], PREPARE_LIMITS, when=pool.limits_for(size, limits) != pool.limits)
+    prepare = together([pool.name], *only_if(pool.limits_for(size, limits) != pool.limits, PREPARE_LIMITS))
     return (*prepare, *resize, *set_limits)

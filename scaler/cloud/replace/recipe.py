@@ -27,7 +27,7 @@ from scaler.model.drain import Drain
 from scaler.model.plans.changes import ROLLBACK
 from scaler.model.plans.plan import RecordedIdentity
 from scaler.model.plans.pool_plan import Growth, NodesToVerify, PoolPlan, PoolUnit, Wants
-from scaler.model.plans.recipe import together
+from scaler.model.plans.recipe import only_if, together
 from scaler.model.pools import Autoscaling
 from scaler.model.traffic_signal import is_out_of_service
 
@@ -169,14 +169,14 @@ def _steps(request: ReplaceRequest, work: Work, growth: Growth, with_node: Colle
     last_batch = last_round[-1] if deleted and last_round else ()
 
     yield from together((pool.name for pool in work.pools if pool.state == "changing"), WAIT_FOR_POOLS)
-    yield from together(stays, LIFT_LIMITS, when=work.grows.name in growth.lifted)
-    yield from together(stays, UNCORDON_NODES, when=bool(growth.uncordon))
+    yield from together(stays, *only_if(work.grows.name in growth.lifted, LIFT_LIMITS))
+    yield from together(stays, *only_if(growth.uncordon, UNCORDON_NODES))
     for each, batches in zip(work.rounds, batches_by_round, strict=True):
         is_first = each is work.rounds[0]
         # With the pools among the hosts, the run counts as unfinished until both are done.
         yield from together([*each.nodes, *stays, *deleted] if is_first else each.nodes, GROW_POOL)
-        yield from together(stays, TRIM_POOL, when=work.trims)
-        yield from together(each.nodes or stays, VERIFY_REPLACEMENTS, when=request.options.verify)
+        yield from together(stays, *only_if(work.trims, TRIM_POOL))
+        yield from together(each.nodes or stays, *only_if(request.options.verify, VERIFY_REPLACEMENTS))
         yield from together(each.nodes, CHECK_CAPACITY)
         if is_first:
             yield from pod_start_steps(list(work.machines), work.drained.pods)
@@ -185,11 +185,11 @@ def _steps(request: ReplaceRequest, work: Work, growth: Growth, with_node: Colle
         yield from together((name for name in each.nodes if name in with_node), CORDON_NODES)
         for batch in batches:
             yield from drain_recipe.take_out([name for name in batch if name in with_node], stops=True)
-            yield from together(batch, REMOVE_INSTANCES, when=batch != last_batch)
+            yield from together(batch, *only_if(batch != last_batch, REMOVE_INSTANCES))
     if not work.rounds:
-        yield from together(stays, TRIM_POOL, when=work.trims)
+        yield from together(stays, *only_if(work.trims, TRIM_POOL))
         yield from together(work.machines, REMOVE_INSTANCES)
-    yield from together(stays, RESTORE_LIMITS, when=_restores_limits(request.replacement, work, growth))
+    yield from together(stays, *only_if(_restores_limits(request.replacement, work, growth), RESTORE_LIMITS))
     yield from together([*last_batch, *deleted], DELETE_POOL)
 
 

@@ -16,12 +16,12 @@ def only_if(condition: object, *steps: Step) -> tuple[Step, ...]:
     return steps if condition else ()
 
 
-def together(names: Iterable[str], *steps: Step, when: bool = True) -> tuple[StepSpec, ...]:
+def together(names: Iterable[str], *steps: Step) -> tuple[StepSpec, ...]:
     """Return a StepSpec for each of ``steps``, which runs on all the hosts ``names`` at once.
 
-    The result is empty without hosts, or unless ``when`` is true.
+    Without hosts, the result is empty.
     """
     hosts = tuple(names)
-    if not (hosts and when):
+    if not hosts:
         return ()
     return tuple(StepSpec(step=step.name, hosts=hosts) for step in steps)
