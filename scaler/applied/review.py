@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 from typing import TYPE_CHECKING
-lazy from collections.abc import Sequence
 
 from scaler.applied import checkout
 from scaler.applied import record as records
@@ -17,7 +16,7 @@ from scaler.model.findings import Finding
 from scaler.model.plans.plan import Plan
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from scaler.clients.kube.applied import AppliedInventory
     from scaler.session.session import Session
@@ -41,8 +40,7 @@ class InventoryReview:
         else:
             self._gap = self._describe_gap()
         self.lacks_hosts = checkout.describe_unseen_changes(session, self._copy, self.record)
-        self._doubts = [*self.lacks_hosts, *self._find_doubts()]
-        self.lines = self._doubts
+        self.lines = [*self.lacks_hosts, *self._find_doubts()]
 
     @property
     def update_advice(self) -> str:
@@ -69,23 +67,23 @@ class InventoryReview:
             ["git", "-C", str(self._copy.cluster.directory), "commit", "-m", "Edit the inventory", *files]
         )
 
-    def error(self) -> checkout.OutdatedInventoryError:
-        """Return the refusal of a command that nobody watches."""
-        return self._refusal("may be out of date", self.lines, self.update_advice)
+    def error(self, lines: list[str]) -> checkout.OutdatedInventoryError:
+        """Return the refusal of a command that nobody watches, for the reasons in ``lines``."""
+        return self._refusal("may be out of date", lines, self.update_advice)
 
     def annotate[P: Plan](self, plan: P, *, is_reviewed: bool, commits: bool = False) -> P:
         """Return ``plan`` with each change that it may undo; refuse it unless the rule holds or it ``is_reviewed``."""
-        self.lines = [*self._doubts, *self._find_overruled_lines(plan)]
+        lines = [*self.lines, *self._find_overruled_lines(plan)]
         if not (is_reviewed or plan.empty):
-            self._must_follow_rule(commits=commits)
-        if not self.lines or self.accepts_as_applied(plan, is_reviewed=False):
+            self._must_follow_rule(lines, commits=commits)
+        if not lines or self.accepts_as_applied(plan, is_reviewed=False):
             return plan
         if plan.empty:
             fix = f"{self.update_advice}; if this inventory is current, run in a terminal: {self._command}"
-            messages = [f"this inventory may be out of date: {line}" for line in self.lines]
+            messages = [f"this inventory may be out of date: {line}" for line in lines]
             findings = [Finding.action("inventory-outdated", message, fix=fix) for message in messages]
         else:
-            findings = [Finding.impact("undoes-change", f"this plan may undo a change: {line}") for line in self.lines]
+            findings = [Finding.impact("undoes-change", f"this plan may undo a change: {line}") for line in lines]
             findings.append(Finding.impact("undoes-change", f"to keep what was applied: {self.update_advice}"))
         return plan.with_warnings(*findings)
 
@@ -99,9 +97,9 @@ class InventoryReview:
         is_complete = has_same_hosts and not plan.skipped
         return is_complete and (is_reviewed or self.lines == [self._gap])
 
-    def _must_follow_rule(self, *, commits: bool) -> None:
-        if self.lines:
-            raise self.error()
+    def _must_follow_rule(self, lines: list[str], *, commits: bool) -> None:
+        if lines:
+            raise self.error(lines)
         # A job must not commit an edit that somebody has left unfinished.
         commits_own_edits = commits and not runs_as_job()
         if not (commits_own_edits or self._is_clean()):

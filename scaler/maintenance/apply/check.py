@@ -43,14 +43,15 @@ def compare(session: Session, report: ChangeReport) -> CheckResult:
     differences = read_differences(session, report)
     review = InventoryReview(session)
     if review.lacks_hosts:
-        raise review.error()
+        raise review.error(review.lines)
     result = _find_reasons(session, differences, report)
     if not (result.reasons and review.lines):
         return result
+    advice = review.update_advice
     for line in review.lines:
         message = f"this inventory may be out of date: {line}"
-        report.warn(Finding.action("inventory-outdated", message, fix=review.update_advice))
-    return result._replace(next_step=f"{review.update_advice}; otherwise {result.next_step}")
+        report.warn(Finding.action("inventory-outdated", message, fix=advice))
+    return result._replace(next_step=f"{advice}; otherwise {result.next_step}")
 
 
 def _find_reasons(session: Session, differences: HostDifferences, report: ChangeReport) -> CheckResult:

@@ -77,7 +77,7 @@ class Applier:
         review = InventoryReview(self.session, prune=self.options.prune)
         self._reviewed_run = review.record.last_run
         if review.lacks_hosts and not options.is_reviewed:
-            raise review.error()
+            raise review.error(review.lines)
         planner = RoundPlanner(self.session, differences, self.options, report.say)
         plan = planner.plan_all()
         if not options.plan_only and review.accepts_as_applied(plan, is_reviewed=options.is_reviewed):

@@ -87,7 +87,7 @@ def assert_accepted(machines: Controllers) -> None:
 def refusal(machines: Controllers) -> str:
     found = review(machines)
     assert found.lacks_hosts
-    return found.error().hint
+    return found.error(found.lines).hint
 
 
 @pytest.mark.parametrize("groups", [["standby"], []])
