@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.clients.kube import nodes, released_pods
 from scaler.clients.parallel import catch_error
+from scaler.control_plane.etcd.learner import ADD_LEARNER
 from scaler.drain.steps import waiting_nodes
 from scaler.engine import history, same_cluster
 from scaler.engine.earlier_runs import earlier_runs, merge_steps
@@ -180,8 +181,10 @@ def _put_back(session: Runner, context: RunContext, prepared: Abandonment) -> No
 
 def _must_leave_no_member(session: Session, run: Run, plan: Plan, busy: Collection[str]) -> None:
     """Refuse to forget a learner, or an etcd member that the inventory lacks: only the journal knows about them."""
-    new = {peer_url(host): host for host in plan.joining if plan.adds_to != "workers" and host.name in busy}
     listed = {host.name for host in session.cluster.etcd}
+    settled = listed.difference(plan.hosts_of(ADD_LEARNER))
+    joining = [host for host in plan.joining if plan.adds_to != "workers" and host.name in busy]
+    new = {peer_url(host): host for host in joining if host.name not in settled}
     for member in session.etcd.members() if new else ():
         host = next((new[url] for url in member.peer_urls if url in new), None)
         if host is None:
