@@ -18,6 +18,7 @@ from pydantic import TypeAdapter, ValidationError
 from scaler.clients import snapshot_space
 from scaler.clients.clock import retry
 from scaler.clients.meter import Meter
+from scaler.clients.parallel import Threads
 from scaler.clients.ssh import LostError, host_script, is_away
 from scaler.clients.timeouts import Exact, limit_text, scaled_int, seconds_for
 from scaler.errors import PreflightError, ScalerError, UnreachableError
@@ -55,8 +56,6 @@ _COMPACTED = "required revision has been compacted"
 # The log of etcdctl if nothing listens on the member's port has one of these, depending on subcommand and version.
 _SILENT = ("connection refused", "all SubConns are in TransientFailure")
 _NO_PROGRAM = 127
-# A snapshot ends with the SHA-256 of all bytes before it.
-_DIGESTS = 'head -c -32 "$1" | sha256sum | cut -d " " -f 1; tail -c 32 "$1" | od -A n -v -t x1 | tr -d " \\n"'
 # Run a program without the login's environment: an ETCDCTL_* variable beside its flag is fatal, and gRPC follows
 # HTTPS_PROXY. With env, a missing program also gives the same exit status with and without sudo.
 _CLEAN = ("sh", "-c", 'exec env -i PATH="$PATH" HOME="$HOME" ETCDCTL_API=3 "$@"', "sh")
@@ -298,9 +297,10 @@ class Etcdctl:
         return other
 
     def snapshot(self, target: Path, progress: Callable[[str], None] = lambda _: None) -> SnapshotStatus:
-        """Save a snapshot on a member, verify its digest there, copy it to ``target`` and verify the copy.
+        """Save a snapshot on a member, and copy it to ``target`` while the member checks its structure.
 
-        Raises PreflightError, before anything is written, if this machine or every member lacks the room.
+        Raises PreflightError, before anything is written, if this machine or every member lacks the room. After another
+        error, the caller must delete ``target``.
         """
         host, before = self._first_with_room()
         snapshot_space.must_fit_here(target.parent, before.db_size)
@@ -313,20 +313,20 @@ class Etcdctl:
         try:
             progress(Gauge(f"{host.name}: saving {before.db_size / 1e6:.0f} MB"))
             self._run_on(host, ["snapshot", "save", path], [LOCAL], seconds=seconds)
-            progress(Gauge(f"{host.name}: verifying the snapshot"))
-            result = self._verify_snapshot(host, path, before.header.revision, seconds)
-            self._ssh.fetch(host, path, target, Meter(f"copying from {host.name}", progress))
-            return result
+            with Threads(1) as pool:
+                inspection = pool.submit(self._inspect_snapshot, host, path, seconds)
+                sha256 = self._ssh.fetch_snapshot(host, path, target, Meter(f"copying from {host.name}", progress))
+            # The snapshot has at least the revision that its member had before.
+            status = inspection.result() or SnapshotStatus(hash=int(sha256[:8], 16), revision=before.header.revision)
+            return status.model_copy(update={"sha256": sha256})
         finally:
             progress(Gauge())
             self._ssh.run(host, ["rm", "-rf", remote])
 
-    def _verify_snapshot(self, host: Host, path: str, reached: int, seconds: int) -> SnapshotStatus:
-        """Return the status of a snapshot; raises EtcdError if it is damaged.
+    def _inspect_snapshot(self, host: Host, path: str, seconds: int) -> SnapshotStatus | None:
+        """Let etcd's own tool check a snapshot's structure; raises EtcdError if it is damaged.
 
-        Since 3.6 etcdutl has this subcommand instead of etcdctl, and not every member has etcdutl. Without it, the
-        digest at the end of the file is verified. The snapshot has at least the revision that its member had
-        ``reached`` before.
+        Returns None without such a tool: since 3.6 only etcdutl has this subcommand, and not every member has etcdutl.
         """
         # During an upgrade, a member may have a newer version than the inventory.
         for tool in ("etcdutl", *(["etcdctl"] if parse(self._version) < (3, 6, 0) else [])):
@@ -336,10 +336,7 @@ class Etcdctl:
                 return self._parse(SnapshotStatus, result.out)
             if result.status != _NO_PROGRAM:
                 raise EtcdError(f"{host.name}: the snapshot is damaged: {_reason(result.err)}")
-        digests = self._ssh.run(host, ["sh", "-c", _DIGESTS, "sh", path], timeout=seconds).out.split()
-        if len(digests) != 2 or digests[0] != digests[1]:  # noqa: PLR2004 - of the data, and at its end
-            raise EtcdError(f"{host.name}: the snapshot is damaged: its digest does not match its data")
-        return SnapshotStatus(hash=int(digests[0][:8], 16), revision=reached)
+        return None
 
     def _first_with_room(self) -> tuple[Host, MemberStatus]:
         """Return the first host whose member answers, and that has room for a snapshot, with that member's status."""

@@ -117,11 +117,12 @@ class Alarms(ApiObject):
 
 
 class SnapshotStatus(ApiObject):
-    """The digest, revision and number of keys of a snapshot file."""
+    """The digest, revision and number of keys of a snapshot file; ``sha256`` is that of its copy on this machine."""
 
     hash: int
     revision: int
     total_key: int | None = Field(default=None, alias="totalKey")
+    sha256: str = ""
 
 
 class EtcdState(ApiObject):

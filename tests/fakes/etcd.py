@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from scaler.clients.etcd import EtcdError, SilentError
+from scaler.clients.local.files import sha256
 from scaler.model.etcd import Alarm, EtcdState, HashKv, Header, Member, MemberList, MemberStatus, SnapshotStatus
 from scaler.model.quorum import quorum
 
@@ -232,7 +233,7 @@ class FakeEtcd:
         progress("saving the snapshot")
         target.write_bytes(b"snapshot")
         self.snapshots.append(target)
-        return SnapshotStatus(hash=1, revision=self.revision)
+        return SnapshotStatus(hash=1, revision=self.revision, sha256=sha256(target))
 
     def _found(self, member: Member) -> FakeMember:
         found = next((m for m in self.all if m.id == member.id), None)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 import shutil
 import threading
 import zlib
@@ -11,7 +12,7 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from scaler.clients.ssh import SshResult, large_files
+from scaler.clients.ssh import SshResult
 from scaler.host.change.etcd import restore
 from scaler.host.read.etcd import database as etcd_database
 from scaler.host.read.etcd import directories
@@ -280,11 +281,13 @@ class RestorableCluster(FakeControlPlane):
                 return returned()
             case ["cat", path] if path.startswith(str(self.data(name))):
                 return SshResult(0, Path(path).read_bytes().decode("latin-1"), "")
-            case ["sh", "-ec", large_files.RECEIVE, path, sha256]:
+            case [_, "-c", loader, "files.receive"]:
                 self._did(f"send {name}")
-                if hashlib.sha256(stdin.encode("latin-1")).hexdigest() != sha256:
-                    return SshResult(large_files._WRONG_DIGEST, "", "")
-                Path(path).write_bytes(stdin.encode("latin-1"))
+                request, content = request_of(stdin), stdin[int(re.findall(r"\d+", loader)[0]) :].encode("latin-1")
+                arrived = hashlib.sha256(content).hexdigest() == request["sha256"]
+                if arrived:
+                    Path(request["path"]).write_bytes(content)
+                return returned(arrived=arrived)
             case [_, "-", "units.start" | "units.stop" as operation] if request_of(stdin)["units"] == [ETCD]:
                 self._did(f"{operation.removeprefix('units.')} etcd {name}")
                 return None

@@ -226,6 +226,10 @@ class FakeSsh:
             raise IntegrityError(f"the file on {host.name} has a different SHA-256")
         target.write_text(text)
 
+    def fetch_snapshot(self, host: Host, path: str, target: Path, _meter: object) -> str:
+        self.fetch(host, path, target)
+        return hashlib.sha256(target.read_bytes()).hexdigest()
+
     def read_blocks(self, host: Host, path: str) -> Generator[bytes]:
         """Yield the output of ``cat``, which is Latin-1."""
         result = self.run(host, ["cat", path])

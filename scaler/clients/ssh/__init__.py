@@ -85,6 +85,9 @@ class SshFiles(Ssh, Protocol):
     def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None, *, sha256: str = "") -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically, if it has ``sha256``."""
 
+    def fetch_snapshot(self, host: Host, path: str, target: Path, meter: Meter) -> str:
+        """Like ``fetch``, for a snapshot of etcd, which must match the digest at its end; return its SHA-256."""
+
 
 class BlockSsh(Protocol):
     """SSH for data that does not fit in memory."""
@@ -129,6 +132,10 @@ class RetryingSsh:
     def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None, *, sha256: str = "") -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine, without a retry."""
         self._ssh.fetch(host, path, target, meter, sha256=sha256)
+
+    def fetch_snapshot(self, host: Host, path: str, target: Path, meter: Meter) -> str:
+        """Copy a snapshot of etcd to this machine, without a retry; return its SHA-256."""
+        return self._ssh.fetch_snapshot(host, path, target, meter)
 
     def read_blocks(self, host: Host, path: str) -> Generator[bytes]:
         """Wait until ``host`` answers, and yield the content of its file ``path``, without a retry."""

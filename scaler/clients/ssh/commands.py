@@ -22,9 +22,10 @@ from scaler.clients.ssh.typed_passwords import TYPED
 from scaler.clients.timeouts import limit_text, scaled, seconds_for
 from scaler.errors import IntegrityError, ScalerError, UnreachableError
 from scaler.host import disk
+from scaler.model.snapshot_digest import SnapshotDigest
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
     from pathlib import Path
 
     from scaler.clients.meter import Meter
@@ -165,25 +166,44 @@ class ParamikoSsh(SshConnections):
 
         Raises IntegrityError if the copy does not have the digest ``sha256``, or else that of the file on the host.
         """
-        size_bytes = int(self.run(host, ["stat", "-L", "-c", "%s", path]).out or 0)
+        size_bytes = self._size(host, path)
         expected = sha256 or self._digest(host, path, size_bytes)
-        if meter:
-            meter.expect(size_bytes)
-        # Another command may be copying the same file.
-        partial = target.with_name(f".{secrets.token_hex(4)}.{target.name}.partial")
         found = hashlib.sha256()
-        try:
-            descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-            with os.fdopen(descriptor, "wb") as file, closing(self.read_blocks(host, path)) as blocks:
-                for block in blocks:
-                    found.update(block)
-                    file.write(block)
-                    if meter:
-                        meter.add(len(block))
+        with self._fetched(host, path, target, size_bytes, meter, found.update):
             if sha256 and found.hexdigest() != sha256:
                 raise IntegrityError(f"the file on {host.name} has a different SHA-256")
             if found.hexdigest() != expected:
                 raise IntegrityError(f"{host.name}: {path} did not arrive whole", hint="run the same command again")
+
+    def fetch_snapshot(self, host: Host, path: str, target: Path, meter: Meter) -> str:
+        """Like ``fetch``, for a snapshot of etcd, which must match the digest at its end; return its SHA-256."""
+        found = SnapshotDigest()
+        with self._fetched(host, path, target, self._size(host, path), meter, found.update):
+            if not found.matches_end():
+                raise IntegrityError(
+                    f"{host.name}: the snapshot is damaged: the digest at its end does not match its data",
+                    hint="run the same command again",
+                )
+        return found.hexdigest()
+
+    @contextmanager
+    def _fetched(
+        self, host: Host, path: str, target: Path, size_bytes: int, meter: Meter | None, add: Callable[[bytes], None]
+    ) -> Iterator[None]:
+        """Copy a file, and ``add`` each block to a digest; the copy becomes ``target`` unless the body raises."""
+        if meter:
+            meter.expect(size_bytes)
+        # Another command may be copying the same file.
+        partial = target.with_name(f".{secrets.token_hex(4)}.{target.name}.partial")
+        try:
+            descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+            with os.fdopen(descriptor, "wb") as file, closing(self.read_blocks(host, path)) as blocks:
+                for block in blocks:
+                    add(block)
+                    file.write(block)
+                    if meter:
+                        meter.add(len(block))
+            yield
             disk.move(partial, target)
         except LostError as e:
             # Reading has changed nothing on the host.
@@ -192,6 +212,9 @@ class ParamikoSsh(SshConnections):
             raise ScalerError(f"{target} cannot be written: {e.strerror or e}") from e
         finally:
             partial.unlink(missing_ok=True)
+
+    def _size(self, host: Host, path: str) -> int:
+        return int(self.run(host, ["stat", "-L", "-c", "%s", path]).out or 0)
 
     def _digest(self, host: Host, path: str, size_bytes: int) -> str:
         output = self.run(host, ["sha256sum", path], timeout=seconds_for(size_bytes, 600))

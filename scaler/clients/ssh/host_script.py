@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import re
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from pydantic import ValidationError
@@ -21,9 +22,9 @@ from scaler.model.base import Value
 from scaler.model.facts import SystemFacts
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
 
-    from scaler.clients.ssh import Ssh, SshResult, StreamingSsh
+    from scaler.clients.ssh import BlockSsh, Ssh, SshResult, StreamingSsh
     from scaler.clients.ssh.stream import Stream
     from scaler.model.inventory import Host
 
@@ -77,11 +78,25 @@ def must_change(
 
 def start(ssh: StreamingSsh, host: Host, function: str, request: Mapping[str, object]) -> Stream:
     """Like ``run_change``, for a function that goes on to read its standard input."""
-    program = _program("change", function, request, {}).encode()
-    loader = f"import sys; exec(sys.stdin.buffer.read({len(program)}))"
-    stream = ssh.open(host, [host.connection.python, "-c", loader, function])
+    argv, program = _before_input(host, function, request)
+    stream = ssh.open(host, argv)
     stream.write(program)
     return stream
+
+
+def feed(
+    ssh: BlockSsh, host: Host, function: str, request: Mapping[str, object], blocks: Iterable[bytes], *, timeout: float
+) -> SshResult:
+    """Like ``run_change``, for a function that reads ``blocks``; ``timeout`` applies after the last one."""
+    argv, program = _before_input(host, function, request)
+    return ssh.feed(host, argv, chain([program], blocks), timeout=timeout)
+
+
+def _before_input(host: Host, function: str, request: Mapping[str, object]) -> tuple[list[str], bytes]:
+    """Return a command that reads only its program from the standard input, and that program."""
+    program = _program("change", function, request, {}).encode()
+    loader = f"import sys; exec(sys.stdin.buffer.read({len(program)}))"
+    return [host.connection.python, "-c", loader, function], program
 
 
 def read[T: Value](

@@ -7,9 +7,10 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.clients.meter import Meter
-from scaler.clients.ssh import BLOCK_BYTES, LostError
+from scaler.clients.ssh import BLOCK_BYTES, LostError, host_script
 from scaler.clients.timeouts import seconds_for
 from scaler.errors import IntegrityError, StepError
+from scaler.model.base import Value
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
@@ -19,20 +20,10 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 _ATTEMPTS = 3
-_WRONG_DIGEST = 65
-# Write the standard input to $0, for root only, if it has the digest $1. Each attempt has a temporary file of its own,
-# since the command of a lost connection may still run.
-RECEIVE = f"""
-rm -f "$0".partial.*
-new=$(mktemp "$0.partial.XXXXXX")
-trap 'rm -f "$new"' EXIT
-trap 'exit 1' HUP PIPE TERM
-cat > "$new"
-[ "$(sha256sum < "$new")" = "$1  -" ] || exit {_WRONG_DIGEST}
-sync "$new"
-mv "$new" "$0"
-sync "$(dirname "$0")"
-"""
+
+
+class _Receipt(Value):
+    arrived: bool
 
 
 class RemoteFile(NamedTuple):
@@ -96,14 +87,15 @@ def _write(ssh: BlockSsh, source: _Source, target: RemoteFile, progress: Callabl
 def _write_once(ssh: BlockSsh, source: _Source, target: RemoteFile, progress: Callable[[str], None]) -> None:
     meter = Meter(source.label, progress)
     meter.expect(source.size_bytes)
-    argv = ["sh", "-ec", RECEIVE, target.path, source.sha256]
+    host, request = target.host, {"path": target.path, "sha256": source.sha256}
+    seconds = seconds_for(source.size_bytes)
     with closing(source.read()) as blocks:
-        result = ssh.feed(target.host, argv, meter.count(blocks), timeout=seconds_for(source.size_bytes))
-    where = f"{target.host.name}: {target.path}"
-    if result.status == _WRONG_DIGEST:
-        raise IntegrityError(f"{where} did not arrive whole", hint="run the same command again")
+        result = host_script.feed(ssh, host, "files.receive", request, meter.count(blocks), timeout=seconds)
+    failed = f"{target.path} cannot be written"
     if result.status != 0:
         raise StepError(
-            f"{where} cannot be written: {result.err.strip()}",
+            f"{host.name}: {failed}: {host_script.cause(result)}",
             hint="check the disk there, then run the same command again",
         )
+    if not host_script.parse(host, result, _Receipt, failed=failed).arrived:
+        raise IntegrityError(f"{host.name}: {target.path} did not arrive whole", hint="run the same command again")

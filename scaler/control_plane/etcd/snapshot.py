@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.clients.local import git_ignore
-from scaler.clients.local.files import sha256
 from scaler.control_plane.etcd import snapshot_files
 from scaler.errors import FileError, StepError
 from scaler.host import disk
@@ -69,7 +68,7 @@ def save(
         revision=saved.revision,
         etcd_version=newest_status.version,
         taken=now,
-        sha256=sha256(target),
+        sha256=saved.sha256,
         before_upgrade_from=before_upgrade_from,
     )
     snapshot_files.write_record(target, record)

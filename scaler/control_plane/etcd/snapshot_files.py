@@ -2,25 +2,25 @@
 
 from __future__ import annotations
 
-import hashlib
 from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from pydantic import ConfigDict
 
-from scaler.clients.local.files import sha256, write_atomically
+from scaler.clients.local.files import write_atomically
 from scaler.errors import InputError, IntegrityError
-from scaler.host.read.etcd.database import summarize
+from scaler.host.read.etcd.database import read_uid, summarize
 from scaler.model.base import Value
 from scaler.model.etcd_data import DataSummary
+from scaler.model.snapshot_digest import SnapshotDigest
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from pathlib import Path
 
 # A database is whole sectors; a snapshot has the SHA-256 of its database after it.
-_SECTOR, _DIGEST_BYTES, _BLOCK = 512, 32, 1 << 20
+_SECTOR, _BLOCK = 512, 1 << 18
 # One upgrade can pass two points of no return: that of etcd, and that of Kubernetes.
 _WAYS_BACK = 2
 
@@ -74,7 +74,7 @@ def uid_in(path: Path) -> str:
     if record := read_record(path):
         return record.uid
     with suppress(OSError, ValueError):
-        return str(summarize(str(path))["uid"])
+        return read_uid(str(path))
     return ""
 
 
@@ -88,25 +88,24 @@ def verify(path: Path) -> Snapshot:
         if not path.stat().st_size:
             raise IntegrityError(f"{path} is empty", hint="use another snapshot; nothing was changed")
         data = DataSummary.model_validate(summarize(str(path)))
-        digest, record, has_digest = sha256(path), read_record(path), path.stat().st_size % _SECTOR != 0
-        if has_digest and not _ends_with_digest(path):
+        digest, record, has_digest = _digest_of(path), read_record(path), path.stat().st_size % _SECTOR != 0
+        if has_digest and not digest.matches_end():
             raise IntegrityError(f"{path} is damaged: the digest at its end does not match its data", hint=hint)
     except OSError as e:
         raise InputError(f"{path} cannot be read: {e.strerror}", hint="nothing was changed") from e
     except ValueError as e:
         raise IntegrityError(f"{path} is damaged, or no snapshot of etcd: {str(e).splitlines()[0]}", hint=hint) from e
-    if record and record.sha256 != digest:
+    if record and record.sha256 != digest.hexdigest():
         raise IntegrityError(f"{path} is damaged: it does not have the digest in {record_path(path).name}", hint=hint)
-    return Snapshot(path, digest, data, record, has_digest or record is not None)
+    return Snapshot(path, digest.hexdigest(), data, record, has_digest or record is not None)
 
 
-def _ends_with_digest(path: Path) -> bool:
-    found, left = hashlib.sha256(), path.stat().st_size - _DIGEST_BYTES
+def _digest_of(path: Path) -> SnapshotDigest:
+    digest = SnapshotDigest()
     with path.open("rb") as file:
-        while block := file.read(min(left, _BLOCK)):
-            found.update(block)
-            left -= len(block)
-        return file.read() == found.digest()
+        while block := file.read(_BLOCK):
+            digest.update(block)
+    return digest
 
 
 def rotate(paths: Iterable[Path], newest: Path, keep: int) -> list[Path]:

@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import shutil
+import sys
 import tempfile
 from typing import Any, BinaryIO, Dict, Iterable, Iterator, List, Optional, Tuple
 
@@ -192,6 +193,16 @@ def install_program(source: str, target: str) -> None:
         staged.fill(blocks_of(source), mode=0o755, piece=_piece_bytes())
         staged.commit()
     remove(source)
+
+
+def receive(path: str, sha256: str) -> Dict[str, bool]:
+    """Write the standard input to a private file, if it has the digest ``sha256``; return whether it ``arrived``."""
+    blocks = iter(lambda: sys.stdin.buffer.read(FLUSH_BYTES_BESIDE_ETCD), b"")
+    with StagedFile(path) as staged:
+        arrived = staged.fill(blocks) == sha256
+        if arrived:
+            staged.commit()
+    return {"arrived": arrived}
 
 
 def remove_directory(path: str) -> None:

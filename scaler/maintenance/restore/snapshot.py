@@ -10,7 +10,6 @@ import re
 import shlex
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.clients.local.files import sha256
 from scaler.clients.local.scaler_process import JOB_VARIABLE
 from scaler.control_plane.etcd import snapshot_files
 from scaler.control_plane.etcd.snapshot import save
@@ -64,11 +63,8 @@ def take(
     findings = tuple(_former_data_findings(of_cluster, target))
     of_owner = [path for path in of_cluster if path.name.endswith(ending)]
     removed = snapshot_files.rotate(of_owner, target, keep) if keep else []
-    # Reading gigabytes again for the same digest would take seconds.
-    record = snapshot_files.read_record(target)
-    digest = record.sha256 if record else sha256(target)
     size = target.stat().st_size
-    return SavedSnapshot(target, saved.revision, saved.total_key, size, digest, tuple(removed), findings)
+    return SavedSnapshot(target, saved.revision, saved.total_key, size, saved.sha256, tuple(removed), findings)
 
 
 def _owner() -> str:

@@ -3,14 +3,12 @@ from __future__ import annotations
 import hashlib
 import json
 import shutil
-import tempfile
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from scaler.clients import snapshot_space
 from scaler.clients.etcd import Etcdctl, EtcdError
-from scaler.clients.local.process import run
 from scaler.clients.ssh import LostError, SshResult
 from scaler.errors import IntegrityError, PreflightError, UnreachableError
 from tests.fakes.clock import FakeClock
@@ -82,18 +80,17 @@ class Shells:
                 return self._snapshot_status(tool, path)
             case ["sh", "-c", _, "sh", "/opt/bin/etcdctl", *rest]:
                 return self._timed_out(rest, timeout) or self._etcdctl(host, rest)
-            case ["sh", "-c", script, "sh", path]:
-                with tempfile.NamedTemporaryFile() as file:
-                    file.write(self.files[path])
-                    file.flush()
-                    return SshResult(0, run(["sh", "-c", script, "sh", file.name]).out, "")
         raise AssertionError(f"no such program: {argv}")
 
     def fetch(self, host: Host, path: str, target: Path, _meter: object = None, *, sha256: str = "") -> None:
-        del sha256, host
+        raise AssertionError(f"{host.name}: {path} is copied to {target} without etcd's digest {sha256}")
+
+    def fetch_snapshot(self, host: Host, path: str, target: Path, _meter: object) -> str:
+        del host
         if self.damaged:
             raise IntegrityError(f"{path} did not arrive whole")
         target.write_bytes(self.files[path])
+        return hashlib.sha256(self.files[path]).hexdigest()
 
     def _timed_out(self, words: list[str], timeout: float) -> SshResult | None:
         """Handle the whole database with 12 MiB a second, on one endpoint after the other."""
@@ -186,6 +183,8 @@ class Shells:
             return SshResult(127, "", f"env: '{tool}': No such file or directory\n")
         if (tool.endswith("etcdctl") and new) or path not in self.files:
             return SshResult(1, "", 'Error: unknown command "status" for "etcdctl snapshot"\n')
+        if not self.files[path]:
+            return SshResult(1, "", "Error: snapshot file integrity check failed\n")
         number = int(hashlib.sha256(self.files[path]).hexdigest()[:8], 16)
         return SshResult(0, json.dumps({"hash": number, "revision": 419, "totalKey": 9, "totalSize": 581632}), "")
 
@@ -458,7 +457,7 @@ def test_no_snapshot_is_taken_without_room_on_this_machine(etcd: Etcdctl, shells
 
 def test_a_snapshot_is_copied_here_and_deleted_on_the_host(etcd: Etcdctl, shells: Shells, tmp_path: Path) -> None:
     saved = etcd.snapshot(tmp_path / "etcd.db")
-    assert saved.revision == 419
+    assert (saved.revision, saved.sha256) == (419, hashlib.sha256(b"data").hexdigest())
     assert (tmp_path / "etcd.db").read_bytes() == b"data"
     assert shells.files == {}
 
@@ -490,16 +489,17 @@ def test_a_snapshot_is_verified_on_a_member_that_is_newer_than_the_inventory(she
     assert Etcdctl(shells, (host("m1", 4),), "/opt/bin", "3.5.30").snapshot(tmp_path / "etcd.db").total_key == 9
 
 
-def test_without_etcdutl_a_snapshot_is_verified_by_the_digest_at_its_end(shells: Shells, tmp_path: Path) -> None:
+def test_without_etcdutl_a_snapshot_has_the_members_revision(shells: Shells, tmp_path: Path) -> None:
     shells.version, shells.etcdutl = "3.6.0", False
-    data = b"what etcd holds"
-    etcd = Etcdctl(shells, (host("m1", 4),), "/opt/bin", "3.6.0")
-    shells.saves = data + hashlib.sha256(data).digest()
-    saved = etcd.snapshot(tmp_path / "etcd.db")
-    assert (saved.revision, saved.total_key) == (419, None)
-    shells.saves = b"?" + shells.saves
-    with pytest.raises(EtcdError, match=r"snapshot .*digest"):
+    saved = Etcdctl(shells, (host("m1", 4),), "/opt/bin", "3.6.0").snapshot(tmp_path / "etcd.db")
+    assert (saved.revision, saved.total_key, saved.sha256) == (419, None, hashlib.sha256(b"data").hexdigest())
+
+
+def test_a_snapshot_that_etcds_tool_refuses_is_an_error(etcd: Etcdctl, shells: Shells, tmp_path: Path) -> None:
+    shells.saves = b""
+    with pytest.raises(EtcdError, match=r"m1: the snapshot is damaged: .*integrity"):
         etcd.snapshot(tmp_path / "etcd.db")
+    assert shells.files == {}
 
 
 def test_an_inventory_without_members_is_an_error() -> None:

@@ -55,6 +55,10 @@ class Login:
     def fetch(self, host: Host, path: str, target: Path, _meter: object = None, *, sha256: str = "") -> None:
         del sha256, host, path, target
 
+    def fetch_snapshot(self, host: Host, path: str, target: Path, _meter: object) -> str:
+        del host, path, target
+        return "0" * 64
+
 
 def client(directory: Path, program: str, login: Login, version: str = "3.6.4") -> Etcdctl:
     for name in ("etcdctl", "etcdutl"):

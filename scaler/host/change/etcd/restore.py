@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import hashlib
 import json
 import os
 import shutil
@@ -222,11 +223,21 @@ def prove(place: Place, *, from_file: bool, seconds: int = PROGRAM_SECONDS) -> J
             raise SystemExit("its alarms cannot be cleared")
         os.rename(database_in(trial), snapshot)
         _delete(trial)
-        checksum = bytes.fromhex(digest(snapshot))
-        with open(snapshot, "ab") as file:
-            file.write(checksum)
+        sha256 = _append_digest(snapshot)
     found = {"data": dict(data, alarms=alarms), "log": log}
-    return dict(found, size_bytes=os.path.getsize(snapshot), sha256=digest(snapshot))
+    return dict(found, size_bytes=os.path.getsize(snapshot), sha256=sha256)
+
+
+def _append_digest(path: str) -> str:
+    """Make a database a snapshot, which ends with the SHA-256 of its data; return the SHA-256 of the whole file."""
+    sha256 = hashlib.sha256()
+    for block in files.blocks_of(path):
+        sha256.update(block)
+    checksum = sha256.digest()
+    with open(path, "ab") as file:
+        file.write(checksum)
+    sha256.update(checksum)
+    return sha256.hexdigest()
 
 
 def stage(

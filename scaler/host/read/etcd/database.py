@@ -11,13 +11,16 @@ from typing import Iterator, Set, Tuple
 
 from scaler.host.common import Json
 from scaler.host.read.etcd.log import fields
-from scaler.host.read.etcd.objects import StoredObjects
+from scaler.host.read.etcd.objects import NAMESPACES, StoredObjects
 
 _MAGIC = 0xED0CDAED
 _BRANCH, _LEAF = 1, 2
 # The size of a page's header, of each element after it, and of a bucket's header.
 _HEADER = 16
 _LARGEST_VALUE = 64 << 20
+# A write begins with its key. This has room for that of kube-system, behind the API server's --etcd-prefix.
+_KEY_BYTES = 1024
+_KUBE_SYSTEM = (NAMESPACES + "kube-system").encode()
 # Buckets and their keys.
 COMPACTED = b"meta", b"finishedCompactRev"
 _STORAGE_VERSION = b"meta", b"storageVersion"
@@ -121,18 +124,32 @@ def _revision(stored: bytes) -> int:
     return int.from_bytes(stored[:8], "big")
 
 
+def _apply(objects: StoredObjects, stored_as: bytes, write: bytes) -> None:
+    pair = fields(write)
+    key = pair.get(1, b"").decode("latin-1")
+    if stored_as[17:] == b"t":
+        objects.delete(key)
+    else:
+        objects.put(key, pair.get(5, b""))
+
+
+def read_uid(path: str) -> str:
+    """Return only the ``uid`` of ``summarize``, which takes a fraction of its time."""
+    with opened(path) as database:
+        objects = StoredObjects()
+        for stored_as, at, size in database.items(b"key"):
+            if _KUBE_SYSTEM in database.read(at, min(size, _KEY_BYTES)):
+                _apply(objects, stored_as, database.read(at, size))
+        return str(objects.summary()["uid"])
+
+
 def summarize(path: str) -> Json:
     """Return revision and members of a database, and what identifies its cluster; raises ValueError or OSError."""
     with opened(path) as database:
         objects = StoredObjects()
         stored_as = b""
         for stored_as, at, size in database.items(b"key"):
-            pair = fields(database.read(at, size))
-            key = pair.get(1, b"").decode("latin-1")
-            if stored_as[17:] == b"t":
-                objects.delete(key)
-            else:
-                objects.put(key, pair.get(5, b""))
+            _apply(objects, stored_as, database.read(at, size))
         members = [json.loads(database.read(at, size).decode()) for _, at, size in database.items(b"members")]
         alarms = [fields(key) for key, _, _ in database.items(b"alarm")]
         return dict(

@@ -6,6 +6,7 @@ import os
 from typing import List
 
 from scaler.host.common import Json, read_text
+from scaler.host.disk import STAGED
 from scaler.host.read.etcd import directories
 from scaler.host.read.etcd.database import ChangedError, summarize
 from scaler.host.read.etcd.directories import (
@@ -59,6 +60,8 @@ def log_end(directory: str) -> Json:
 
 def copies_in(place: Place) -> List[str]:
     paths = glob.glob(os.path.join(glob.escape(work(place)), "*"))
+    # A copy that was interrupted has a hidden name.
+    paths += glob.glob(os.path.join(glob.escape(work(place)), ".*" + STAGED))
     for directory in swaps(place):
         paths += directory.copies()
     return [path for path in paths if path != work(place, "record")]

@@ -14,6 +14,7 @@ from scaler.clients import meter
 from scaler.clients.ssh import LostError, ParamikoSsh, large_files
 from scaler.clients.ssh.large_files import RemoteFile
 from scaler.errors import IntegrityError, ScalerError, StepError
+from scaler.host.disk import STAGED
 from scaler.lab.tools import wait_until
 from tests.messages import naming
 from tests.servers.sshd import sshd
@@ -102,11 +103,12 @@ def test_a_file_with_another_digest_replaces_nothing(ssh: ParamikoSsh, host: Hos
     assert_only(target, b"old")
 
 
-def test_a_full_disk_is_named(ssh: ParamikoSsh, host: Host, source: Path, target: Path, tmp_path: Path) -> None:
-    cat = tmp_path / "bin" / "cat"
-    cat.write_text("#!/bin/sh\nhead -c 1000; LC_ALL=C exec /bin/cat > /dev/full\n")
-    cat.chmod(0o755)
-    with pytest.raises(StepError, match=r"w1: .* No space left on device"):
+def test_a_failed_write_is_named(ssh: ParamikoSsh, host: Host, source: Path, target: Path, tmp_path: Path) -> None:
+    python = tmp_path / "bin" / "limited-python"
+    python.write_text(f'#!/bin/sh\nulimit -f 1; exec {host.connection.python} "$@"\n')
+    python.chmod(0o755)
+    host = host.model_copy(update={"connection": host.connection.model_copy(update={"python": str(python)})})
+    with pytest.raises(StepError, match=r"w1: .* File too large"):
         large_files.send(ssh, source, RemoteFile(host, str(target)), DIGEST, print)
     assert_only(target, b"old")
 
@@ -123,7 +125,7 @@ def test_a_copy_starts_again_after_a_lost_connection(ssh: ParamikoSsh, host: Hos
 
     def disconnect_once(message: str) -> None:
         if not messages:
-            wait_until(lambda: any(target.parent.glob("*.partial.*")), "the copy has begun", timeout=30)
+            wait_until(lambda: any(target.parent.glob(f".*{STAGED}")), "the copy has begun", timeout=30)
             ssh.close()
         messages.append(message)
 

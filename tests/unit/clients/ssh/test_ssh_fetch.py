@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import hashlib
 import io
+import os
 import subprocess
 from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
 from scaler.clients.local.files import sha256
-from scaler.clients.ssh import LostError, ParamikoSsh
+from scaler.clients.meter import Meter
+from scaler.clients.ssh import BLOCK_BYTES, LostError, ParamikoSsh
 from scaler.clients.ssh.login import NoChannelError
 from scaler.errors import IntegrityError, ScalerError, UnreachableError
 from tests.fakes.context import host
@@ -159,6 +162,25 @@ def test_a_known_digest_is_verified_without_the_host(
     ssh.fetch(M1, str(remote), tmp_path / "etcd.db", sha256=sha256(remote))
     assert (tmp_path / "etcd.db").read_bytes() == remote.read_bytes()
     assert not any("sha256sum" in line for line in shell.lines)
+
+
+@pytest.mark.parametrize("size", [512, BLOCK_BYTES - 16, BLOCK_BYTES, 2 * BLOCK_BYTES + 512])
+def test_a_snapshot_is_verified_by_the_digest_at_its_end(
+    ssh: ParamikoSsh, shell: Shell, remote: Path, tmp_path: Path, size: int
+) -> None:
+    data = os.urandom(size)
+    remote.write_bytes(data + hashlib.sha256(data).digest())
+    assert ssh.fetch_snapshot(M1, str(remote), tmp_path / "etcd.db", Meter("", print)) == sha256(remote)
+    assert (tmp_path / "etcd.db").read_bytes() == remote.read_bytes()
+    assert not any("sha256sum" in line for line in shell.lines)
+
+
+@pytest.mark.parametrize("content", [b"", b"data", b"date" + hashlib.sha256(b"data").digest()])
+def test_a_damaged_snapshot_is_not_kept(ssh: ParamikoSsh, remote: Path, tmp_path: Path, content: bytes) -> None:
+    remote.write_bytes(content)
+    with pytest.raises(IntegrityError, match="m1: the snapshot is damaged"):
+        ssh.fetch_snapshot(M1, str(remote), tmp_path / "etcd.db", Meter("", print))
+    assert here(tmp_path) == []
 
 
 def test_a_user_who_is_not_root_reads_by_sudo(tmp_path: Path, shell: Shell, remote: Path) -> None:

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.clients.local.files import sha256
 from scaler.clients.local.process import run
 from scaler.clients.local.scaler_process import JOB_VARIABLE
 from scaler.control_plane.etcd import snapshot_files
@@ -123,9 +124,17 @@ def serve(live: FakeSession, monkeypatch: pytest.MonkeyPatch, uid: str) -> None:
     def save(target: Path, _progress: object) -> SnapshotStatus:
         revision, writes = live.fakes.etcd.revision, etcd_files.cluster_keys(uid) if uid else []
         target.write_bytes(etcd_files.snapshot(etcd_files.database(writes, revision)))
-        return SnapshotStatus(hash=1, revision=revision)
+        return SnapshotStatus(hash=1, revision=revision, sha256=sha256(target))
 
     monkeypatch.setattr(live.fakes.etcd, "snapshot", save)
+
+
+def test_a_deleted_kube_system_identifies_no_cluster(tmp_path: Path) -> None:
+    path, writes = tmp_path / "etcd.db", etcd_files.cluster_keys("uid-1")
+    path.write_bytes(etcd_files.database(writes, 9))
+    assert snapshot_files.uid_in(path) == "uid-1"
+    path.write_bytes(etcd_files.database([*writes, ("/registry/namespaces/kube-system", None)], 9))
+    assert snapshot_files.uid_in(path) == ""
 
 
 def test_the_record_describes_the_snapshot_and_is_optional(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
