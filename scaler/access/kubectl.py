@@ -3,25 +3,29 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import subprocess
 from contextlib import ExitStack, closing
+from pathlib import Path
 from typing import TYPE_CHECKING
 
+from scaler.access.kubeconfig import path_of
 from scaler.clients.kube import WITHOUT_PROXY, SilentServerError, kubeconfig
 from scaler.clients.kube.connection import ApiConnection
 from scaler.clients.kube.errors import TunnelError
 from scaler.clients.kube.kubeconfig_export import kubectl_options_with
+from scaler.clients.local.store import Store
 from scaler.clients.routes import Routes
 from scaler.clients.tunnel.choice import TunnelChoice
-from scaler.cloud import session as cloud_session
 from scaler.errors import InputError
+from scaler.install.binaries import kubectl_binary
 from scaler.model.clouds import CloudCluster
-from scaler.session.session import kubectl_of
+from scaler.session.inventories import argument, read_without_drivers
+lazy from scaler.cloud import session as cloud_session
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
-    from pathlib import Path
 
     from scaler.model.inventory import Cluster
 
@@ -32,8 +36,20 @@ _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
 
 
 def binary_of(cluster: Cluster | CloudCluster) -> Path:
-    """Return the kubectl for a cluster of any kind."""
-    return cloud_session.kubectl_of(cluster) if isinstance(cluster, CloudCluster) else kubectl_of(cluster)
+    """Return the verified kubectl of the cluster's own version; if that is not on this machine, one on the PATH."""
+    if isinstance(cluster, CloudCluster):
+        return cloud_session.kubectl_of(cluster)
+    store = Store(cluster.settings, argument(cluster))
+    binary = kubectl_binary(cluster.settings)
+    return Path(store.here(binary) or shutil.which("kubectl") or store.path(binary))
+
+
+def run_in_cluster(name: str, arguments: Sequence[str], warn: Callable[[str], None]) -> int:
+    """Like ``run``, with the inventory of cluster ``name`` and its kubectl."""
+    cluster = read_without_drivers(name)
+    if expired := kubeconfig.expiry_message(path_of(cluster)):
+        warn(expired)
+    return run(cluster, binary_of(cluster), arguments, warn)
 
 
 def run(cluster: Cluster | CloudCluster, binary: Path, arguments: Sequence[str], warn: Callable[[str], None]) -> int:

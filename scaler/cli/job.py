@@ -236,7 +236,7 @@ def next_times(
     the jobs that collide. Nothing is contacted.
     """
     with reporting("job next", flags.output) as report:
-        known, now = service.read(flags.cluster), clocks.SystemClock().now()
+        known, now = service.read(flags.cluster, with_drivers=False), clocks.SystemClock().now()
         chosen = [known.find(name)] if name else known.enabled
         due = calendars.next_times_of(known, chosen, now, count)
         data = jobs_view.times_data(due)

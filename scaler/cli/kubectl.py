@@ -10,18 +10,12 @@ import typer
 from scaler.cli.options import Cluster
 from scaler.cli.output.report import Output, reporting
 lazy from scaler.access import kubectl as kubectl_process
-lazy from scaler.access.kubeconfig import path_of
-lazy from scaler.clients.kube import kubeconfig
-lazy from scaler.session import session as sessions
 
 
 def kubectl(context: typer.Context, cluster: Cluster) -> None:
     """Run kubectl as the cluster's administrator."""
     with reporting("kubectl", Output.text):
-        known = sessions.read_any(cluster)
-        if expired := kubeconfig.expiry_message(path_of(known)):
-            _warn(expired)
-        status = kubectl_process.run(known, kubectl_process.binary_of(known), context.args, _warn)
+        status = kubectl_process.run_in_cluster(cluster, context.args, _warn)
     if status < 0:
         # End by the same signal as kubectl. SIGKILL has no handler to reset.
         with suppress(OSError):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.clients.local.store import Binary
 from scaler.model import etcd_versions
 from scaler.model.names import ARCHITECTURES
-from scaler.network import cni
+lazy from scaler.network import cni
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

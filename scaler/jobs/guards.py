@@ -11,9 +11,9 @@ from scaler.clients.local.process import ProcessError, run
 from scaler.clients.timeouts import Exact
 from scaler.errors import GuardError
 from scaler.jobs.model import DAYS
-from scaler.maintenance.reboot.steps.hosts import FENCE_HOSTS
-from scaler.model.plans.known_steps import step_matches
-from scaler.model.plans.step import DrainStep, Tag
+lazy from scaler.maintenance.reboot.steps.hosts import FENCE_HOSTS
+lazy from scaler.model.plans.known_steps import step_matches
+lazy from scaler.model.plans.step import DrainStep, Tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -10,7 +10,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-import httpx2 as httpx
+lazy import httpx2 as httpx
 
 from scaler.clients.clock import retry
 from scaler.clients.local.process import run

@@ -10,19 +10,20 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import errors
-from scaler.access.any_session import any_opened
 from scaler.errors import BusyError, InputError, ScalerError, UnmetError
-from scaler.jobs import config_file, due, last_valid, notify, secrets
-from scaler.jobs import history as job_history
-from scaler.jobs.cronjob import own_rights
-from scaler.jobs.last_valid import Reporting
+from scaler.jobs import config_file, notify, secrets
 from scaler.jobs.model import JOB_NAME
-from scaler.jobs.results import Reporter
-from scaler.jobs.running import runner, tries
 from scaler.model.clouds import BINARY, CloudCluster
 from scaler.model.findings import Finding
-from scaler.session.inventories import directory_of
-from scaler.session.session import read_any
+from scaler.session.inventories import directory_of, read_without_drivers
+lazy from scaler.access.any_session import any_opened
+lazy from scaler.jobs import due, last_valid
+lazy from scaler.jobs import history as job_history
+lazy from scaler.jobs.cronjob import own_rights
+lazy from scaler.jobs.last_valid import Reporting
+lazy from scaler.jobs.results import Reporter
+lazy from scaler.jobs.running import runner, tries
+lazy from scaler.session.session import read_any
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
@@ -82,10 +83,10 @@ class ClusterJobs(NamedTuple):
         return found
 
 
-def read(cluster: str, needed: Collection[str] = ()) -> ClusterJobs:
+def read(cluster: str, needed: Collection[str] = (), *, with_drivers: bool = True) -> ClusterJobs:
     """Read the jobs of ``cluster``. Raise InputError with all errors, unless the ``needed`` jobs can run."""
     directory = directory_of(cluster)
-    inventory = read_any(cluster)
+    inventory = read_any(cluster) if with_drivers else read_without_drivers(cluster)
     kind = inventory.settings.kind if isinstance(inventory, CloudCluster) else BINARY
     jobs, broken = config_file.read_for(directory, inventory.name, kind, needed)
     secrets.learn(jobs)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from scaler.clients.local import places
 from scaler.errors import InputError
-from scaler.inventory import cloud_inventory
+from scaler.inventory import cloud_inventory, reading
 
 if TYPE_CHECKING:
     from scaler.model.clouds import CloudCluster
@@ -67,3 +67,8 @@ def read_managed(name: str) -> CloudCluster | None:
         return None
     # A managed cluster's inventory is always a directory; read() returns None for a self-managed cluster.
     return cloud_inventory.read(place) if place.is_dir() else None
+
+
+def read_without_drivers(name: str) -> Cluster | CloudCluster:
+    """Read an inventory of any kind, for a quick command: loading the drivers that it names loads all clients."""
+    return read_managed(name) or reading.read(place_of(name))

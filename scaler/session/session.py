@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 import shlex
-import shutil
 import tempfile
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
@@ -29,7 +28,6 @@ from scaler.engine.lease import StalePlanError
 from scaler.engine.own_members import member_ids_added_by_scaler
 from scaler.engine.runner import Runner, new_run_id
 from scaler.errors import InputError, NotOfferedError, ScalerError
-from scaler.install.binaries import kubectl_binary
 from scaler.install.installer import choose as choose_installer
 from scaler.inventory import api_endpoint, sources
 from scaler.inventory import reading as inventory_reading
@@ -299,13 +297,6 @@ def _must_have_drivers(cluster: Cluster) -> None:
     """Raise an error if the inventory names a CNI or a load balancer for which scaler has no driver."""
     cni.driver_for(cluster.settings.cni)
     load_balancers.driver_for(cluster.settings.loadbalancer)
-
-
-def kubectl_of(cluster: Cluster) -> Path:
-    """Return the verified kubectl of the cluster's own version; if that is not on this machine, one on the PATH."""
-    store = store_of(cluster)
-    binary = kubectl_binary(cluster.settings)
-    return Path(store.here(binary) or shutil.which("kubectl") or store.path(binary))
 
 
 def store_of(cluster: Cluster) -> Store:

@@ -6,11 +6,8 @@ import shlex
 from typing import TYPE_CHECKING, Any
 from zoneinfo import ZoneInfo
 
-from scaler.applied.groups import cluster_before
-from scaler.cli.output import apply_view, hints, plan_view
 from scaler.cli.output.console import lines as table_lines
 from scaler.cli.output.console import out, paragraph
-from scaler.jobs import argv, history
 from scaler.jobs.actions import Apply
 from scaler.jobs.model import DAYS
 from scaler.jobs.readiness.result import NOT_CHECKED, Passed, result_of, to_json
@@ -18,8 +15,11 @@ from scaler.jobs.timers import calendars
 from scaler.model.durations import as_text
 from scaler.model.findings import FindingKind
 from scaler.model.inventory import Cluster
-from scaler.model.plans.plan import CombinedPlan
-from scaler.model.plans.pool_plan import read_plan
+lazy from scaler.applied.groups import cluster_before
+lazy from scaler.cli.output import apply_view, hints, plan_view
+lazy from scaler.jobs import argv, history
+lazy from scaler.model.plans.plan import CombinedPlan
+lazy from scaler.model.plans.pool_plan import read_plan
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.clients.kube import resources
-from scaler.clients.kube.client import JsonObject, Kube
 from scaler.clients.kube.errors import (
     AlreadyExistsError,
     CommandError,
@@ -26,6 +25,7 @@ from scaler.clients.kube.errors import (
 )
 from scaler.clients.kube.kubeconfig import WITHOUT_PROXY
 from scaler.model.state import ClusterState, Csr, Node
+lazy from scaler.clients.kube.client import JsonObject, Kube
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

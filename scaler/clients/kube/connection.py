@@ -30,10 +30,10 @@ from scaler.clients.kube.transport import ApiTransport, ClientTls
 from scaler.clients.local import terminal
 from scaler.clients.local.process import NotStartedError, TimedOutError, last_words, run, run_in_terminal
 from scaler.clients.timeouts import Exact, limit_text, scaled
-from scaler.clients.tunnel.backend import TunnelBackend
-from scaler.clients.tunnel.proxy import serve_proxy
 from scaler.errors import InputError
 from scaler.model.endpoints import is_loopback
+lazy from scaler.clients.tunnel.backend import TunnelBackend
+lazy from scaler.clients.tunnel.proxy import serve_proxy
 
 if TYPE_CHECKING:
     import socket

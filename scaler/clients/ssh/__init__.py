@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Protocol, TypeGuard
 
 from scaler.clients.clock import retry
 from scaler.clients.parallel import run_each
-from scaler.clients.ssh.commands import BLOCK_BYTES, ParamikoSsh, SshResult
 from scaler.clients.ssh.errors import (
     AccessError,
     ForwardingProhibitedError,
@@ -21,10 +20,11 @@ from scaler.clients.ssh.errors import (
     TargetUnreachableError,
 )
 from scaler.clients.ssh.hops import SSH_PORT
-from scaler.clients.ssh.login import CONNECT_TIMEOUT, fingerprint, host_key
-from scaler.clients.ssh.transport import BUSY_TIMEOUT
 from scaler.clients.timeouts import Exact
 from scaler.errors import ScalerError, UnreachableError
+lazy from scaler.clients.ssh.commands import BLOCK_BYTES, ParamikoSsh, SshResult
+lazy from scaler.clients.ssh.login import CONNECT_TIMEOUT, fingerprint, host_key
+lazy from scaler.clients.ssh.transport import BUSY_TIMEOUT
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable, Sequence

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 
 from scaler.clients.clock import SystemClock, retry
 from scaler.clients.kube.errors import TunnelError, TunnelForbiddenError
-from scaler.clients.ssh import LoginError, ParamikoSsh, is_away
 from scaler.clients.ssh.errors import jump_fault
 from scaler.clients.timeouts import Exact, scaled
 from scaler.clients.tunnel.origins import Origin, SiteHosts, is_own_address
 from scaler.clients.tunnel.search import Search, join_messages
 from scaler.errors import ScalerError, UnreachableError
 from scaler.model.names import is_address
+lazy from scaler.clients.ssh import LoginError, ParamikoSsh, is_away
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -58,7 +58,9 @@ class Tunnel:
     def __init__(self, known_hosts: Path) -> None:
         self.hosts = SiteHosts()
         self.reconnect_seconds = 60.0
-        self._ssh = ParamikoSsh(known_hosts)
+        self._known_hosts = known_hosts
+        self._client: ParamikoSsh | None = None
+        self._creating = threading.Lock()
         self._closed = threading.Event()
         # The name of the origin that has last reached each server, and any server.
         self._origin_of: dict[tuple[str, int], str] = {}
@@ -69,6 +71,13 @@ class Tunnel:
         self._refusals: dict[str, tuple[float, ScalerError]] = {}
         # Until the tunnel has worked, a silent jump host or ProxyCommand is waited for only once.
         self._slow_failures: dict[str, tuple[float, ScalerError]] = {}
+
+    @property
+    def _ssh(self) -> ParamikoSsh:
+        """The client, which is created at its first use, since paramiko is slow to import."""
+        with self._creating:
+            self._client = self._client or ParamikoSsh(self._known_hosts)
+            return self._client
 
     @property
     def has_worked(self) -> bool:
@@ -108,7 +117,8 @@ class Tunnel:
     def close(self) -> None:
         """Close all connections."""
         self._closed.set()
-        self._ssh.close()
+        if self._client:
+            self._client.close()
 
     def _may_come_back(self, error: ScalerError, earlier_failures: int) -> bool:
         """Return whether to try again; all requests together wait ``reconnect_seconds`` for one outage."""

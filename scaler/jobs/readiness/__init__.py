@@ -4,12 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.access.any_session import any_opened
-from scaler.clients import kube
-from scaler.cloud.session import CloudSession
 from scaler.errors import ScalerError
-from scaler.jobs.readiness import access, files, obstacles, sizes
-from scaler.jobs.readiness.pools import ManagedPools, OwnPools
 from scaler.jobs.readiness.result import (
     ABOUT_JOBS,
     PERMISSION,
@@ -19,6 +14,11 @@ from scaler.jobs.readiness.result import (
     not_checked,
 )
 from scaler.model.inventory import Cluster
+lazy from scaler.access.any_session import any_opened
+lazy from scaler.clients import kube
+lazy from scaler.cloud.session import CloudSession
+lazy from scaler.jobs.readiness import access, files, obstacles, sizes
+lazy from scaler.jobs.readiness.pools import ManagedPools, OwnPools
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.clients.ssh.auth import keys
+lazy from scaler.clients.ssh.auth import keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
