@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
+from itertools import chain
 from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -21,7 +22,7 @@ from scaler.clients.ssh import on_each
 from scaler.control_plane.api_clients.departure import masters_by_alias
 from scaler.errors import InputError, PartialError, PreflightError, ScalerError, UnreachableError
 from scaler.install.reference.master import CONTROL_PLANE
-from scaler.lint import rules
+from scaler.lint import etcd_trust, rules
 from scaler.lint.rules import LintFinding, LintSubject
 from scaler.model import skew, versions
 from scaler.model.certificates import WARN
@@ -41,6 +42,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
 
 _API_SECONDS = 5
+_WITH_CAS = frozenset({"etcd", "kube-apiserver", "kube-controller-manager", "kubelet"})
 _OF_KUBERNETES = frozenset(read.NAMES) - {"etcd", "containerd"}
 
 
@@ -115,6 +117,12 @@ def inspect(
             )
     findings += _check_skew(components)
     findings += _compare_masters(ssh, hosts, components, unreadable, cluster.settings.control_plane_may_differ)
+    setups_read = {name: setup for name, setup in setups_by_host.items() if not isinstance(setup, ScalerError)}
+    for name, etcd, found in _check_etcd_trust(cluster, ssh, setups_read):
+        findings += found
+        if found and etcd not in components[name]:
+            # An etcd in a container is listed only for these findings.
+            components[name] += (etcd,)
     hints = dict.fromkeys(
         setup.hint for setup in setups_by_host.values() if isinstance(setup, ScalerError) and setup.hint
     )
@@ -209,6 +217,33 @@ def _later_version(name: str, now: str, target: str) -> str:
     elif not target and not versions.supported(wanted):
         return ""
     return wanted if versions.minor(wanted) > versions.minor(now) else ""
+
+
+def _check_etcd_trust(
+    cluster: Cluster, ssh: Ssh, setups_read: Mapping[str, collect.SetUp]
+) -> Iterator[tuple[str, Component, list[LintFinding]]]:
+    """Yield the host, the component and the findings of each etcd member.
+
+    If the hosts that were read do not show what signs the kubelets' certificates, a master and a worker are read too.
+    """
+    installed = {name: _installed(setup, cluster) for name, setup in setups_read.items()}
+    members = [(name, each) for name in installed for each in installed[name] if each.component.name == "etcd"]
+    if not members:
+        return
+    every = list(chain.from_iterable(installed.values()))
+    kubelets = etcd_trust.kubelet_certificates(every)
+    if not kubelets.are_known:
+        others = [host for host in (*cluster.masters[:1], *cluster.workers[:1]) if host.name not in setups_read]
+        for setup in on_each(others, lambda host: collect.inspect(ssh, host)).values():
+            every += [] if isinstance(setup, ScalerError) else _installed(setup, cluster)
+        kubelets = etcd_trust.kubelet_certificates(every)
+    for name, member in members:
+        yield name, member.component, etcd_trust.check(name, member, kubelets)
+
+
+def _installed(setup: collect.SetUp, cluster: Cluster) -> list[etcd_trust.Installed]:
+    units = (*setup.units, *setup.containers)
+    return [etcd_trust.Installed(_component(unit, cluster), unit) for unit in units if unit.component in _WITH_CAS]
 
 
 def _check_skew(judged: dict[str, tuple[Component, ...]]) -> Iterator[LintFinding]:

@@ -12,6 +12,7 @@ from typing import Dict, List, Optional
 from scaler.host.common import (
     CERTIFICATE,
     COMPONENTS,
+    CONTROL_PLANE,
     RECORDS,
     SERVER,
     Json,
@@ -19,6 +20,7 @@ from scaler.host.common import (
     components,
     flag,
     last,
+    link,
     output,
     processes,
     small_text,
@@ -41,12 +43,16 @@ PLACES = (
     "/lib/systemd/system",
     "/run/systemd/generator.late",
 )
-CONFIG = re.compile(r"--config(?:-file)?[= ]\s*[\"']?(/[^\s\"'\\]+)")
+CONFIG = re.compile(r"(?:--config(?:-file)?|ETCD_CONFIG_FILE)[= ]\s*[\"']?(/[^\s\"'\\]+)")
 KUBECONFIG = re.compile(r"(?:^\s*|\s--)kubeconfig[=: ]\s*[\"']?(/[^\s\"'\\]+)", re.MULTILINE)
 CERT_DIR = re.compile(r"--cert-dir[= ]\s*[\"']?(/[^\s\"'\\]+)")
 VERSION = re.compile(r"\bv?(\d+\.\d+\.\d+[^\s,]*)")
 SERVING = re.compile(r"(?:tlsCertFile\"?:|--tls-cert-file[= ])\s*[\"']?(/[^\s\"'\\]+)")
 CLIENT = re.compile(r"client-certificate(-data)?:\s*[\"']?((?(1)(?:[A-Za-z0-9+/=]{4})+|[^\s\"',}]+))")
+# A flag, a variable or a field that names the CAs of clients, or a CA that signs their certificates.
+CA_FILE = re.compile(r"(?i)(?:trusted.ca|client-ca|cluster-signing[\w-]*-cert).file[\"']?[=: ]\s*[\"']?([^\s\"'\\,}]+)")
+# The variables that decide who can connect to etcd. Others may have secrets.
+ETCD_ACCESS = re.compile(r"ETCD_(LISTEN_\w+|\w+_FILE|\w+_AUTH|\w+_ALLOWED_\w+)$")
 ROTATION_ENABLED = re.compile(r"rotateCertificates\"?: *true|--rotate-certificates(?!=false)")
 
 
@@ -106,6 +112,45 @@ def certificates(text: str) -> Dict[str, str]:
     return {path: pem for path, content in found.items() for pem in CERTIFICATE.findall(content)[:1]}
 
 
+def client_chain(text: str) -> str:
+    """Return the client certificate in a kubelet's kubeconfig, with its chain; never its key."""
+    for path in KUBECONFIG.findall(text):
+        for embedded, value in CLIENT.findall(small_text(path)):
+            file = os.path.join(os.path.dirname(path), value)
+            content = base64.b64decode(value).decode("latin-1") if embedded else small_text(file)
+            return "\n".join(CERTIFICATE.findall(content))
+    return ""
+
+
+def cas(text: str, running: Optional[Process]) -> Dict[str, str]:
+    """Return the certificates in the files of CAs that a component's settings name, by path; never keys."""
+    return {path: "\n".join(CERTIFICATE.findall(text_for(running, path))) for path in CA_FILE.findall(text)}
+
+
+def text_for(process: Optional[Process], path: str) -> str:
+    """Return a file as ``process`` finds it, which may be in a container; without one, as the host has it."""
+    if process is None:
+        return small_text(path)
+    return small_text(process.path + ("/root" if os.path.isabs(path) else "/cwd/") + path)
+
+
+def describe_container(process: Process) -> Json:
+    """Return what decides whom a component in a container trusts; etcd's variables become flags."""
+    variables = {name: value for name, value in process.environment().items() if ETCD_ACCESS.match(name)}
+    flags = ["--%s=%s" % (name[len("ETCD_") :].lower().replace("_", "-"), value) for name, value in variables.items()]
+    argv = [process.argv[0], *flags, *process.argv[1:]]
+    configs = {path: text_for(process, path) for path in CONFIG.findall(" ".join(argv))}
+    trusted = cas("\n".join([" ".join(argv), *configs.values()]), process)
+    return {"component": process.name, "files": [], "configs": configs, "argv": argv, "cas": trusted}
+
+
+def containers() -> List[Json]:
+    """Describe the control plane's containers in the host's network, like the static pods of kubeadm."""
+    network = link("/proc/self/ns/net")
+    found = [each for each in processes(CONTROL_PLANE) if each.in_container() and each.namespace("net") == network]
+    return [describe_container(each) for each in found]
+
+
 def version(path: str) -> str:
     # On arm64, etcd 3.4 exits without this variable, before it reads its flags.
     printed = output("env", "ETCD_UNSUPPORTED_ARCH=arm64", path, "--version")
@@ -144,6 +189,8 @@ def describe(component: str, files: List[Dict[str, str]], running: Optional[Proc
         "configs": configs,
         "api": api_server(node_settings),
         "certificates": certificates(node_settings),
+        "client_chain": client_chain(node_settings) if component == "kubelet" else "",
+        "cas": cas("\n".join([*configs.values(), text]), running),
         "argv": argv,
         "version": installed,
         "running": running_version,
@@ -201,4 +248,5 @@ def read() -> Json:
     }
     for kubelet in [each for each in units if each["component"] == "kubelet"]:
         machine.update(serving(kubelet))
-    return {"units": units, "machine": machine, "receipt": os.path.exists(RECORDS + "/worker.json")}
+    receipt = os.path.exists(RECORDS + "/worker.json")
+    return {"units": units, "containers": containers(), "machine": machine, "receipt": receipt}

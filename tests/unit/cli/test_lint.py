@@ -17,6 +17,7 @@ from tests.fakes.ssh import FakeMachine
 from tests.golden.templates import UNITS, VALUES
 from tests.interface.shape import assert_keeps
 from tests.messages import naming
+from tests.servers.certificates import IS_CA, sign
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from typer.testing import Result
 
     from scaler.model.inventory import Host
+    from scaler.pki.certificates import Pair
 
 KUBELET = "/etc/systemd/system/kubelet.service"
 CONFIG = "/var/lib/kubelet/config.yaml"
@@ -38,13 +40,16 @@ class Hosts:
         self.drop_ins: dict[str, list[dict[str, str]]] = {}
         self.more_config: dict[str, str] = {}
         self.versions: dict[str, str] = {}
+        self.containers: dict[str, list[dict[str, Any]]] = {}
+        self.client_chains: dict[str, str] = {}
 
     def respond(self, host: Host, argv: list[str], _stdin: str) -> SshResult | None:
         if argv[-1] != "components.read":
             return None
         if host.name in self.away:
             return SshResult(1, "", "python3: gone")
-        return SshResult(0, json.dumps({"units": list(self._units(host.name)), "machine": MACHINE}), "")
+        found = {"units": self._units(host.name), "containers": self.containers.get(host.name, []), "machine": MACHINE}
+        return SshResult(0, json.dumps(found), "")
 
     def _units(self, host: str) -> list[dict[str, Any]]:
         values = {**VALUES, "kubernetes_version": self.version, "containerd_version": ""}
@@ -64,6 +69,8 @@ class Hosts:
             version = self.versions.get(component, self.version)
             files = [{"path": path, "text": render(f"{file}.j2", **values)}, *more]
             found.append({"component": component, "files": files, "configs": configs, "version": version})
+            if component == "kubelet":
+                found[-1]["client_chain"] = self.client_chains.get(host, "")
         return found
 
 
@@ -72,7 +79,8 @@ MACHINE = {"cgroup": 2, "kernel": "6.1.0", "containerd": "1.6.20~ds1", "runc": "
 
 @pytest.fixture
 def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Hosts:
-    fake, fake_hosts = session(tmp_path, context.hosts("n1"), standby=context.hosts("n1")), Hosts()
+    groups = {"standby": context.hosts("n1"), "workers": (context.host("w1", 2),)}
+    fake, fake_hosts = session(tmp_path, context.hosts("n1"), **groups), Hosts()
     fake.fakes.ssh.programs.append(fake_hosts.respond)
     fake.fakes.ssh.machines |= {name: FakeMachine({}) for name in fake.cluster.hosts()}
     monkeypatch.setattr(sessions, "read_cluster", lambda _: fake.cluster)
@@ -186,3 +194,72 @@ def test_only_components_with_findings_are_printed_and_all_are_counted(hosts: Ho
     done = invoke_cli("m1", "--cluster", "prod", "--for", "1.20")
     assert done.stdout.startswith("m1 kubelet 1.20.2\n")
     assert re.search(r"\n\d+ components, 1 finding\n$", done.stdout)
+
+
+ROOT_CA = sign("root", None, IS_CA)
+KUBERNETES_CA, ETCD_CA = sign("kubernetes", ROOT_CA, IS_CA), sign("etcd", ROOT_CA, IS_CA)
+NODE = sign("system:node:n1", KUBERNETES_CA)
+
+
+def container(component: str, *flags: str, **cas: tuple[Pair, ...]) -> dict[str, Any]:
+    """Return a static pod whose files /NAME have ``cas``."""
+    files = {f"/{name}": b"".join(ca.certificate for ca in each).decode() for name, each in cas.items()}
+    return {"component": component, "files": [], "argv": [component, *flags], "cas": files}
+
+
+def etcd_pod(*trusted: Pair, url: str = "https://10.0.0.1:2379") -> dict[str, Any]:
+    flags = (f"--listen-client-urls=http://127.0.0.1:2379,{url}", "--cert-file=/server", "--trusted-ca-file=/ca")
+    return container("etcd", *flags, ca=trusted)
+
+
+def signer_pod(signer: Pair) -> dict[str, Any]:
+    return container("kube-controller-manager", "--cluster-signing-cert-file=/signer", signer=(signer,))
+
+
+def trust_warnings(*hosts: str) -> list[str]:
+    done = invoke_cli(*hosts, "--cluster", "prod", "--output", "json")
+    assert done.exit_code == 0
+    found = json.loads(done.stdout)["data"]["findings"]
+    assert all((f["host"], f["component"], f["check"], f["now"]) == ("m1", "etcd", "trust", True) for f in found)
+    return [f["message"] for f in found]
+
+
+@pytest.mark.parametrize(
+    ("trusted", "shared"),
+    [((ETCD_CA,), []), ((ETCD_CA, KUBERNETES_CA), ["CN=kubernetes"]), ((ETCD_CA, ROOT_CA), ["CN=root"])],
+)
+def test_an_etcd_that_trusts_the_signer_of_kubelets_is_reported(
+    hosts: Hosts, trusted: tuple[Pair, ...], shared: list[str]
+) -> None:
+    hosts.containers["m1"] = [etcd_pod(*trusted), signer_pod(KUBERNETES_CA)]
+    assert trust_warnings() == [naming("--trusted-ca-file", "client port", "/ca", name) for name in shared]
+    assert ("#give-etcd-its-own-ca" in invoke_cli("--cluster", "prod").stdout.replace("\n", "")) == bool(shared)
+
+
+def test_the_signer_for_kubelets_counts_and_not_every_ca_of_the_api_server(hosts: Hosts) -> None:
+    signers = ("--cluster-signing-kubelet-client-cert-file=/nodes", "--cluster-signing-kubelet-serving-cert-file=/etcd")
+    hosts.containers["m1"] = [
+        etcd_pod(ETCD_CA),
+        container("kube-controller-manager", *signers, nodes=(KUBERNETES_CA,), etcd=(ETCD_CA,)),
+        container("kube-apiserver", "--client-ca-file=/ca", ca=(KUBERNETES_CA, ETCD_CA)),
+    ]
+    assert trust_warnings() == []
+    hosts.containers["m1"][0] = etcd_pod(KUBERNETES_CA)
+    assert trust_warnings() == [naming("CN=kubernetes")]
+
+
+def test_without_a_signer_the_certificate_of_a_worker_decides(hosts: Hosts) -> None:
+    # Some guides give the controller manager a certificate that is no CA.
+    hosts.containers["m1"] = [etcd_pod(ROOT_CA), signer_pod(sign("apiserver", KUBERNETES_CA))]
+    assert trust_warnings("m1") == [naming("not checked")]
+    hosts.client_chains["w1"] = (NODE.certificate + KUBERNETES_CA.certificate).decode()
+    assert trust_warnings("m1") == [naming("CN=root")]
+
+
+@pytest.mark.parametrize(
+    ("url", "is_open"),
+    [("http://0.0.0.0:2379", True), ("http://[::1]:2379", False), ("unix://etcd:0", False), ("http://[", False)],
+)
+def test_only_a_port_on_the_network_needs_certificates(hosts: Hosts, url: str, *, is_open: bool) -> None:
+    hosts.containers["m1"] = [etcd_pod(url=url)]
+    assert trust_warnings() == [naming(url, "no certificate")] * is_open

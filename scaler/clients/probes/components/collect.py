@@ -27,6 +27,7 @@ class Unit(Value):
     """A component's unit files, the files that they refer to, and the command line of its process.
 
     ``version`` is the version of the binary on disk, ``running`` the version of the running process.
+    ``cas`` has the certificates in each file of CAs, and ``client_chain`` a kubelet's client certificate, as PEM.
     """
 
     component: str
@@ -36,6 +37,8 @@ class Unit(Value):
     argv: tuple[str, ...] = ()
     api: ApiServer | None = None
     certificates: dict[str, str] = Field(default={})
+    cas: dict[str, str] = Field(default={})
+    client_chain: str = ""
     version: str = ""
     running: str = ""
 
@@ -44,6 +47,8 @@ class SetUp(Value):
     """All components of one host, and the host's own properties."""
 
     units: tuple[Unit, ...]
+    # The control plane's components in containers, with only their settings and CAs.
+    containers: tuple[Unit, ...] = ()
     machine: HostProperties
     # Whether scaler installed the node.
     receipt: bool = False

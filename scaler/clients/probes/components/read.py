@@ -50,7 +50,7 @@ def of_unit(
         for key, word in command.environment.items()
         if name == "etcd" and key.startswith("ETCD_")
     ]
-    config_paths = {flag.value for flag in flags if flag.name in {"config", "config-file"}}
+    config_paths = {flag.value for flag in (*flags, *variables) if flag.name in {"config", "config-file"}}
     paths = [path for path in configs if path in config_paths or (name == "containerd" and not config_paths)]
     return Component(
         name=name,
